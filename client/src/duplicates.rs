@@ -25,8 +25,15 @@ impl Omma {
         kind: DuplicateKind,
         page_token: String,
     ) -> Result<ListDuplicatesResponse, ClientError> {
-        let request =
-            ListDuplicatesRequest { collection: collection.to_owned(), kind: kind.into(), page_size: 0, page_token };
+        let (collection, kind) = (collection.to_owned(), kind.into());
+        self.list_duplicates_with(ListDuplicatesRequest { collection, kind, page_token, ..Default::default() }).await
+    }
+
+    /// As [`Omma::list_duplicates`], with all options.
+    pub async fn list_duplicates_with(
+        &self,
+        request: ListDuplicatesRequest,
+    ) -> Result<ListDuplicatesResponse, ClientError> {
         let send = |request| async move { self.duplicates().list_duplicates(request).await };
         self.call("ListDuplicates", request, send).await
     }

@@ -1,15 +1,18 @@
 //! What an image's file knows: the attributes of the built-in field `omma.file`. Filters see each one that the caller's
 //! attributes do not have.
 
+mod dates;
+
 use std::collections::BTreeMap;
 
-use omma_proto::attributes::{float, integer, parse_timestamp, string, strings, timestamp};
+use omma_proto::attributes::{boolean, float, integer, parse_timestamp, string, strings, timestamp};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, BoundingBox};
 use prost::Message;
 use prost_types::Timestamp;
 use serde_json::{Map, Value};
 
+pub use self::dates::{CREATED, GUESSED, SOURCE, UTC};
 use crate::boxes;
 use crate::limits::MAX_BOXES;
 
@@ -17,17 +20,30 @@ use crate::limits::MAX_BOXES;
 pub type Attributes = BTreeMap<String, AttributeValue>;
 
 /// All that pass [`check`] have fewer bytes together.
-pub const MAX_BYTES: usize = 8 << 10;
+pub const MAX_BYTES: usize = 12 << 10;
 /// When the picture was taken.
 pub const TAKEN: &str = "taken";
 const YEAR: &str = "year";
 /// The things in the picture, of which its regions are made.
 pub const BOXES: &str = "boxes";
 const PLACE: &str = "place.";
+/// Begins the names of what only serves to tell an original from its copies. Answers and filters lack these.
+const EVIDENCE: &str = "evidence.";
+/// The same for two names of one file.
+pub const IDENTITY: &str = "evidence.identity";
+/// The BLAKE3 digest of the whole file, in hex, if the image's picture is a smaller copy or a part of it.
+pub const FILE_DIGEST: &str = "file_digest";
+/// The file was not there when its folder was last indexed.
+pub const MISSING: &str = "missing";
+/// The file is a symbolic link.
+pub const LINK: &str = "link";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Type {
+    /// True, or absent.
+    Flag,
     Text,
+    LongText,
     Texts,
     Integer,
     Float,
@@ -35,27 +51,48 @@ enum Type {
     Boxes,
 }
 
-const KNOWN: [(&str, Type); 18] = [
+const KNOWN: [(&str, Type); 38] = [
     ("body_part", Type::Text),
     (BOXES, Type::Boxes),
     ("bytes", Type::Integer),
     ("camera", Type::Text),
+    ("caption", Type::LongText),
+    ("evidence.chroma", Type::Integer),
+    ("evidence.earlier_quality", Type::Integer),
+    (IDENTITY, Type::Integer),
+    ("evidence.native", Type::Integer),
+    ("evidence.parities", Type::Integer),
+    ("evidence.pixels", Type::Integer),
+    ("evidence.ruled_out", Type::Integer),
+    ("evidence.spectrum", Type::Text),
+    ("evidence.upright", Type::Integer),
+    ("exposure", Type::Text),
+    (FILE_DIGEST, Type::Text),
     ("folder", Type::Text),
     ("format", Type::Text),
+    ("has_place", Type::Flag),
     ("height", Type::Integer),
     ("keywords", Type::Texts),
+    (LINK, Type::Flag),
+    (MISSING, Type::Flag),
     ("modality", Type::Text),
     ("page", Type::Integer),
     ("pages", Type::Integer),
     ("place.latitude", Type::Float),
     ("place.longitude", Type::Float),
+    ("quality", Type::Integer),
     ("rating", Type::Integer),
     ("series", Type::Text),
+    ("software", Type::Text),
     (TAKEN, Type::Time),
+    (SOURCE, Type::Text),
+    ("title", Type::Text),
+    ("traits", Type::Texts),
     ("width", Type::Integer),
     (YEAR, Type::Integer),
 ];
 const MAX_TEXT_BYTES: usize = 256;
+const MAX_LONG_TEXT_BYTES: usize = 1024;
 const MAX_BOX_BYTES: usize = 64;
 const MAX_KEYWORDS: usize = 64;
 const MAX_KEYWORD_BYTES: usize = 2048;
@@ -71,14 +108,25 @@ pub fn is_known(name: &str) -> bool {
     type_of(name).is_some()
 }
 
+/// Whether an attribute is only for the search for duplicates.
+pub fn is_evidence(name: &str) -> bool {
+    name.starts_with(EVIDENCE)
+}
+
 /// Checks name, type and size. An error continues the sentence "the attribute …".
 pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
-    let unknown = || format!("is none of those that a file has: {}", KNOWN.map(|(name, _)| name).join(", "));
+    let public = || Vec::from_iter(KNOWN.iter().map(|(name, _)| *name).filter(|name| !is_evidence(name)));
+    let unknown = || format!("is none of those that a file has: {}", public().join(", "));
     let (fits, expected) = match (type_of(name).ok_or_else(unknown)?, &value.kind) {
         (Type::Text, kind) => (
             matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_TEXT_BYTES),
             "a text of at most 256 bytes",
         ),
+        (Type::LongText, kind) => (
+            matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_LONG_TEXT_BYTES),
+            "a text of at most 1,024 bytes",
+        ),
+        (Type::Flag, kind) => (matches!(kind, Some(Kind::BoolValue(_))), "true or false"),
         (Type::Texts, kind) => (
             matches!(kind, Some(Kind::StringListValue(list))
                 if list.values.len() <= MAX_KEYWORDS && list.encoded_len() <= MAX_KEYWORD_BYTES),
@@ -103,7 +151,9 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
 /// Those values that pass [`check`], and as many keywords as do. A time is a text of RFC 3339, or seconds since 1970.
 pub fn from_json(values: &Map<String, Value>) -> Attributes {
     let convert = |kind, value: &Value| match kind {
+        Type::Flag => value.as_bool().map(boolean),
         Type::Text => value.as_str().map(string),
+        Type::LongText => value.as_str().map(|text| string(&text[..text.floor_char_boundary(MAX_LONG_TEXT_BYTES)])),
         Type::Integer => value.as_i64().map(integer),
         Type::Float => value.as_f64().map(float),
         Type::Time if value.is_string() => parse_timestamp(value.as_str()?).map(timestamp),
@@ -118,15 +168,35 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
         }
     };
     let converted = values.iter().filter_map(|(name, value)| Some((name.clone(), convert(type_of(name)?, value)?)));
-    converted.filter(|(name, value)| check(name, value).is_ok()).collect()
+    let mut file: Attributes = converted.filter(|(name, value)| check(name, value).is_ok()).collect();
+    if !file.contains_key(TAKEN) {
+        file.remove(SOURCE);
+    }
+    file
 }
 
-/// Adds what a sender knows to the attributes of a `file`.
-pub fn add(file: &mut Attributes, sent: Attributes) {
+/// Adds what a sender knows to the attributes of a `file`. A time only replaces one that is no better, and a flag that is false goes.
+pub fn add(file: &mut Attributes, mut sent: Attributes) {
+    // The sender has made the picture of another file, so the marks of its own compression say nothing.
+    if sent.contains_key("format") {
+        file.retain(|name, _| !is_evidence(name) && name != "quality");
+    }
+    let loser = if dates::replaces(&sent, file) { &mut *file } else { &mut sent };
+    loser.retain(|name, _| name != TAKEN && name != SOURCE);
     file.extend(sent);
+    file.retain(|_, value| *value != boolean(false));
     if let Some(taken) = file.get(TAKEN).cloned() {
         set_year(file, &taken);
     }
+}
+
+/// Whether [`add`] would leave the attributes of a `file` as callers see them.
+pub fn is_known_to(file: &Attributes, sent: &Attributes) -> bool {
+    let [mut before, mut after] = [file.clone(), file.clone()];
+    add(&mut before, Attributes::new());
+    add(&mut after, sent.clone());
+    after.retain(|name, _| !is_evidence(name));
+    before == after
 }
 
 /// Leaves out the place, unless the collection keeps it.
@@ -166,45 +236,4 @@ fn year(value: &AttributeValue) -> Option<i64> {
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-    use crate::schema::built_in::{ATTRIBUTES, FILE};
-    use crate::schema::values::{self, Values};
-
-    fn of(values: Value) -> Attributes {
-        from_json(values.as_object().unwrap())
-    }
-
-    #[test]
-    fn the_users_attributes_win_and_nothing_is_lost() {
-        let mut file = of(json!({ "taken": "2019-12-31T23:59:59Z", "camera": "X", "width": 4 }));
-        let mut own = of(json!({ "taken": 1_700_000_000 }));
-        own.insert("camera".to_owned(), integer(7));
-        let taken = file[TAKEN].clone();
-        set_year(&mut file, &taken);
-        let stored = |own: &Attributes| {
-            let both = [(ATTRIBUTES, own), (FILE, &file)];
-            Values::from(both.map(|(id, some)| (id, values::of_attributes(some.clone(), Default::default()))))
-        };
-        let all = values::filterable(&Default::default(), &stored(&own));
-        assert_eq!([&all["camera"], &all["width"], &all["year"]], [&integer(7), &integer(4), &integer(2023)]);
-        let mut with_own_year = file.clone();
-        with_own_year.insert("year".to_owned(), integer(2023));
-        assert_eq!(values::own_and_file(&stored(&own)), (own, with_own_year));
-
-        let all = values::filterable(&Default::default(), &stored(&Attributes::new()));
-        assert_eq!((&all["camera"], &all["year"]), (&string("X"), &integer(2019)));
-    }
-
-    #[test]
-    fn only_known_and_small_values_are_taken() {
-        let (long, many) = ("x".repeat(257), vec!["y".repeat(100); 70]);
-        let odd = json!({ "patient": "A", "camera": long, "width": "4", "taken": u64::MAX, "place.latitude": 1e9, "keywords": many });
-        assert_eq!(of(odd), [("keywords".to_owned(), strings(&many[..19]))].into());
-        let mut file = of(json!({ "place.latitude": 1, "taken": 5, "width": 4 }));
-        retain_kept(&mut file, false);
-        assert_eq!(file, of(json!({ "taken": 5, "width": 4 })));
-    }
-}
+mod tests;

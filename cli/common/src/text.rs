@@ -16,6 +16,16 @@ pub fn thousands(n: u64) -> String {
     HumanCount(n).to_string()
 }
 
+/// As disks count: "412 bytes", "38 KB", "5.3 MB", "1.2 GB".
+pub fn size(bytes: u64) -> String {
+    match bytes as f64 {
+        ..1e3 => count(bytes, "byte", "bytes"),
+        n @ ..1e6 => format!("{:.0} KB", n / 1e3),
+        n @ ..1e9 => format!("{:.1} MB", n / 1e6),
+        n => format!("{:.1} GB", n / 1e9),
+    }
+}
+
 /// Two or three significant digits: "0.42 ms", "31 ms", "1.2 s", "3 min 20 s".
 pub fn duration(d: Duration) -> String {
     let ms = d.as_secs_f64() * 1e3;

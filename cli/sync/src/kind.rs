@@ -89,7 +89,7 @@ fn of_extension(extension: &str) -> Option<Kind> {
 }
 
 /// Classifies a file by its name alone. One without an extension may be a picture.
-pub(super) fn of_name(name: &Path) -> Kind {
+pub(crate) fn of_name(name: &Path) -> Kind {
     let extension = extension(name);
     of_extension(&extension).unwrap_or(if extension.is_empty() { Kind::Picture } else { Kind::Other })
 }

@@ -4,13 +4,14 @@
 //! steps to other commands.
 //!
 //! A run (`job`) lists the `sources`, compares them with the `record` of earlier runs to find `changes`, and has `send`
-//! store what is new, with its `attributes`. `watch` repeats that.
+//! store what is new, with its `attributes`. `watch` repeats that. [`free`] moves the files of spare copies away.
 
 #![forbid(unsafe_code)]
 
 mod attributes;
 mod changes;
 mod error;
+pub mod free;
 mod ids;
 mod job;
 mod kind;
@@ -39,7 +40,8 @@ pub use sources::container::ContainerKind;
 pub use sources::failure::{Failure, Unreadable};
 pub use sources::left_out::{Examples, LeftOut, LeftOutReason};
 pub use sources::picture::{Limits, scale_to_fit};
-pub use sources::picture_file::{PictureFile, Stamp, list_pictures};
+pub use sources::picture_file::{PictureFile, list_pictures};
+pub use sources::stamp::Stamp;
 pub use tally::{ContainerOutcome, Doubt, MissingImages, Tally};
 use watch::{FolderHistory, watch};
 

@@ -12,7 +12,7 @@ use crate::record::indexed_file::IndexedFile;
 use crate::sources::container::ContainerKind;
 use crate::sources::failure::{Failure, Unreadable};
 use crate::sources::left_out::{Examples, LeftOut};
-use crate::sources::picture_file::Stamp;
+use crate::sources::stamp::Stamp;
 
 /// A file with several pictures, which are in the collection or on their way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,6 +53,8 @@ pub struct MissingImages {
     pub(crate) lost: usize,
     /// Ids of files that are gone, and whose images have expired. Only `--prune` forgets them: they may return.
     pub(crate) expired: Vec<String>,
+    /// Ids of the images that do not say yet that their files are missing.
+    pub(crate) unmarked: HashSet<String>,
 }
 
 impl MissingImages {

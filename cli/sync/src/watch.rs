@@ -18,7 +18,8 @@ use crate::job::Job;
 use crate::observer::Event;
 use crate::send::RecordTrust;
 use crate::sources::left_out::LeftOutReason;
-use crate::sources::picture_file::{Inputs, Listing, PictureFile, Stamp, nanos};
+use crate::sources::picture_file::{Inputs, Listing, PictureFile};
+use crate::sources::stamp::{Stamp, nanos};
 use crate::tally::Tally;
 
 /// The pause between two lists is at least this many times as long as a list takes, to leave the drive to others.

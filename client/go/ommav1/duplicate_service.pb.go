@@ -21,7 +21,131 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Why one image is preferred to another: the first of these that tells them apart.
+// What Omma says of an image's file.
+type Verdict int32
+
+const (
+	Verdict_VERDICT_UNSPECIFIED Verdict = 0
+	// It is the best of its copies, it is no copy, or somebody has decided to keep it.
+	Verdict_VERDICT_KEEP Verdict = 1
+	// Nothing is lost with it: the kept image has all that it has.
+	Verdict_VERDICT_SPARE Verdict = 2
+	// Look for yourself. It is a copy, but something may be lost with it.
+	Verdict_VERDICT_LOOK Verdict = 3
+)
+
+// Enum value maps for Verdict.
+var (
+	Verdict_name = map[int32]string{
+		0: "VERDICT_UNSPECIFIED",
+		1: "VERDICT_KEEP",
+		2: "VERDICT_SPARE",
+		3: "VERDICT_LOOK",
+	}
+	Verdict_value = map[string]int32{
+		"VERDICT_UNSPECIFIED": 0,
+		"VERDICT_KEEP":        1,
+		"VERDICT_SPARE":       2,
+		"VERDICT_LOOK":        3,
+	}
+)
+
+func (x Verdict) Enum() *Verdict {
+	p := new(Verdict)
+	*p = x
+	return p
+}
+
+func (x Verdict) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Verdict) Descriptor() protoreflect.EnumDescriptor {
+	return file_omma_v1_duplicate_service_proto_enumTypes[0].Descriptor()
+}
+
+func (Verdict) Type() protoreflect.EnumType {
+	return &file_omma_v1_duplicate_service_proto_enumTypes[0]
+}
+
+func (x Verdict) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Verdict.Descriptor instead.
+func (Verdict) EnumDescriptor() ([]byte, []int) {
+	return file_omma_v1_duplicate_service_proto_rawDescGZIP(), []int{0}
+}
+
+// Why a copy is not spare.
+type Doubt int32
+
+const (
+	Doubt_DOUBT_UNSPECIFIED Doubt = 0
+	// One of the two is cropped, turned or otherwise changed, or has been through an editor.
+	Doubt_DOUBT_EDITED Doubt = 1
+	// See DuplicateImage.extras.
+	Doubt_DOUBT_HAS_MORE Doubt = 2
+	// The evidence does not say which of the two is the original.
+	Doubt_DOUBT_EVEN Doubt = 3
+	// It is a page of text or a medical picture, whose small differences thumbnails do not show.
+	Doubt_DOUBT_FINE_DETAIL Doubt = 4
+	// It is a link, or one of several names of one file.
+	Doubt_DOUBT_SAME_FILE Doubt = 5
+	// The files of the better copies are missing or damaged, or their images are hidden.
+	Doubt_DOUBT_ONLY_ONE_LEFT Doubt = 6
+)
+
+// Enum value maps for Doubt.
+var (
+	Doubt_name = map[int32]string{
+		0: "DOUBT_UNSPECIFIED",
+		1: "DOUBT_EDITED",
+		2: "DOUBT_HAS_MORE",
+		3: "DOUBT_EVEN",
+		4: "DOUBT_FINE_DETAIL",
+		5: "DOUBT_SAME_FILE",
+		6: "DOUBT_ONLY_ONE_LEFT",
+	}
+	Doubt_value = map[string]int32{
+		"DOUBT_UNSPECIFIED":   0,
+		"DOUBT_EDITED":        1,
+		"DOUBT_HAS_MORE":      2,
+		"DOUBT_EVEN":          3,
+		"DOUBT_FINE_DETAIL":   4,
+		"DOUBT_SAME_FILE":     5,
+		"DOUBT_ONLY_ONE_LEFT": 6,
+	}
+)
+
+func (x Doubt) Enum() *Doubt {
+	p := new(Doubt)
+	*p = x
+	return p
+}
+
+func (x Doubt) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Doubt) Descriptor() protoreflect.EnumDescriptor {
+	return file_omma_v1_duplicate_service_proto_enumTypes[1].Descriptor()
+}
+
+func (Doubt) Type() protoreflect.EnumType {
+	return &file_omma_v1_duplicate_service_proto_enumTypes[1]
+}
+
+func (x Doubt) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Doubt.Descriptor instead.
+func (Doubt) EnumDescriptor() ([]byte, []int) {
+	return file_omma_v1_duplicate_service_proto_rawDescGZIP(), []int{1}
+}
+
+// Why one image is preferred to another.
 type KeepReason int32
 
 const (
@@ -32,24 +156,38 @@ const (
 	// See Relation.is_edited.
 	KeepReason_KEEP_REASON_NOT_EDITED  KeepReason = 3
 	KeepReason_KEEP_REASON_MORE_PIXELS KeepReason = 4
-	// Its file knows when it was taken.
+	// Its file knows when it was taken, or with which camera.
 	KeepReason_KEEP_REASON_HAS_DATE        KeepReason = 5
 	KeepReason_KEEP_REASON_LESS_COMPRESSED KeepReason = 6
 	// They are equally good, and its id is shorter or comes first.
 	KeepReason_KEEP_REASON_FIRST_ID KeepReason = 7
+	// The other one has more pixels, but less detail.
+	KeepReason_KEEP_REASON_NOT_ENLARGED KeepReason = 8
+	// The other one has the traces of its compression.
+	KeepReason_KEEP_REASON_NOT_SAVED_AGAIN KeepReason = 9
+	KeepReason_KEEP_REASON_NOT_DAMAGED     KeepReason = 10
+	// The other one's file is missing.
+	KeepReason_KEEP_REASON_NOT_MISSING KeepReason = 11
+	// It has keywords, a caption, a rating or a place that the other one lacks.
+	KeepReason_KEEP_REASON_MORE_DESCRIBED KeepReason = 12
 )
 
 // Enum value maps for KeepReason.
 var (
 	KeepReason_name = map[int32]string{
-		0: "KEEP_REASON_UNSPECIFIED",
-		1: "KEEP_REASON_DECIDED",
-		2: "KEEP_REASON_NOT_CROPPED",
-		3: "KEEP_REASON_NOT_EDITED",
-		4: "KEEP_REASON_MORE_PIXELS",
-		5: "KEEP_REASON_HAS_DATE",
-		6: "KEEP_REASON_LESS_COMPRESSED",
-		7: "KEEP_REASON_FIRST_ID",
+		0:  "KEEP_REASON_UNSPECIFIED",
+		1:  "KEEP_REASON_DECIDED",
+		2:  "KEEP_REASON_NOT_CROPPED",
+		3:  "KEEP_REASON_NOT_EDITED",
+		4:  "KEEP_REASON_MORE_PIXELS",
+		5:  "KEEP_REASON_HAS_DATE",
+		6:  "KEEP_REASON_LESS_COMPRESSED",
+		7:  "KEEP_REASON_FIRST_ID",
+		8:  "KEEP_REASON_NOT_ENLARGED",
+		9:  "KEEP_REASON_NOT_SAVED_AGAIN",
+		10: "KEEP_REASON_NOT_DAMAGED",
+		11: "KEEP_REASON_NOT_MISSING",
+		12: "KEEP_REASON_MORE_DESCRIBED",
 	}
 	KeepReason_value = map[string]int32{
 		"KEEP_REASON_UNSPECIFIED":     0,
@@ -60,6 +198,11 @@ var (
 		"KEEP_REASON_HAS_DATE":        5,
 		"KEEP_REASON_LESS_COMPRESSED": 6,
 		"KEEP_REASON_FIRST_ID":        7,
+		"KEEP_REASON_NOT_ENLARGED":    8,
+		"KEEP_REASON_NOT_SAVED_AGAIN": 9,
+		"KEEP_REASON_NOT_DAMAGED":     10,
+		"KEEP_REASON_NOT_MISSING":     11,
+		"KEEP_REASON_MORE_DESCRIBED":  12,
 	}
 )
 
@@ -74,11 +217,11 @@ func (x KeepReason) String() string {
 }
 
 func (KeepReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_duplicate_service_proto_enumTypes[0].Descriptor()
+	return file_omma_v1_duplicate_service_proto_enumTypes[2].Descriptor()
 }
 
 func (KeepReason) Type() protoreflect.EnumType {
-	return &file_omma_v1_duplicate_service_proto_enumTypes[0]
+	return &file_omma_v1_duplicate_service_proto_enumTypes[2]
 }
 
 func (x KeepReason) Number() protoreflect.EnumNumber {
@@ -87,7 +230,7 @@ func (x KeepReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use KeepReason.Descriptor instead.
 func (KeepReason) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_duplicate_service_proto_rawDescGZIP(), []int{0}
+	return file_omma_v1_duplicate_service_proto_rawDescGZIP(), []int{2}
 }
 
 // What somebody has decided about an image.
@@ -125,11 +268,11 @@ func (x Decision) String() string {
 }
 
 func (Decision) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_duplicate_service_proto_enumTypes[1].Descriptor()
+	return file_omma_v1_duplicate_service_proto_enumTypes[3].Descriptor()
 }
 
 func (Decision) Type() protoreflect.EnumType {
-	return &file_omma_v1_duplicate_service_proto_enumTypes[1]
+	return &file_omma_v1_duplicate_service_proto_enumTypes[3]
 }
 
 func (x Decision) Number() protoreflect.EnumNumber {
@@ -138,7 +281,7 @@ func (x Decision) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Decision.Descriptor instead.
 func (Decision) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_duplicate_service_proto_rawDescGZIP(), []int{1}
+	return file_omma_v1_duplicate_service_proto_rawDescGZIP(), []int{3}
 }
 
 // Images that are copies or other shots of one of them, the representative. An image is in one group at most.
@@ -202,17 +345,25 @@ type DuplicateImage struct {
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// How it relates to the representative. Absent for the representative.
 	Relation *Relation `protobuf:"bytes,2,opt,name=relation,proto3" json:"relation,omitempty"`
-	// Whether to keep it: by the decisions, or else as Omma proposes. Other shots, pictures that contain the representative, and
-	// pages or frames of larger files are kept unless they are hidden.
+	// False if it is spare, or if somebody has hidden it.
 	Keep bool `protobuf:"varint,3,opt,name=keep,proto3" json:"keep,omitempty"`
-	// For an image that is not kept: why the kept one is preferred.
+	// Why the image kept_id is preferred, if the evidence says so.
 	Reason   KeepReason `protobuf:"varint,4,opt,name=reason,proto3,enum=omma.v1.KeepReason" json:"reason,omitempty"`
 	Decision Decision   `protobuf:"varint,5,opt,name=decision,proto3,enum=omma.v1.Decision" json:"decision,omitempty"`
-	// Those of width, height, bytes, format, pages, taken, camera and folder that its file knows.
+	// Those of width, height, bytes, format, page, pages, taken, camera, folder and missing that its file knows.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,6,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Another image of the group, but not the representative, that has the same bytes. The kind of the relation is then IDENTICAL,
 	// and only its transform concerns the representative.
-	IdenticalTo   string `protobuf:"bytes,7,opt,name=identical_to,json=identicalTo,proto3" json:"identical_to,omitempty"`
+	IdenticalTo string  `protobuf:"bytes,7,opt,name=identical_to,json=identicalTo,proto3" json:"identical_to,omitempty"`
+	Verdict     Verdict `protobuf:"varint,8,opt,name=verdict,proto3,enum=omma.v1.Verdict" json:"verdict,omitempty"`
+	// The image that the verdict compares it with, which stays. Empty with KEEP.
+	KeptId string `protobuf:"bytes,9,opt,name=kept_id,json=keptId,proto3" json:"kept_id,omitempty"`
+	// With LOOK: why it is not spare.
+	Doubt Doubt `protobuf:"varint,10,opt,name=doubt,proto3,enum=omma.v1.Doubt" json:"doubt,omitempty"`
+	// With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, animation, taken, keywords, or an attribute's name.
+	Extras []string `protobuf:"bytes,11,rep,name=extras,proto3" json:"extras,omitempty"`
+	// If it is hidden: the image that stands in for it.
+	StandInId     string `protobuf:"bytes,12,opt,name=stand_in_id,json=standInId,proto3" json:"stand_in_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -292,6 +443,41 @@ func (x *DuplicateImage) GetFileAttributes() map[string]*AttributeValue {
 func (x *DuplicateImage) GetIdenticalTo() string {
 	if x != nil {
 		return x.IdenticalTo
+	}
+	return ""
+}
+
+func (x *DuplicateImage) GetVerdict() Verdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return Verdict_VERDICT_UNSPECIFIED
+}
+
+func (x *DuplicateImage) GetKeptId() string {
+	if x != nil {
+		return x.KeptId
+	}
+	return ""
+}
+
+func (x *DuplicateImage) GetDoubt() Doubt {
+	if x != nil {
+		return x.Doubt
+	}
+	return Doubt_DOUBT_UNSPECIFIED
+}
+
+func (x *DuplicateImage) GetExtras() []string {
+	if x != nil {
+		return x.Extras
+	}
+	return nil
+}
+
+func (x *DuplicateImage) GetStandInId() string {
+	if x != nil {
+		return x.StandInId
 	}
 	return ""
 }
@@ -401,7 +587,9 @@ type ListDuplicatesRequest struct {
 	// Most groups per page: 1 to 200; 0 means 100. A page may have fewer or none, even if more pages follow.
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// next_page_token of the previous page. All other fields must be the same.
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Also the further frames and pages of identical files. Without it, the first one stands for its whole file.
+	IncludeParts  bool `protobuf:"varint,5,opt,name=include_parts,json=includeParts,proto3" json:"include_parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -462,6 +650,13 @@ func (x *ListDuplicatesRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *ListDuplicatesRequest) GetIncludeParts() bool {
+	if x != nil {
+		return x.IncludeParts
+	}
+	return false
 }
 
 type ListDuplicatesResponse struct {
@@ -594,7 +789,8 @@ type DecideDuplicatesRequest struct {
 	// Keep these rather than what Omma proposes. They must be in groups.
 	Keep []string `protobuf:"bytes,2,rep,name=keep,proto3" json:"keep,omitempty"`
 	// Leave these out of searches; they are still listed and counted. They must be in groups, and another image of each group
-	// must be left to stand in for them. An image is only hidden while that one can be found.
+	// must be left to stand in for them. An image is only hidden while that one can be found. A search by folder, keywords,
+	// rating, title or caption finds a hidden image if that one does not satisfy the filter.
 	Hide []string `protobuf:"bytes,3,rep,name=hide,proto3" json:"hide,omitempty"`
 	// The images of each list are never in one group again. All but a representative leave their groups at once, and none is hidden.
 	NotDuplicates []*ImageIds `protobuf:"bytes,4,rep,name=not_duplicates,json=notDuplicates,proto3" json:"not_duplicates,omitempty"`
@@ -1087,7 +1283,7 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\x1fomma/v1/duplicate_service.proto\x12\aomma.v1\x1a\x16omma/v1/relation.proto\x1a\x19omma/v1/job_service.proto\x1a\x13omma/v1/types.proto\"\\\n" +
 	"\x0eDuplicateGroup\x12\x19\n" +
 	"\bgroup_id\x18\x01 \x01(\tR\agroupId\x12/\n" +
-	"\x06images\x18\x02 \x03(\v2\x17.omma.v1.DuplicateImageR\x06images\"\x94\x03\n" +
+	"\x06images\x18\x02 \x03(\v2\x17.omma.v1.DuplicateImageR\x06images\"\xb7\x04\n" +
 	"\x0eDuplicateImage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12-\n" +
 	"\brelation\x18\x02 \x01(\v2\x11.omma.v1.RelationR\brelation\x12\x12\n" +
@@ -1095,7 +1291,13 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\x0e2\x13.omma.v1.KeepReasonR\x06reason\x12-\n" +
 	"\bdecision\x18\x05 \x01(\x0e2\x11.omma.v1.DecisionR\bdecision\x12T\n" +
 	"\x0ffile_attributes\x18\x06 \x03(\v2+.omma.v1.DuplicateImage.FileAttributesEntryR\x0efileAttributes\x12!\n" +
-	"\fidentical_to\x18\a \x01(\tR\videnticalTo\x1aZ\n" +
+	"\fidentical_to\x18\a \x01(\tR\videnticalTo\x12*\n" +
+	"\averdict\x18\b \x01(\x0e2\x10.omma.v1.VerdictR\averdict\x12\x17\n" +
+	"\akept_id\x18\t \x01(\tR\x06keptId\x12$\n" +
+	"\x05doubt\x18\n" +
+	" \x01(\x0e2\x0e.omma.v1.DoubtR\x05doubt\x12\x16\n" +
+	"\x06extras\x18\v \x03(\tR\x06extras\x12\x1e\n" +
+	"\vstand_in_id\x18\f \x01(\tR\tstandInId\x1aZ\n" +
 	"\x13FileAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"V\n" +
@@ -1106,7 +1308,7 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\"8\n" +
 	"\x16FindDuplicatesResponse\x12\x1e\n" +
-	"\x03job\x18\x01 \x01(\v2\f.omma.v1.JobR\x03job\"\x9f\x01\n" +
+	"\x03job\x18\x01 \x01(\v2\f.omma.v1.JobR\x03job\"\xc4\x01\n" +
 	"\x15ListDuplicatesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -1114,7 +1316,8 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.omma.v1.DuplicateKindR\x04kind\x12\x1b\n" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xa6\x01\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\x12#\n" +
+	"\rinclude_parts\x18\x05 \x01(\bR\fincludeParts\"\xa6\x01\n" +
 	"\x16ListDuplicatesResponse\x12/\n" +
 	"\x06groups\x18\x01 \x03(\v2\x17.omma.v1.DuplicateGroupR\x06groups\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x123\n" +
@@ -1166,7 +1369,21 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
 	"\n" +
 	"duplicates\x18\x02 \x03(\v2\x12.omma.v1.DuplicateR\n" +
-	"duplicates*\xed\x01\n" +
+	"duplicates*Y\n" +
+	"\aVerdict\x12\x17\n" +
+	"\x13VERDICT_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fVERDICT_KEEP\x10\x01\x12\x11\n" +
+	"\rVERDICT_SPARE\x10\x02\x12\x10\n" +
+	"\fVERDICT_LOOK\x10\x03*\x99\x01\n" +
+	"\x05Doubt\x12\x15\n" +
+	"\x11DOUBT_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fDOUBT_EDITED\x10\x01\x12\x12\n" +
+	"\x0eDOUBT_HAS_MORE\x10\x02\x12\x0e\n" +
+	"\n" +
+	"DOUBT_EVEN\x10\x03\x12\x15\n" +
+	"\x11DOUBT_FINE_DETAIL\x10\x04\x12\x13\n" +
+	"\x0fDOUBT_SAME_FILE\x10\x05\x12\x17\n" +
+	"\x13DOUBT_ONLY_ONE_LEFT\x10\x06*\x86\x03\n" +
 	"\n" +
 	"KeepReason\x12\x1b\n" +
 	"\x17KEEP_REASON_UNSPECIFIED\x10\x00\x12\x17\n" +
@@ -1176,7 +1393,13 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\x17KEEP_REASON_MORE_PIXELS\x10\x04\x12\x18\n" +
 	"\x14KEEP_REASON_HAS_DATE\x10\x05\x12\x1f\n" +
 	"\x1bKEEP_REASON_LESS_COMPRESSED\x10\x06\x12\x18\n" +
-	"\x14KEEP_REASON_FIRST_ID\x10\a*L\n" +
+	"\x14KEEP_REASON_FIRST_ID\x10\a\x12\x1c\n" +
+	"\x18KEEP_REASON_NOT_ENLARGED\x10\b\x12\x1f\n" +
+	"\x1bKEEP_REASON_NOT_SAVED_AGAIN\x10\t\x12\x1b\n" +
+	"\x17KEEP_REASON_NOT_DAMAGED\x10\n" +
+	"\x12\x1b\n" +
+	"\x17KEEP_REASON_NOT_MISSING\x10\v\x12\x1e\n" +
+	"\x1aKEEP_REASON_MORE_DESCRIBED\x10\f*L\n" +
 	"\bDecision\x12\x18\n" +
 	"\x14DECISION_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rDECISION_KEPT\x10\x01\x12\x13\n" +
@@ -1200,66 +1423,70 @@ func file_omma_v1_duplicate_service_proto_rawDescGZIP() []byte {
 	return file_omma_v1_duplicate_service_proto_rawDescData
 }
 
-var file_omma_v1_duplicate_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_omma_v1_duplicate_service_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
 var file_omma_v1_duplicate_service_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_omma_v1_duplicate_service_proto_goTypes = []any{
-	(KeepReason)(0),                    // 0: omma.v1.KeepReason
-	(Decision)(0),                      // 1: omma.v1.Decision
-	(*DuplicateGroup)(nil),             // 2: omma.v1.DuplicateGroup
-	(*DuplicateImage)(nil),             // 3: omma.v1.DuplicateImage
-	(*FindDuplicatesRequest)(nil),      // 4: omma.v1.FindDuplicatesRequest
-	(*FindDuplicatesResponse)(nil),     // 5: omma.v1.FindDuplicatesResponse
-	(*ListDuplicatesRequest)(nil),      // 6: omma.v1.ListDuplicatesRequest
-	(*ListDuplicatesResponse)(nil),     // 7: omma.v1.ListDuplicatesResponse
-	(*DuplicateKindCount)(nil),         // 8: omma.v1.DuplicateKindCount
-	(*DecideDuplicatesRequest)(nil),    // 9: omma.v1.DecideDuplicatesRequest
-	(*ImageIds)(nil),                   // 10: omma.v1.ImageIds
-	(*DecideDuplicatesResponse)(nil),   // 11: omma.v1.DecideDuplicatesResponse
-	(*SearchDuplicatesRequest)(nil),    // 12: omma.v1.SearchDuplicatesRequest
-	(*SearchDuplicatesResponse)(nil),   // 13: omma.v1.SearchDuplicatesResponse
-	(*CompareCollectionsRequest)(nil),  // 14: omma.v1.CompareCollectionsRequest
-	(*CompareCollectionsResponse)(nil), // 15: omma.v1.CompareCollectionsResponse
-	(*DuplicatesOfImage)(nil),          // 16: omma.v1.DuplicatesOfImage
-	nil,                                // 17: omma.v1.DuplicateImage.FileAttributesEntry
-	(*Relation)(nil),                   // 18: omma.v1.Relation
-	(*Job)(nil),                        // 19: omma.v1.Job
-	(DuplicateKind)(0),                 // 20: omma.v1.DuplicateKind
-	(*SessionToken)(nil),               // 21: omma.v1.SessionToken
-	(*Duplicate)(nil),                  // 22: omma.v1.Duplicate
-	(*AttributeValue)(nil),             // 23: omma.v1.AttributeValue
+	(Verdict)(0),                       // 0: omma.v1.Verdict
+	(Doubt)(0),                         // 1: omma.v1.Doubt
+	(KeepReason)(0),                    // 2: omma.v1.KeepReason
+	(Decision)(0),                      // 3: omma.v1.Decision
+	(*DuplicateGroup)(nil),             // 4: omma.v1.DuplicateGroup
+	(*DuplicateImage)(nil),             // 5: omma.v1.DuplicateImage
+	(*FindDuplicatesRequest)(nil),      // 6: omma.v1.FindDuplicatesRequest
+	(*FindDuplicatesResponse)(nil),     // 7: omma.v1.FindDuplicatesResponse
+	(*ListDuplicatesRequest)(nil),      // 8: omma.v1.ListDuplicatesRequest
+	(*ListDuplicatesResponse)(nil),     // 9: omma.v1.ListDuplicatesResponse
+	(*DuplicateKindCount)(nil),         // 10: omma.v1.DuplicateKindCount
+	(*DecideDuplicatesRequest)(nil),    // 11: omma.v1.DecideDuplicatesRequest
+	(*ImageIds)(nil),                   // 12: omma.v1.ImageIds
+	(*DecideDuplicatesResponse)(nil),   // 13: omma.v1.DecideDuplicatesResponse
+	(*SearchDuplicatesRequest)(nil),    // 14: omma.v1.SearchDuplicatesRequest
+	(*SearchDuplicatesResponse)(nil),   // 15: omma.v1.SearchDuplicatesResponse
+	(*CompareCollectionsRequest)(nil),  // 16: omma.v1.CompareCollectionsRequest
+	(*CompareCollectionsResponse)(nil), // 17: omma.v1.CompareCollectionsResponse
+	(*DuplicatesOfImage)(nil),          // 18: omma.v1.DuplicatesOfImage
+	nil,                                // 19: omma.v1.DuplicateImage.FileAttributesEntry
+	(*Relation)(nil),                   // 20: omma.v1.Relation
+	(*Job)(nil),                        // 21: omma.v1.Job
+	(DuplicateKind)(0),                 // 22: omma.v1.DuplicateKind
+	(*SessionToken)(nil),               // 23: omma.v1.SessionToken
+	(*Duplicate)(nil),                  // 24: omma.v1.Duplicate
+	(*AttributeValue)(nil),             // 25: omma.v1.AttributeValue
 }
 var file_omma_v1_duplicate_service_proto_depIdxs = []int32{
-	3,  // 0: omma.v1.DuplicateGroup.images:type_name -> omma.v1.DuplicateImage
-	18, // 1: omma.v1.DuplicateImage.relation:type_name -> omma.v1.Relation
-	0,  // 2: omma.v1.DuplicateImage.reason:type_name -> omma.v1.KeepReason
-	1,  // 3: omma.v1.DuplicateImage.decision:type_name -> omma.v1.Decision
-	17, // 4: omma.v1.DuplicateImage.file_attributes:type_name -> omma.v1.DuplicateImage.FileAttributesEntry
-	19, // 5: omma.v1.FindDuplicatesResponse.job:type_name -> omma.v1.Job
-	20, // 6: omma.v1.ListDuplicatesRequest.kind:type_name -> omma.v1.DuplicateKind
-	2,  // 7: omma.v1.ListDuplicatesResponse.groups:type_name -> omma.v1.DuplicateGroup
-	8,  // 8: omma.v1.ListDuplicatesResponse.counts:type_name -> omma.v1.DuplicateKindCount
-	20, // 9: omma.v1.DuplicateKindCount.kind:type_name -> omma.v1.DuplicateKind
-	10, // 10: omma.v1.DecideDuplicatesRequest.not_duplicates:type_name -> omma.v1.ImageIds
-	21, // 11: omma.v1.DecideDuplicatesResponse.session_token:type_name -> omma.v1.SessionToken
-	22, // 12: omma.v1.SearchDuplicatesResponse.duplicates:type_name -> omma.v1.Duplicate
-	16, // 13: omma.v1.CompareCollectionsResponse.images:type_name -> omma.v1.DuplicatesOfImage
-	22, // 14: omma.v1.DuplicatesOfImage.duplicates:type_name -> omma.v1.Duplicate
-	23, // 15: omma.v1.DuplicateImage.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	4,  // 16: omma.v1.DuplicateService.FindDuplicates:input_type -> omma.v1.FindDuplicatesRequest
-	6,  // 17: omma.v1.DuplicateService.ListDuplicates:input_type -> omma.v1.ListDuplicatesRequest
-	9,  // 18: omma.v1.DuplicateService.DecideDuplicates:input_type -> omma.v1.DecideDuplicatesRequest
-	12, // 19: omma.v1.DuplicateService.SearchDuplicates:input_type -> omma.v1.SearchDuplicatesRequest
-	14, // 20: omma.v1.DuplicateService.CompareCollections:input_type -> omma.v1.CompareCollectionsRequest
-	5,  // 21: omma.v1.DuplicateService.FindDuplicates:output_type -> omma.v1.FindDuplicatesResponse
-	7,  // 22: omma.v1.DuplicateService.ListDuplicates:output_type -> omma.v1.ListDuplicatesResponse
-	11, // 23: omma.v1.DuplicateService.DecideDuplicates:output_type -> omma.v1.DecideDuplicatesResponse
-	13, // 24: omma.v1.DuplicateService.SearchDuplicates:output_type -> omma.v1.SearchDuplicatesResponse
-	15, // 25: omma.v1.DuplicateService.CompareCollections:output_type -> omma.v1.CompareCollectionsResponse
-	21, // [21:26] is the sub-list for method output_type
-	16, // [16:21] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	5,  // 0: omma.v1.DuplicateGroup.images:type_name -> omma.v1.DuplicateImage
+	20, // 1: omma.v1.DuplicateImage.relation:type_name -> omma.v1.Relation
+	2,  // 2: omma.v1.DuplicateImage.reason:type_name -> omma.v1.KeepReason
+	3,  // 3: omma.v1.DuplicateImage.decision:type_name -> omma.v1.Decision
+	19, // 4: omma.v1.DuplicateImage.file_attributes:type_name -> omma.v1.DuplicateImage.FileAttributesEntry
+	0,  // 5: omma.v1.DuplicateImage.verdict:type_name -> omma.v1.Verdict
+	1,  // 6: omma.v1.DuplicateImage.doubt:type_name -> omma.v1.Doubt
+	21, // 7: omma.v1.FindDuplicatesResponse.job:type_name -> omma.v1.Job
+	22, // 8: omma.v1.ListDuplicatesRequest.kind:type_name -> omma.v1.DuplicateKind
+	4,  // 9: omma.v1.ListDuplicatesResponse.groups:type_name -> omma.v1.DuplicateGroup
+	10, // 10: omma.v1.ListDuplicatesResponse.counts:type_name -> omma.v1.DuplicateKindCount
+	22, // 11: omma.v1.DuplicateKindCount.kind:type_name -> omma.v1.DuplicateKind
+	12, // 12: omma.v1.DecideDuplicatesRequest.not_duplicates:type_name -> omma.v1.ImageIds
+	23, // 13: omma.v1.DecideDuplicatesResponse.session_token:type_name -> omma.v1.SessionToken
+	24, // 14: omma.v1.SearchDuplicatesResponse.duplicates:type_name -> omma.v1.Duplicate
+	18, // 15: omma.v1.CompareCollectionsResponse.images:type_name -> omma.v1.DuplicatesOfImage
+	24, // 16: omma.v1.DuplicatesOfImage.duplicates:type_name -> omma.v1.Duplicate
+	25, // 17: omma.v1.DuplicateImage.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	6,  // 18: omma.v1.DuplicateService.FindDuplicates:input_type -> omma.v1.FindDuplicatesRequest
+	8,  // 19: omma.v1.DuplicateService.ListDuplicates:input_type -> omma.v1.ListDuplicatesRequest
+	11, // 20: omma.v1.DuplicateService.DecideDuplicates:input_type -> omma.v1.DecideDuplicatesRequest
+	14, // 21: omma.v1.DuplicateService.SearchDuplicates:input_type -> omma.v1.SearchDuplicatesRequest
+	16, // 22: omma.v1.DuplicateService.CompareCollections:input_type -> omma.v1.CompareCollectionsRequest
+	7,  // 23: omma.v1.DuplicateService.FindDuplicates:output_type -> omma.v1.FindDuplicatesResponse
+	9,  // 24: omma.v1.DuplicateService.ListDuplicates:output_type -> omma.v1.ListDuplicatesResponse
+	13, // 25: omma.v1.DuplicateService.DecideDuplicates:output_type -> omma.v1.DecideDuplicatesResponse
+	15, // 26: omma.v1.DuplicateService.SearchDuplicates:output_type -> omma.v1.SearchDuplicatesResponse
+	17, // 27: omma.v1.DuplicateService.CompareCollections:output_type -> omma.v1.CompareCollectionsResponse
+	23, // [23:28] is the sub-list for method output_type
+	18, // [18:23] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_duplicate_service_proto_init() }
@@ -1275,7 +1502,7 @@ func file_omma_v1_duplicate_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_duplicate_service_proto_rawDesc), len(file_omma_v1_duplicate_service_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      4,
 			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -410,9 +410,10 @@ type Image struct {
 	Fields map[string]*AttributeValue `protobuf:"bytes,8,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The image lacks a field that is computed from its picture, and has no thumbnail to compute it from: put its picture again.
 	NeedsPicture bool `protobuf:"varint,9,opt,name=needs_picture,json=needsPicture,proto3" json:"needs_picture,omitempty"`
-	// What its file knows, as far as it does: taken, year, camera, width, height, format, bytes, keywords, rating, page and
-	// pages; of DICOM modality, body_part and series; place.latitude and place.longitude with Collection.keep_gps; and
-	// folder and boxes, if the sender has named them. Filters, counts and orders use each one that attributes does not have.
+	// What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
+	// quality, traits, title, caption, keywords, rating, has_place, page and pages; of DICOM modality, body_part and series;
+	// place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if the sender has
+	// named them. Filters, counts and orders use each one that attributes does not have.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,10,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// What the image passes on if it is renamed, for NewImage.carry_over. Opaque. Only returned on request, and empty if there
 	// is nothing.

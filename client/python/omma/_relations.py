@@ -98,17 +98,24 @@ class DuplicateImage:
     relation: Relation | None
     """How it relates to the representative. None for the representative."""
     keep: bool
-    """Whether to keep it: by the decisions, or else as Omma proposes. Other shots, and pictures that contain the
-    representative, are kept unless they are hidden."""
+    """False if it is spare, or if somebody has hidden it."""
     reason: str | None
-    """If it is not kept, why the kept one is preferred: `decided`, `not_cropped`, `not_edited`, `more_pixels`, `has_date`,
-    `less_compressed`, or `first_id` if they are equally good."""
+    """Why the image `kept_id` is preferred, if the evidence says so: `more_pixels`, `less_compressed`, `not_saved_again`,
+    `has_date`, `first_id` if they are equally good, and others."""
     decision: Literal["kept", "hidden"] | None
     """What somebody has decided."""
     identical_to: str | None = None
     """Another image of the group, but not the representative, with the same bytes. The kind is then `identical`."""
     file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
-    """Those of `width`, `height`, `bytes`, `format`, `taken`, `camera` and `folder` that its file knows."""
+    """Those of `width`, `height`, `bytes`, `format`, `page`, `taken`, `camera` and `folder` that its file knows."""
+    verdict: Literal["keep", "spare", "look"] = "keep"
+    """`spare`: nothing is lost with it. `look`: it is a copy, but something may be."""
+    kept_id: str | None = None
+    """The image that the verdict compares it with, which stays."""
+    doubt: str | None = None
+    """With `look`: `edited`, `has_more`, `even`, `fine_detail`, `same_file` or `only_one_left`."""
+    extras: tuple[str, ...] = ()
+    """With `has_more`: what the kept image lacks, such as `pixels` or `keywords`."""
 
     @property
     def kind(self) -> DuplicateKind | None:
@@ -125,6 +132,10 @@ class DuplicateImage:
             decision=_name(pb.Decision, "DECISION_", image.decision) if image.decision else None,
             identical_to=image.identical_to or None,
             file_attributes=attributes_from_proto(image.file_attributes),
+            verdict=_name(pb.Verdict, "VERDICT_", image.verdict),
+            kept_id=image.kept_id or None,
+            doubt=_name(pb.Doubt, "DOUBT_", image.doubt) if image.doubt else None,
+            extras=tuple(image.extras),
         )
 
 
@@ -144,8 +155,13 @@ class DuplicateGroup:
 
     @property
     def spare(self) -> list[str]:
-        """The ids of the others."""
-        return [image.id for image in self.images if not image.keep]
+        """The ids of the images with which nothing is lost. `omma duplicates free` moves their files away."""
+        return [image.id for image in self.images if image.verdict == "spare"]
+
+    @property
+    def to_look_at(self) -> list[str]:
+        """The ids of the copies that are not spare, such as edits."""
+        return [image.id for image in self.images if image.verdict == "look"]
 
     def to_pandas(self) -> pandas.DataFrame:
         """Returns a row for each image: see `Duplicates.to_pandas`."""
@@ -163,7 +179,7 @@ def groups_to_frame(groups: Iterable[DuplicateGroup]) -> pandas.DataFrame:
         own = {"group": group.id, **vars(image), "relation": None, "file_attributes": None}
         return {"": own | (vars(image.relation) if image.relation else {}), "file": image.file_attributes}
 
-    always = ["group", "id", "kind", "keep", "reason", "decision"]
+    always = ["group", "id", "kind", "keep", "reason", "decision", "verdict"]
     return to_frame((row(group, image) for group in groups for image in group.images), always)
 
 

@@ -60,7 +60,8 @@ def found(photos: omma.Collection, *, collapse_duplicates: bool = False, include
 
 def test_groups_are_found_and_listed(db: omma.Client, album: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_duplicates, "_PAGE_SIZE", 1)
-    assert groups(album) == {name[0]: ([name[0]], [name]) for name in ("a-again", "b-small", "c-crop")}
+    assert groups(album) == {"a": (["a"], ["a-again"]), "b": (["b"], ["b-small"]), "c": (["c", "c-crop"], [])}
+    assert [group.to_look_at for group in album.duplicates.groups()] == [[], [], ["c-crop"]]
     images = [image for group in album.duplicates.groups() for image in group.images]
     assert [(image.kind, image.reason, image.decision) for image in images[::2]] == [(None, None, None)] * 3
     expected = [("identical", "first_id"), ("same_picture", "more_pixels"), ("part_of", "not_cropped")]
@@ -82,13 +83,13 @@ def test_decisions_stay_until_they_are_reset(album: omma.Collection) -> None:
     proposed, duplicates = groups(album), album.duplicates
     duplicates.keep("b-small")
     duplicates.not_duplicates(["c", "c-crop"])
-    decided = {"a": proposed["a"], "b": (["b-small"], ["b"])}
+    decided = {"a": proposed["a"], "b": (["b", "b-small"], [])}
     assert groups(album) == decided
     duplicates.find()
     assert groups(album) == decided
     [group] = duplicates.groups("same_picture")
     assert {image.id: (image.reason, image.decision) for image in group.images} == {
-        "b": ("decided", None),
+        "b": (None, None),
         "b-small": (None, "kept"),
     }
     duplicates.reset("b-small", ["c", "c-crop"])

@@ -1,76 +1,87 @@
-//! Which of two copies is the better one, by what their files know.
+//! Which of two copies is the original, by the evidence in their files. `omma-forensics` says how that is measured.
+
+mod compression;
+mod detail;
+#[cfg(test)]
+mod tests;
 
 use omma_proto::v1::KeepReason;
-use omma_proto::v1::attribute_value::Kind;
 
-use crate::file_attributes::Attributes;
+use self::compression::Compression;
+use self::detail::Detail;
+use super::File;
+use crate::file_attributes::{Attributes, MISSING};
 
-/// What speaks for keeping an image. The greater one is better; earlier fields count first.
+/// What speaks for keeping an image. Its order is a rough one for sorting, in which the greater is better and earlier fields count
+/// first. [`Merits::reason_over`] weighs two.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Merits {
+    /// Its file is neither missing nor damaged.
+    pub is_sound: bool,
     /// It is no page or frame of a larger file.
     pub is_whole_file: bool,
     /// Width times height; 0 if unknown.
     pub pixels: u64,
-    /// Before the size, because a copy that was saved again often has more bytes, and no date.
-    pub has_date: bool,
-    /// Proportional to the size of a JPEG that looks as good.
-    weight: u64,
+    /// It knows when or with what it was taken.
+    pub has_camera_data: bool,
+    /// It does not name an editor.
+    pub is_untouched: bool,
+    /// It has an orientation, so it knows which way is up.
+    pub is_upright: bool,
+    compression: Compression,
+    detail: Detail,
 }
 
 impl Merits {
     /// The merits of the image `id` with these file attributes.
     pub fn of(id: &str, file: &Attributes) -> Self {
-        let kind = |name: &str| file.get(name).and_then(|value| value.kind.as_ref());
-        let number = |name| if let Some(Kind::IntegerValue(n)) = kind(name) { n.unsigned_abs() } else { 0 };
-        let factor = match kind("format") {
-            Some(Kind::StringValue(format)) if ["HEIC", "AVIF", "JPEG XL"].contains(&format.as_str()) => 5,
-            Some(Kind::StringValue(format)) if format == "WebP" => 3,
-            _ => 2,
-        };
+        let file = File(file);
+        let side = |name| file.integer(name).map_or(0, i64::unsigned_abs);
         Self {
+            is_sound: !file.flag(MISSING) && !file.has("damage"),
             // The id of a film's frame is a media fragment.
-            is_whole_file: !file.contains_key("pages") && !id.contains("#t="),
-            pixels: number("width").saturating_mul(number("height")),
-            has_date: file.contains_key("taken"),
-            weight: number("bytes").saturating_mul(factor),
+            is_whole_file: file.integer("page").is_none() && !id.contains("#t="),
+            pixels: side("width").saturating_mul(side("height")),
+            has_camera_data: file.has_date() || file.text("camera").is_some(),
+            is_untouched: !file.names_editor(),
+            is_upright: file.integer("evidence.upright").is_some(),
+            compression: Compression::of(file),
+            detail: Detail::of(file),
         }
     }
 
-    /// Why an image with these merits is preferred to one with the `other` ones, of the same picture.
-    pub fn reason_over(self, other: Self) -> KeepReason {
-        if self.pixels > other.pixels {
-            KeepReason::MorePixels
-        } else if self.has_date && !other.has_date {
-            KeepReason::HasDate
-        } else if self.weight > other.weight {
-            KeepReason::LessCompressed
+    /// Why this is the original, and `other` a copy that differs only in size and compression. `None` if the evidence is even, or
+    /// for the other.
+    pub fn reason_over(&self, other: &Self) -> Option<KeepReason> {
+        if self.is_sound != other.is_sound {
+            return self.is_sound.then_some(KeepReason::NotDamaged);
+        }
+        match self.evidence_over(other) {
+            // A thumbnail may have kept the camera's data that a large copy has lost.
+            Some(KeepReason::MorePixels) => Some(KeepReason::MorePixels),
+            _ if self.has_camera_data && !other.has_camera_data => {
+                let has_more =
+                    matches!(other.evidence_over(self), Some(KeepReason::MorePixels | KeepReason::LessCompressed));
+                (!has_more).then_some(KeepReason::HasDate)
+            }
+            reason => reason.filter(|_| self.has_camera_data == other.has_camera_data),
+        }
+    }
+
+    /// Whether the two have the same pixels.
+    pub fn is_as_good_as(&self, other: &Self) -> bool {
+        self.pixels == other.pixels && self.compression.has_pixels_of(&other.compression)
+    }
+
+    fn evidence_over(&self, other: &Self) -> Option<KeepReason> {
+        let scale = (self.pixels as f32 / other.pixels as f32).sqrt();
+        if self.pixels == other.pixels {
+            self.compression.reason_over(&other.compression, [self.has_camera_data, other.has_camera_data])
+        } else if scale > 1.0 {
+            let is_real = self.detail.is_real_beside(&other.detail, scale) == Some(true);
+            (is_real && self.compression.can_stand_for(&other.compression)).then_some(KeepReason::MorePixels)
         } else {
-            KeepReason::FirstId
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn the_reason_is_the_first_merit_that_differs() {
-        let of = |width: u32, format: &str, bytes: u32, taken: Option<u32>| {
-            let file = json!({ "width": width, "height": 10, "format": format, "bytes": bytes, "taken": taken });
-            Merits::of("a", &crate::file_attributes::from_json(file.as_object().unwrap()))
-        };
-        let jpeg = of(10, "JPEG", 100, None);
-        for (better, reason) in [
-            (of(11, "JPEG", 1, None), KeepReason::MorePixels),
-            (of(10, "JPEG", 1, Some(5)), KeepReason::HasDate),
-            (of(10, "HEIC", 50, None), KeepReason::LessCompressed),
-            (jpeg, KeepReason::FirstId),
-        ] {
-            assert_eq!((better >= jpeg, better.reason_over(jpeg)), (true, reason));
+            (other.detail.is_real_beside(&self.detail, 1.0 / scale) == Some(false)).then_some(KeepReason::NotEnlarged)
         }
     }
 }

@@ -1,8 +1,12 @@
 //! What coordinators and shard nodes share about duplicates. Pure.
 
+mod extras;
+mod file;
 mod merits;
 pub mod relation;
 pub mod stand_ins;
 pub mod state;
 
+pub use extras::{description_count, extras};
+pub use file::File;
 pub use merits::Merits;

@@ -1,6 +1,6 @@
 //! Relations between two pictures.
 
-use omma_proto::v1::{DuplicateKind, Relation};
+use omma_proto::v1::{Difference, DuplicateKind, Relation};
 
 /// The relation of two pictures with the same bytes.
 pub fn identical() -> Relation {
@@ -14,6 +14,19 @@ pub fn identical() -> Relation {
 /// Whether one of two pictures of this kind could do for both.
 pub fn is_copy(kind: DuplicateKind) -> bool {
     matches!(kind, DuplicateKind::Identical | DuplicateKind::SamePicture | DuplicateKind::PartOf)
+}
+
+/// Whether two pictures differ in nothing but size and compression.
+pub fn is_plain(relation: &Relation) -> bool {
+    // As a share of the sides; thumbnails are aligned no better.
+    const SLACK: f32 = 0.015;
+    let is_in_place =
+        relation.transform.iter().zip(identical().transform).all(|(own, plain)| (own - plain).abs() <= SLACK);
+    let is_unchanged = relation.differences().all(|difference| difference == Difference::Sharpness);
+    matches!(relation.kind(), DuplicateKind::Identical | DuplicateKind::SamePicture)
+        && is_in_place
+        && is_unchanged
+        && !(relation.is_edited || relation.other_is_edited)
 }
 
 /// Whether two pictures may be in one group. Other shots must show about the same view, as those of a burst do: two products

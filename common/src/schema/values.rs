@@ -44,6 +44,7 @@ pub fn whole_embedding(values: &Values, field: FieldId) -> Option<Vec<f32>> {
 /// The attributes that the caller has given, and those of the file.
 pub fn own_and_file(values: &Values) -> (Attributes, Attributes) {
     let [own, mut file] = [ATTRIBUTES, FILE].map(|field| attributes_value(values, field).attributes);
+    file.retain(|name, _| !file_attributes::is_evidence(name));
     if let Some(taken) = own.get(file_attributes::TAKEN) {
         file_attributes::set_year(&mut file, taken);
     }

@@ -50,6 +50,7 @@ const DUPLICATES: &[(&str, &str)] = sources![
     "duplicate_picture.js",
     "duplicate_cards.js",
     "duplicate_flip.js",
+    "duplicate_freeing.js",
     "duplicate_review.js",
     "duplicates.js",
 ];

@@ -9,17 +9,43 @@ use omma_proto::v1::Filter;
 
 use crate::router::GroupReader;
 use crate::scatter::vacancies::KnownVacancies;
+use crate::validate::filter::attributes;
+
+/// The attributes under which people file pictures.
+const FILING: [&str; 5] = ["folder", "keywords", "rating", "title", "caption"];
 
 /// Asks all groups, and remembers the result. With `allow_partial`, the images of those that do not answer stand in for none.
 pub(crate) async fn refresh(reader: GroupReader<'_>, allow_partial: bool) -> Result<Arc<KnownVacancies>, ApiError> {
-    let mut groups = Vec::new();
-    for (_, answer) in reader.all(&node::GetStandInsRequest::default(), allow_partial).await? {
-        groups.extend(answer.map(Some).or_else(|error| if allow_partial { Ok(None) } else { Err(error) })?);
-    }
+    let groups = ask(reader, None, allow_partial).await?;
     let digest = groups.iter().fold(0u64, |sum, group| sum.wrapping_add(group.digest));
     let known = Arc::new(KnownVacancies { digest, vacancies: Vacancies::of(groups.iter()) });
     reader.context.coordinator.vacancies.set(reader.collection.entry.uid, Arc::clone(&known));
     Ok(known)
+}
+
+async fn ask(
+    reader: GroupReader<'_>,
+    filter: Option<Filter>,
+    allow_partial: bool,
+) -> Result<Vec<node::GetStandInsResponse>, ApiError> {
+    let mut groups = Vec::new();
+    for (_, answer) in reader.all(&node::GetStandInsRequest { filter, ..Default::default() }, allow_partial).await? {
+        groups.extend(answer.map(Some).or_else(|error| if allow_partial { Ok(None) } else { Err(error) })?);
+    }
+    Ok(groups)
+}
+
+/// For a search by what people have filed pictures under: the pictures that have no stand-in within its filter. Else an album would
+/// lose a photo whose kept copy lies elsewhere. `None` for other searches, and if there are none.
+pub(crate) async fn within(
+    reader: GroupReader<'_>,
+    filter: Option<&Filter>,
+    allow_partial: bool,
+) -> Result<Option<Vacancies>, ApiError> {
+    let is_by_filing = |filter: &&Filter| attributes(filter, false).iter().any(|name| FILING.contains(&name.as_str()));
+    let Some(filter) = filter.filter(is_by_filing).filter(|filter| !asks_for_hidden(filter)) else { return Ok(None) };
+    let vacancies = Vacancies::of(ask(reader, Some(filter.clone()), allow_partial).await?.iter());
+    Ok(Some(vacancies).filter(|vacancies| *vacancies != Vacancies::default()))
 }
 
 /// `filter`, with its conditions on being hidden holding only for images that are.

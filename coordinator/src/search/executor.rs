@@ -105,6 +105,16 @@ pub(crate) async fn execute(
             (rankings, report) = Box::pin(retrieve(reader, plans, options, &now.vacancies)).await?;
         }
     }
+    for (plan, ranking) in plans.iter().zip(&mut rankings).filter(|(plan, _)| report.has_hidden && !plan.include_hidden)
+    {
+        let asking = GroupReader { context: &for_groups(reader, options), ..reader };
+        if let Some(within) =
+            Box::pin(hidden::within(asking, plan.query.filter.as_ref(), options.allow_partial)).await?
+        {
+            let again = Box::pin(retrieve(reader, std::slice::from_ref(plan), options, &within)).await?.0;
+            again.into_iter().for_each(|found| *ranking = found);
+        }
+    }
     let staged =
         Vec::from_iter(plans.iter().zip(&mut rankings).map(|(plan, ranking)| run_stages(reader, plan, ranking)));
     futures::stream::iter(staged).buffer_unordered(STAGED_AT_ONCE).try_collect::<()>().await?;

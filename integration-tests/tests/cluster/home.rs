@@ -65,11 +65,17 @@ impl Home {
         Ok(Omma::connect(&self.endpoint).await?)
     }
 
-    fn environment(&self) -> [(String, String); 3] {
+    pub(crate) fn environment(&self) -> [(String, String); 4] {
         let cache = self.folder.join("cache").display().to_string();
+        let data = self.folder.join("shared").display().to_string();
         // Nothing answers there, so a command that wants to download fails.
-        [("OMMA_ENDPOINT", self.endpoint.as_str()), ("OMMA_CACHE", &cache), ("HF_ENDPOINT", "http://127.0.0.1:1")]
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        [
+            ("OMMA_ENDPOINT", self.endpoint.as_str()),
+            ("OMMA_CACHE", &cache),
+            ("XDG_DATA_HOME", &data),
+            ("HF_ENDPOINT", "http://127.0.0.1:1"),
+        ]
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
     }
 
     /// Whether the command succeeded, its output, and its messages.

@@ -52,7 +52,8 @@ fn encoder_works(spans: &[Span], rpc: &Span) -> Result<()> {
         child(spans, encode, SHARD, step)?;
     }
     // The model runs on the middle of the picture, and on all of it.
-    let count = |step| children(spans, encode, step).into_iter().filter(|run| within(run, encode, SHARD).is_ok()).count();
+    let count =
+        |step| children(spans, encode, step).into_iter().filter(|run| within(run, encode, SHARD).is_ok()).count();
     for step in ["inference queue", "inference"] {
         let runs = count(step) + count("inference on another node");
         ensure!(runs == 2, "{runs} children {step:?} of \"encode\"");

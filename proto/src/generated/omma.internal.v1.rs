@@ -3222,6 +3222,9 @@ pub struct Membership {
     /// The first bytes of the image's own Match.identity. Hidden images refer to it, so that it may get another id. Not 0.
     #[prost(sfixed64, tag = "6")]
     pub picture: i64,
+    /// The best few other pictures of the group that differ from it in nothing but size and compression.
+    #[prost(sfixed64, repeated, tag = "7")]
+    pub plain_copies: ::prost::alloc::vec::Vec<i64>,
 }
 impl ::prost::Name for Membership {
     const NAME: &'static str = "Membership";
@@ -7608,6 +7611,9 @@ pub struct GetStandInsRequest {
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
     #[prost(fixed64, tag = "5")]
     pub client: u64,
+    /// Only the images that satisfy it count.
+    #[prost(message, optional, tag = "6")]
+    pub filter: ::core::option::Option<super::super::v1::Filter>,
 }
 impl ::prost::Name for GetStandInsRequest {
     const NAME: &'static str = "GetStandInsRequest";

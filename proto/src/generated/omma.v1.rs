@@ -143,9 +143,10 @@ pub struct Image {
     #[prost(bool, tag = "9")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub needs_picture: bool,
-    /// What its file knows, as far as it does: taken, year, camera, width, height, format, bytes, keywords, rating, page and
-    /// pages; of DICOM modality, body_part and series; place.latitude and place.longitude with Collection.keep_gps; and
-    /// folder and boxes, if the sender has named them. Filters, counts and orders use each one that attributes does not have.
+    /// What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
+    /// quality, traits, title, caption, keywords, rating, has_place, page and pages; of DICOM modality, body_part and series;
+    /// place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if the sender has
+    /// named them. Filters, counts and orders use each one that attributes does not have.
     #[prost(btree_map = "string, message", tag = "10")]
     pub file_attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -9631,18 +9632,17 @@ pub struct DuplicateImage {
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relation: ::core::option::Option<Relation>,
-    /// Whether to keep it: by the decisions, or else as Omma proposes. Other shots, pictures that contain the representative, and
-    /// pages or frames of larger files are kept unless they are hidden.
+    /// False if it is spare, or if somebody has hidden it.
     #[prost(bool, tag = "3")]
     pub keep: bool,
-    /// For an image that is not kept: why the kept one is preferred.
+    /// Why the image kept_id is preferred, if the evidence says so.
     #[prost(enumeration = "KeepReason", tag = "4")]
     #[serde(with = "crate::json::Named::<KeepReason>")]
     pub reason: i32,
     #[prost(enumeration = "Decision", tag = "5")]
     #[serde(with = "crate::json::Named::<Decision>")]
     pub decision: i32,
-    /// Those of width, height, bytes, format, pages, taken, camera and folder that its file knows.
+    /// Those of width, height, bytes, format, page, pages, taken, camera, folder and missing that its file knows.
     #[prost(btree_map = "string, message", tag = "6")]
     pub file_attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -9652,6 +9652,22 @@ pub struct DuplicateImage {
     /// and only its transform concerns the representative.
     #[prost(string, tag = "7")]
     pub identical_to: ::prost::alloc::string::String,
+    #[prost(enumeration = "Verdict", tag = "8")]
+    #[serde(with = "crate::json::Named::<Verdict>")]
+    pub verdict: i32,
+    /// The image that the verdict compares it with, which stays. Empty with KEEP.
+    #[prost(string, tag = "9")]
+    pub kept_id: ::prost::alloc::string::String,
+    /// With LOOK: why it is not spare.
+    #[prost(enumeration = "Doubt", tag = "10")]
+    #[serde(with = "crate::json::Named::<Doubt>")]
+    pub doubt: i32,
+    /// With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, animation, taken, keywords, or an attribute's name.
+    #[prost(string, repeated, tag = "11")]
+    pub extras: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// If it is hidden: the image that stands in for it.
+    #[prost(string, tag = "12")]
+    pub stand_in_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for DuplicateImage {
     const NAME: &'static str = "DuplicateImage";
@@ -9720,6 +9736,9 @@ pub struct ListDuplicatesRequest {
     /// next_page_token of the previous page. All other fields must be the same.
     #[prost(string, tag = "4")]
     pub page_token: ::prost::alloc::string::String,
+    /// Also the further frames and pages of identical files. Without it, the first one stands for its whole file.
+    #[prost(bool, tag = "5")]
+    pub include_parts: bool,
 }
 impl ::prost::Name for ListDuplicatesRequest {
     const NAME: &'static str = "ListDuplicatesRequest";
@@ -9790,7 +9809,8 @@ pub struct DecideDuplicatesRequest {
     #[serde(deserialize_with = "crate::json::list")]
     pub keep: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Leave these out of searches; they are still listed and counted. They must be in groups, and another image of each group
-    /// must be left to stand in for them. An image is only hidden while that one can be found.
+    /// must be left to stand in for them. An image is only hidden while that one can be found. A search by folder, keywords,
+    /// rating, title or caption finds a hidden image if that one does not satisfy the filter.
     #[prost(string, repeated, tag = "3")]
     #[serde(deserialize_with = "crate::json::list")]
     pub hide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -9976,7 +9996,95 @@ impl ::prost::Name for DuplicatesOfImage {
         "/omma.v1.DuplicatesOfImage".into()
     }
 }
-/// Why one image is preferred to another: the first of these that tells them apart.
+/// What Omma says of an image's file.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Verdict {
+    Unspecified = 0,
+    /// It is the best of its copies, it is no copy, or somebody has decided to keep it.
+    Keep = 1,
+    /// Nothing is lost with it: the kept image has all that it has.
+    Spare = 2,
+    /// Look for yourself. It is a copy, but something may be lost with it.
+    Look = 3,
+}
+impl Verdict {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "VERDICT_UNSPECIFIED",
+            Self::Keep => "VERDICT_KEEP",
+            Self::Spare => "VERDICT_SPARE",
+            Self::Look => "VERDICT_LOOK",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "VERDICT_UNSPECIFIED" => Some(Self::Unspecified),
+            "VERDICT_KEEP" => Some(Self::Keep),
+            "VERDICT_SPARE" => Some(Self::Spare),
+            "VERDICT_LOOK" => Some(Self::Look),
+            _ => None,
+        }
+    }
+}
+/// Why a copy is not spare.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Doubt {
+    Unspecified = 0,
+    /// One of the two is cropped, turned or otherwise changed, or has been through an editor.
+    Edited = 1,
+    /// See DuplicateImage.extras.
+    HasMore = 2,
+    /// The evidence does not say which of the two is the original.
+    Even = 3,
+    /// It is a page of text or a medical picture, whose small differences thumbnails do not show.
+    FineDetail = 4,
+    /// It is a link, or one of several names of one file.
+    SameFile = 5,
+    /// The files of the better copies are missing or damaged, or their images are hidden.
+    OnlyOneLeft = 6,
+}
+impl Doubt {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "DOUBT_UNSPECIFIED",
+            Self::Edited => "DOUBT_EDITED",
+            Self::HasMore => "DOUBT_HAS_MORE",
+            Self::Even => "DOUBT_EVEN",
+            Self::FineDetail => "DOUBT_FINE_DETAIL",
+            Self::SameFile => "DOUBT_SAME_FILE",
+            Self::OnlyOneLeft => "DOUBT_ONLY_ONE_LEFT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "DOUBT_UNSPECIFIED" => Some(Self::Unspecified),
+            "DOUBT_EDITED" => Some(Self::Edited),
+            "DOUBT_HAS_MORE" => Some(Self::HasMore),
+            "DOUBT_EVEN" => Some(Self::Even),
+            "DOUBT_FINE_DETAIL" => Some(Self::FineDetail),
+            "DOUBT_SAME_FILE" => Some(Self::SameFile),
+            "DOUBT_ONLY_ONE_LEFT" => Some(Self::OnlyOneLeft),
+            _ => None,
+        }
+    }
+}
+/// Why one image is preferred to another.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -9989,11 +10097,20 @@ pub enum KeepReason {
     /// See Relation.is_edited.
     NotEdited = 3,
     MorePixels = 4,
-    /// Its file knows when it was taken.
+    /// Its file knows when it was taken, or with which camera.
     HasDate = 5,
     LessCompressed = 6,
     /// They are equally good, and its id is shorter or comes first.
     FirstId = 7,
+    /// The other one has more pixels, but less detail.
+    NotEnlarged = 8,
+    /// The other one has the traces of its compression.
+    NotSavedAgain = 9,
+    NotDamaged = 10,
+    /// The other one's file is missing.
+    NotMissing = 11,
+    /// It has keywords, a caption, a rating or a place that the other one lacks.
+    MoreDescribed = 12,
 }
 impl KeepReason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -10010,6 +10127,11 @@ impl KeepReason {
             Self::HasDate => "KEEP_REASON_HAS_DATE",
             Self::LessCompressed => "KEEP_REASON_LESS_COMPRESSED",
             Self::FirstId => "KEEP_REASON_FIRST_ID",
+            Self::NotEnlarged => "KEEP_REASON_NOT_ENLARGED",
+            Self::NotSavedAgain => "KEEP_REASON_NOT_SAVED_AGAIN",
+            Self::NotDamaged => "KEEP_REASON_NOT_DAMAGED",
+            Self::NotMissing => "KEEP_REASON_NOT_MISSING",
+            Self::MoreDescribed => "KEEP_REASON_MORE_DESCRIBED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -10023,6 +10145,11 @@ impl KeepReason {
             "KEEP_REASON_HAS_DATE" => Some(Self::HasDate),
             "KEEP_REASON_LESS_COMPRESSED" => Some(Self::LessCompressed),
             "KEEP_REASON_FIRST_ID" => Some(Self::FirstId),
+            "KEEP_REASON_NOT_ENLARGED" => Some(Self::NotEnlarged),
+            "KEEP_REASON_NOT_SAVED_AGAIN" => Some(Self::NotSavedAgain),
+            "KEEP_REASON_NOT_DAMAGED" => Some(Self::NotDamaged),
+            "KEEP_REASON_NOT_MISSING" => Some(Self::NotMissing),
+            "KEEP_REASON_MORE_DESCRIBED" => Some(Self::MoreDescribed),
             _ => None,
         }
     }

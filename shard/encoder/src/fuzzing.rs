@@ -12,7 +12,7 @@ use super::model::{Model, ModelSource};
 const MAX_PIXELS: u64 = 1 << 18;
 
 fn decode(bytes: &[u8], needed: u32) -> Option<Picture> {
-    Decode { max_pixels: MAX_PIXELS, needed, page: 0, reserve: &mut |_| Ok(()) }.run(bytes).ok()
+    Decode { max_pixels: MAX_PIXELS, needed, page: 0, reserve: &mut |_| Ok(()) }.examine(bytes).ok()
 }
 
 /// Decodes and preprocesses `bytes` for the built-in model. The input for the model must be finite.

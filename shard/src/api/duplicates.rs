@@ -77,11 +77,11 @@ impl ShardApi {
         request: GetStandInsRequest,
         deadline: Deadline,
     ) -> BudgetedResult<GetStandInsResponse> {
-        let GetStandInsRequest { header, consistency, min_applied_index, slots, client } = request;
+        let GetStandInsRequest { header, consistency, min_applied_index, slots, client, filter } = request;
         let read = self.begin_read(header, Some(barrier(consistency, min_applied_index)), client, deadline).await?;
         blocking(move || {
-            let found =
-                stand_ins::of_group(&read.state, &read.header, Some(&slot_set(&slots))).map_err(|e| read.error(e))?;
+            let found = stand_ins::of_group(&read.state, &read.header, Some(&slot_set(&slots)), filter)
+                .map_err(|e| read.error(e))?;
             let mut budget = ResponseBudget::new(&read.node, client);
             budget.take(&found)?;
             Ok(budget.attach_to(found))

@@ -16,6 +16,8 @@ pub(crate) const OLDEST: u32 = 9;
 pub(crate) const NEWEST: u32 = PARTIAL_DELETES;
 /// From this level on, a delete may be applied in several commands.
 pub(crate) const PARTIAL_DELETES: u32 = 11;
+/// From this level on, updates of file attributes weigh the sources of times, and remove flags.
+pub(crate) const WEIGHED_FILE_ATTRIBUTES: u32 = 11;
 
 /// Raises the level to `to`, and returns whether anything changed. It is never lowered.
 pub(super) fn raise(metadata: &mut Metadata, to: u32) -> bool {

@@ -80,7 +80,7 @@ pub(crate) struct CreateArgs {
     #[arg(long)]
     without_thumbnails: bool,
     /// Keep where pictures were taken, for filters such as "place within 5 km of (48.14, 11.58)".
-    #[arg(long)]
+    #[arg(long, alias = "keep-places")]
     keep_gps: bool,
     #[arg(long, value_name = "WHEN", default_value = "off", help = regions::HELP, conflicts_with = "vector_space")]
     regions: Regions,

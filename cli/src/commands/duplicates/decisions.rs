@@ -1,7 +1,7 @@
 //! Stores decisions about duplicates.
 
 use clap::Args;
-use omma_client::proto::{DecideDuplicatesRequest, Decision, DuplicateGroup, DuplicateImage, Image, ImageIds};
+use omma_client::proto::{DecideDuplicatesRequest, Decision, DuplicateGroup, DuplicateImage, Image, ImageIds, Verdict};
 use omma_client::{ListOptions, Omma, filter};
 use omma_common::duplicates::relation::is_copy;
 use omma_common::duplicates::state::STAND_IN;
@@ -29,10 +29,10 @@ pub(super) struct Chosen {
     /// Ids of the images.
     #[arg(group = "chosen")]
     ids: Vec<String>,
-    /// All images of this kind that are not kept. Of other shots, that leaves the first of each group.
+    /// All images of this kind, spare or not. Of each group, the best one is left.
     #[arg(long, group = "chosen")]
     kind: Option<Kind>,
-    /// All images that are not kept.
+    /// All spare copies.
     #[arg(long, group = "chosen")]
     all: bool,
     #[command(flatten)]
@@ -107,6 +107,9 @@ fn is_meant(image: &DuplicateImage, group: &DuplicateGroup, kind: Option<Kind>, 
         && match image.decision() {
             Decision::Hidden => !hides,
             Decision::Kept => false,
-            Decision::Unspecified => hides && (!image.keep || kind == Some(Kind::AnotherShot)),
+            Decision::Unspecified if kind.is_some() => {
+                hides && (image.verdict() != Verdict::Keep || kind == Some(Kind::AnotherShot))
+            }
+            Decision::Unspecified => hides && image.verdict() == Verdict::Spare,
         }
 }

@@ -1,7 +1,8 @@
-//! `omma duplicates`: finds and lists `groups`, stores `decisions`, and finds `copies` in another collection.
+//! `omma duplicates`: finds and lists `groups`, stores `decisions`, can `free` the disk, and finds `copies` in another collection.
 
 mod copies;
 mod decisions;
+mod free;
 mod groups;
 mod words;
 
@@ -33,6 +34,8 @@ pub(crate) struct DuplicatesArgs {
 enum DuplicatesCommand {
     /// List the groups of the latest run, without looking again
     List(ListArgs),
+    /// Move the files of spare copies to the trash, after checking each one; --undo brings them back
+    Free(free::FreeArgs),
     /// Keep these images rather than those that Omma proposes
     Keep(decisions::Ids),
     /// Leave duplicates out of searches; `unhide` undoes it
@@ -106,6 +109,7 @@ pub(crate) async fn run(context: &Context, args: DuplicatesArgs) -> Result<(), C
             groups::list(context, omma, &args.list).await
         }
         (Some(DuplicatesCommand::List(list)), _) => groups::list(context, omma, &list).await,
+        (Some(DuplicatesCommand::Free(args)), _) => free::run(context, omma, args).await,
         (Some(DuplicatesCommand::Keep(ids)), _) => decisions::keep(context, omma, ids).await,
         (Some(DuplicatesCommand::Hide(chosen)), _) => decisions::set_hidden(context, omma, chosen, true).await,
         (Some(DuplicatesCommand::Unhide(chosen)), _) => decisions::set_hidden(context, omma, chosen, false).await,

@@ -1,6 +1,6 @@
 //! Relations and reasons in words.
 
-use omma_client::proto::{BoundingBox, DuplicateKind, Relation};
+use omma_client::proto::{BoundingBox, Doubt, DuplicateImage, DuplicateKind, KeepReason, Relation};
 use serde::Serialize;
 
 use crate::json;
@@ -20,6 +20,40 @@ pub(super) fn describe(relation: &Relation) -> String {
     };
     let differences: Vec<_> = relation.differences().map(plain).collect();
     if differences.is_empty() { kind } else { format!("{kind} ({})", differences.join(", ")) }
+}
+
+/// Why an image is spare, or needs a look.
+pub(super) fn why(image: &DuplicateImage) -> String {
+    let words = match (image.doubt(), image.reason()) {
+        (Doubt::HasMore, KeepReason::NotEnlarged) => "it has more pixels, but seems to be enlarged",
+        (Doubt::HasMore, _) if image.extras == ["pixels"] => "it has more pixels, which may be real",
+        (Doubt::HasMore, _) => {
+            return format!(
+                "the kept one lacks its {}",
+                image.extras.join(", ").replace('_', " ").replace("taken", "date")
+            );
+        }
+        (Doubt::Edited, KeepReason::NotDamaged) => "it is damaged",
+        (Doubt::Edited, KeepReason::NotCropped) => "it is cropped",
+        (Doubt::Edited, KeepReason::NotEdited) => "it is edited",
+        (Doubt::Edited, _) => "one of the two is edited",
+        (Doubt::Even, _) => "either may be the original",
+        (Doubt::FineDetail, _) => "small print or detail may differ",
+        (Doubt::SameFile, _) => "it is a link, or has another name",
+        (Doubt::OnlyOneLeft, _) => "no sound copy is left to stay for it",
+        (_, KeepReason::Unspecified | KeepReason::NotCropped | KeepReason::NotEdited) => "",
+        (_, KeepReason::Decided) => "another one was chosen",
+        (_, KeepReason::MorePixels) => "the kept one has more pixels",
+        (_, KeepReason::HasDate) => "the kept one has the camera's data",
+        (_, KeepReason::LessCompressed) => "the kept one is less compressed",
+        (_, KeepReason::FirstId) => "the kept one is as good",
+        (_, KeepReason::NotEnlarged) => "it is enlarged",
+        (_, KeepReason::NotSavedAgain) => "it was saved again",
+        (_, KeepReason::NotDamaged) => "it is damaged or missing",
+        (_, KeepReason::NotMissing) => "its file is missing",
+        (_, KeepReason::MoreDescribed) => "the kept one is better described",
+    };
+    words.to_owned()
 }
 
 /// The cells of CSV: the kind, whether the image is the whole, the box, and the differences.

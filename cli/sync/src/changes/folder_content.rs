@@ -5,7 +5,8 @@ use std::collections::HashSet;
 use crate::ids::{digest_prefix, file_of};
 use crate::record::index_record::IndexRecord;
 use crate::sources::left_out::LeftOutReason;
-use crate::sources::picture_file::{Listing, Stamp};
+use crate::sources::picture_file::Listing;
+use crate::sources::stamp::Stamp;
 
 /// Files that are in a folder now.
 #[derive(Debug, Default)]

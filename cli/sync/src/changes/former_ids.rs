@@ -9,7 +9,8 @@ use super::folder_content::FolderContent;
 use crate::ids::file_of;
 use crate::record::index_record::IndexRecord;
 use crate::record::indexed_file::IndexedFile;
-use crate::sources::picture_file::{PictureFile, Stamp};
+use crate::sources::picture_file::PictureFile;
+use crate::sources::stamp::Stamp;
 
 /// Most files that are read to find out whether one picture has moved.
 const MAX_SUSPECTS: usize = 8;

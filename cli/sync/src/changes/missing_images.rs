@@ -4,8 +4,10 @@ use std::collections::{HashMap, HashSet};
 
 use clap::ValueEnum;
 use omma_cli_common::text::count;
-use omma_client::proto::Image;
+use omma_client::attributes::boolean;
+use omma_client::proto::{AttributeUpdate, Image};
 use omma_client::{ClientError, ListOptions, Omma, ReadOptions};
+use omma_common::file_attributes::MISSING;
 use omma_common::limits::MAX_IDS;
 
 use super::folder_content::FolderContent;
@@ -37,10 +39,10 @@ pub(crate) async fn find(
     let mut missing: Vec<String> = record.indexed.keys().filter(|id| content.is_missing(id)).cloned().collect();
     missing.sort_unstable();
     let unexpired: Vec<String> = missing.iter().filter(|id| !record.has_expired(id)).cloned().collect();
-    let (etags, with_attributes) = look_up(omma, collection, record, &unexpired).await?;
+    let Stored { etags, with_attributes, unmarked } = look_up(omma, collection, record, &unexpired).await?;
     let copies = record.indexed.iter().filter(|(id, file)| content.has(id) && with_attributes.contains(&file.digest));
     let copies: Vec<String> = copies.map(|(id, _)| id.clone()).collect();
-    let (_, passed_on) = look_up(omma, collection, record, &copies).await?;
+    let passed_on = look_up(omma, collection, record, &copies).await?.with_attributes;
     let there = record.indexed.iter().filter(|(id, _)| content.has(id));
     let there: HashSet<_> = there.map(|(_, indexed)| indexed.digest).collect();
     let (is_unstored, mut images, mut lost) = (content.unstored(record), MissingImages::default(), HashSet::new());
@@ -74,27 +76,55 @@ pub(crate) async fn find(
             }
         }
     }
-    Ok(MissingImages { lost: lost.len(), etags, ..images })
+    Ok(MissingImages { lost: lost.len(), etags, unmarked, ..images })
 }
 
-/// Looks up those of `ids` that still have the record's picture. Returns their etags by id, and the digests of those that
-/// have attributes.
-async fn look_up(
-    omma: &Omma,
-    collection: &str,
-    record: &IndexRecord,
-    ids: &[String],
-) -> Result<(HashMap<String, String>, HashSet<blake3::Hash>), ClientError> {
-    let (mut etags, mut with_attributes) = (HashMap::new(), HashSet::new());
+/// Images that still have the record's picture.
+#[derive(Default)]
+struct Stored {
+    etags: HashMap<String, String>,
+    /// The digests of those that have attributes.
+    with_attributes: HashSet<blake3::Hash>,
+    /// The ids of those that do not say that their files are missing.
+    unmarked: HashSet<String>,
+}
+
+async fn look_up(omma: &Omma, collection: &str, record: &IndexRecord, ids: &[String]) -> Result<Stored, ClientError> {
+    let mut found = Stored::default();
     for ids in ids.chunks(LOOKUP_IMAGES) {
         let stored = omma.batch_get_images(collection, ids.to_vec(), &ReadOptions::default()).await?;
         for image in stored.into_iter().filter(|image| record.has_digest(&image.id, &image.content_digest)) {
             let file = record.indexed.get(&image.id).filter(|_| !image.attributes.is_empty());
-            with_attributes.extend(file.map(|file| file.digest));
-            etags.insert(image.id, image.etag);
+            found.with_attributes.extend(file.map(|file| file.digest));
+            found.unmarked.extend((!image.file_attributes.contains_key(MISSING)).then(|| image.id.clone()));
+            found.etags.insert(image.id, image.etag);
         }
     }
-    Ok((etags, with_attributes))
+    Ok(found)
+}
+
+/// Tells the collection which of the images that stay have lost their files, so that no copy is called spare beside one of them.
+pub(crate) async fn mark(
+    omma: &Omma,
+    collection: &str,
+    record: &mut IndexRecord,
+    images: &MissingImages,
+) -> Result<(), ClientError> {
+    let doubtful = images.kept.iter().filter(|(doubt, _)| **doubt != Doubt::OtherFolder).flat_map(|(_, ids)| ids);
+    let is_due = |id: &&String| images.unmarked.contains(*id) && record.indexed.contains_key(*id);
+    let ids = Vec::from_iter(images.ids.iter().chain(doubtful).filter(is_due));
+    for ids in ids.chunks(LOOKUP_IMAGES) {
+        // A file that returns must take the mark back.
+        ids.iter().for_each(|id| record.read_again(id));
+        let update = |id: &&String| AttributeUpdate {
+            id: (*id).clone(),
+            if_match: images.etags.get(*id).cloned().unwrap_or_default(),
+            file_attributes: [(MISSING.to_owned(), boolean(true))].into(),
+            ..AttributeUpdate::default()
+        };
+        omma.update_attributes(collection, ids.iter().map(update).collect()).await?;
+    }
+    Ok(())
 }
 
 /// Deletes what `prune` allows, and returns the number of images.

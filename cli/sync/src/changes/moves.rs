@@ -5,7 +5,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::sources::picture_file::Stamp;
+use crate::sources::stamp::Stamp;
 
 /// Files by id.
 type Files = HashMap<String, Stamp>;

@@ -3,12 +3,20 @@
 //! This only takes a sample, so that the user can choose a prefix before anything is sent. The run itself checks each
 //! image before it replaces it.
 
+use std::path::Path;
+
+use omma_client::proto::Collection;
 use omma_client::{ClientError, Omma, ReadOptions};
 
+use crate::error::{SyncError, blocking};
 use crate::lookup::{LOOKUP_IMAGES, by_id, waits_for_first_picture};
+use crate::observer::Observer;
+use crate::record::record_folder::indexed_folders;
 use crate::sources::origin::Origin;
 use crate::sources::picture::Limits;
 use crate::sources::picture_file::PictureFile;
+use crate::sources::source::Source;
+use crate::sources::stamp::identity;
 
 /// Ids to look up, spread over the folder.
 const SAMPLE: usize = 1000;
@@ -38,6 +46,37 @@ pub(crate) async fn find_conflict(
         }
     }
     Ok(None)
+}
+
+/// Says so if another indexed folder has files under these names, as a library and its backup do. The collection would have only one
+/// of each two, and so no duplicates.
+pub(crate) async fn tell_of_twin(
+    collection: &Collection,
+    prefix: &str,
+    source: &Source,
+    files: &[PictureFile],
+    observer: &dyn Observer,
+) -> Result<(), SyncError> {
+    let Source::Folder(_) = source else { return Ok(()) };
+    let (made, start, sample) = (collection.clone(), prefix.to_owned(), Vec::from_iter(spread(files, SAMPLE).cloned()));
+    let look = move || {
+        let has_copy = |folder: &Path, file: &PictureFile| {
+            let other = folder.join(&file.name).metadata();
+            other.is_ok_and(|other| other.len() == file.stamp.bytes && Some(identity(&other)) != file.identity)
+        };
+        let mut folders = indexed_folders(&made).into_iter();
+        folders.find(|(prefix, folder)| *prefix == start && sample.iter().any(|file| has_copy(folder, file)))
+    };
+    if let Some((_, twin)) = blocking("looking for earlier runs", look).await? {
+        let own = source.folder().unwrap_or_default();
+        observer.note(&format!(
+            "another folder, {}, has files with the same ids, so that both share one image. To find them as duplicates, index this \
+             one with \"--prefix {}/\"",
+            twin.display(),
+            own.file_name().unwrap_or_default().display()
+        ));
+    }
+    Ok(())
 }
 
 /// At most `most` items, at equal distances.

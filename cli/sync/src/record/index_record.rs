@@ -24,7 +24,8 @@ use super::record_folder::{images_of_others, lock_beside, record_file, replace, 
 use crate::ids::{container_of, file_of};
 use crate::lookup::{LOOKUP_IMAGES, by_id};
 use crate::observer::Observer;
-use crate::sources::picture_file::{PictureFile, Stamp, nanos};
+use crate::sources::picture_file::PictureFile;
+use crate::sources::stamp::{Stamp, nanos};
 use crate::tally::Tally;
 
 /// First line of the file; another version is ignored. The version must also change with the way pictures are scaled
@@ -214,9 +215,15 @@ impl IndexRecord {
         }
     }
 
-    /// The numbers of files, and of leftovers among them. A run that stores nothing changes no more than these.
-    pub(crate) fn counts(&self) -> (usize, usize) {
-        (self.indexed.len(), self.indexed.values().filter(|file| file.is_leftover).count())
+    /// The numbers of files, of leftovers, and of those to read again. A run that stores nothing changes no more than these.
+    pub(crate) fn counts(&self) -> [usize; 3] {
+        let count = |is_so: fn(&&IndexedFile) -> bool| self.indexed.values().filter(is_so).count();
+        [self.indexed.len(), count(|file| file.is_leftover), count(|file| file.is_recent)]
+    }
+
+    /// Makes the next run read a file, whatever its stamp says.
+    pub(crate) fn read_again(&mut self, id: &str) {
+        self.update(id, |file| file.is_recent = true);
     }
 
     /// Takes over what a run has found out.
@@ -227,9 +234,8 @@ impl IndexRecord {
         self.journal.unanswered.extend(tally.unanswered.drain().map(|(id, file)| (id, file.seen(now))));
         let decoded = tally.containers.iter().filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.parts))));
         self.containers.extend(decoded);
-        // The next run tries them again, whatever their stamps say.
         for failure in &tally.failures {
-            self.update(&failure.id, |file| file.is_recent = true);
+            self.read_again(&failure.id);
             self.containers.remove(file_of(&failure.id));
         }
     }

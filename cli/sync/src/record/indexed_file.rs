@@ -1,6 +1,6 @@
 //! An indexed file, and its line in the record.
 
-use crate::sources::picture_file::Stamp;
+use crate::sources::stamp::Stamp;
 
 /// Nanoseconds. A file that was changed this shortly before it was read may change again and keep its time.
 const SETTLED: u64 = 2_000_000_000;

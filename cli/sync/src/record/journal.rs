@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use prost::Message;
 
 use super::indexed_file::IndexedFile;
-use crate::sources::picture_file::Stamp;
+use crate::sources::stamp::Stamp;
 
 /// Beginning of the line of a replaced image.
 const REPLACED: &str = "replaced ";

@@ -10,12 +10,13 @@ use omma_client::proto::Collection;
 use super::index_record::{FOLDER, IndexRecord, PREFIX, has_checksum};
 use super::indexed_file::IndexedFile;
 use crate::ids::{container_of, id_of};
-use crate::sources::picture_file::{Stamp, real_parent};
+use crate::sources::picture_file::real_parent;
 use crate::sources::source::Source;
+use crate::sources::stamp::Stamp;
 
 /// The folder with the records of a collection; `None` without a cache folder. A collection that was deleted and
 /// created again has another one, and so has one of another cluster.
-fn records_folder(collection: &Collection) -> Option<PathBuf> {
+pub(crate) fn records_folder(collection: &Collection) -> Option<PathBuf> {
     let created = collection.create_time.unwrap_or_default();
     let made = format!("{}\n{}\n{}.{}", collection.name, collection.uid, created.seconds, created.nanos);
     Some(omma_common::cache::folder()?.join("indexed").join(file_name(made.as_bytes())))
@@ -70,6 +71,11 @@ fn lines(file: &Path) -> impl Iterator<Item = String> + use<> {
 fn heading(record: &Path) -> Option<(String, PathBuf)> {
     let mut lines = lines(record).skip(2);
     Some((lines.next()?.strip_prefix(PREFIX)?.to_owned(), lines.next()?.strip_prefix(FOLDER)?.into()))
+}
+
+/// The folders that this machine has indexed into a collection, each after the prefix of its ids. Blocks.
+pub(crate) fn indexed_folders(collection: &Collection) -> Vec<(String, PathBuf)> {
+    files(records_folder(collection).as_deref()).iter().filter_map(|file| heading(file)).collect()
 }
 
 /// Ids that begin with `prefix`, with their digests, in all records of a collection except `own`. Fails with the path of
@@ -141,7 +147,7 @@ fn looks_moved_to(record: &IndexRecord, prefix: &str, folder: &Path) -> bool {
 pub(crate) fn take_over(collection: &Collection, from: &Path, to: &Path) -> std::io::Result<bool> {
     // `from` itself may be a link to the new place now.
     let real = std::path::absolute(real_parent(from).join(from.file_name().unwrap_or_default()))?;
-    let records = files(records_folder(collection).as_deref()).into_iter().filter_map(|file| heading(&file));
+    let records = indexed_folders(collection).into_iter();
     let mut has_found = false;
     for (prefix, folder) in records.filter(|(_, folder)| (folder == from || *folder == real) && folder != to) {
         let former = IndexRecord::open(collection, Some(&folder), &prefix);

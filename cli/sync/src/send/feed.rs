@@ -7,13 +7,16 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use indicatif::ProgressBar;
+use omma_client::attributes::boolean;
 use omma_client::proto::new_image::Content;
 use omma_client::proto::{Image, NewImage};
 use omma_client::{ClientError, Omma, ReadOptions};
+use omma_common::file_attributes::{add, is_known_to};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use super::feed_surroundings::lower_flags;
 use super::plan::decide;
 use super::{RecordTrust, Settings, carry_over};
 use crate::attributes::Attributes;
@@ -25,7 +28,8 @@ use crate::sources::failure::{Failure, Unreadable};
 use crate::sources::left_out::LeftOutReason;
 use crate::sources::origin::Origin;
 use crate::sources::picture::{Limits, Picture, PictureError};
-use crate::sources::picture_file::{Inputs, PictureFile, nanos};
+use crate::sources::picture_file::{Inputs, PictureFile};
+use crate::sources::stamp::nanos;
 use crate::tally::Tally;
 
 /// Files read at once, each on a thread for blocking work.
@@ -184,8 +188,7 @@ impl Feed<'_> {
         let replace = self.replaces(id) || inherited.is_some();
         let has_any = replace || !hashed.own.is_empty() || self.settings.given.contains_key(file_of(id));
         let attributes = has_any.then(|| self.with_given(hashed, inherited.unwrap_or_default()));
-        let is_known =
-            |image: &Image| hashed.of_file.iter().all(|(name, value)| image.file_attributes.get(name) == Some(value));
+        let is_known = |image: &Image| is_known_to(&image.file_attributes, &hashed.of_file);
         decide(hashed.digest.as_bytes(), image, attributes.as_ref(), replace)
             .or_else(|| image.filter(|image| !is_known(image)).map(|image| image.attributes.clone()))
     }
@@ -246,7 +249,9 @@ impl Feed<'_> {
         let Ok(stored) = stored.await else { return Ok(false) };
         let (stored, record) = (by_id(stored?), self.settings.record);
         let (mut wanted, mut noted, mut replaced) = (Vec::new(), Vec::new(), Vec::new());
-        for (hashed, former) in batch.into_iter().zip(former) {
+        for (mut hashed, former) in batch.into_iter().zip(former) {
+            let image = stored.get(&hashed.file.id);
+            lower_flags(&mut hashed, image);
             let id = &hashed.file.id;
             let Some(attributes) = self.plan(&hashed, &former, &stored).await? else {
                 self.progress.inc(1);
@@ -287,7 +292,9 @@ impl Feed<'_> {
         self.tally.lock().unanswered.insert(hashed.file.id.clone(), hashed.indexed());
         let picture = hashed.bytes.unwrap_or_default();
         let bytes = picture.len() as u64;
-        let file_attributes = self.kept(hashed.of_file.into_iter().chain(image.file_attributes).collect());
+        let (mut file_attributes, lowered) = (self.kept(hashed.of_file), image.file_attributes.clone());
+        add(&mut file_attributes, image.file_attributes);
+        file_attributes.extend(lowered.into_iter().filter(|(_, value)| *value == boolean(false)));
         let image = NewImage { id: hashed.file.id, content: Some(Content::Picture(picture)), file_attributes, ..image };
         let sent = sender.send(image).await.is_ok();
         self.tally.lock().bytes_sent += if sent { bytes } else { 0 };

@@ -149,10 +149,23 @@ pub async fn store_pictures(
     given: &AttributesById,
     progress: &ProgressBar,
 ) -> Result<Tally, ClientError> {
+    let collection = Collection { name: collection.to_owned(), ..Collection::default() };
+    store(omma, &collection, Inputs { files, containers: Vec::new() }, given, Ffmpeg::default(), progress).await
+}
+
+/// As [`store_pictures`], also of films.
+pub(crate) async fn store(
+    omma: &Omma,
+    collection: &Collection,
+    inputs: Inputs,
+    given: &AttributesById,
+    ffmpeg: Ffmpeg,
+    progress: &ProgressBar,
+) -> Result<Tally, ClientError> {
     let record = IndexRecord::default();
     let settings = Settings {
         given,
-        collection: &Collection::default(),
+        collection,
         exclude: &Exclude::default(),
         prune: false,
         replace_attributes: false,
@@ -163,10 +176,9 @@ pub async fn store_pictures(
         trust: RecordTrust::Nothing,
         origin: &Origin::Disk,
         former: &FormerIds::default(),
-        ffmpeg: Ffmpeg::default(),
+        ffmpeg,
     };
-    let inputs = Inputs { files, containers: Vec::new() };
-    let mut tally = index(omma, collection, inputs, &settings, progress, std::future::pending()).await;
+    let mut tally = index(omma, &collection.name, inputs, &settings, progress, std::future::pending()).await;
     tally.fatal_error.take().map_or(Ok(tally), Err)
 }
 

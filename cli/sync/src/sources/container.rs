@@ -1,6 +1,6 @@
 //! Files with several pictures, which are read one after the other: films, archives, and files with pages.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use omma_client::attributes::{float, integer, string};
@@ -12,8 +12,9 @@ use super::archive;
 use super::failure::Failure;
 use super::films::{Ffmpeg, Film};
 use super::left_out::LeftOutReason;
-use super::picture::Limits;
+use super::picture::{Limits, file_digest};
 use super::picture_file::PictureFile;
+use super::stamp::digest_of;
 use crate::attributes::Attributes;
 use crate::ids::{frame_of, id_of_frame, id_of_page};
 use crate::kind::{self, Kind, extension};
@@ -66,16 +67,48 @@ pub(super) type Emit<'a> = &'a mut dyn FnMut(Item) -> Result<(), String>;
 
 /// A container that is being read. That ends when this is dropped.
 pub(crate) enum Container {
-    Film(Box<Film>, PictureFile),
+    Film(Box<Frames>),
     /// A thread reads it, one item ahead. `None` marks its end.
     Other(mpsc::Receiver<Result<Option<Item>, String>>),
+}
+
+/// The frames of a film, each with what its file knows.
+pub(crate) struct Frames {
+    film: Film,
+    file: PictureFile,
+    /// Has its bytes.
+    path: PathBuf,
+    of_file: Attributes,
+    count: i64,
+}
+
+impl Frames {
+    async fn next(&mut self) -> Result<Option<Item>, String> {
+        let Some(frame) = self.film.next().await? else { return Ok(None) };
+        if self.count == 0 {
+            let (path, file) = (self.path.clone(), &self.file);
+            let digest =
+                tokio::task::spawn_blocking(move || digest_of(&path)).await.map_err(|error| error.to_string())?;
+            let (format, bytes) = (string(extension(&file.name).to_uppercase()), integer(file.stamp.bytes as i64));
+            self.of_file = from_json(&self.film.facts());
+            self.of_file.extend([("format".to_owned(), format), ("bytes".to_owned(), bytes)]);
+            self.of_file.extend([file_digest(digest.map_err(|error| format!("cannot be read: {error}"))?)]);
+        }
+        self.count += 1;
+        let (id, mut of_file) = (id_of_frame(&self.file.id, frame.second), self.of_file.clone());
+        of_file.insert("page".to_owned(), integer(self.count));
+        Ok(Some(Item::Part(Part { own: frame_attributes(&id), id, bytes: frame.jpeg, of_file })))
+    }
 }
 
 impl Container {
     /// `path` has the bytes of `file`.
     pub(crate) fn open(file: &PictureFile, path: &Path, ffmpeg: Ffmpeg) -> Result<Self, String> {
         let read = match ContainerKind::of(file) {
-            ContainerKind::Film => return Ok(Self::Film(Box::new(ffmpeg.open(path)?), file.clone())),
+            ContainerKind::Film => {
+                let (film, file, path) = (ffmpeg.open(path)?, file.clone(), path.to_owned());
+                return Ok(Self::Film(Box::new(Frames { film, file, path, of_file: Attributes::new(), count: 0 })));
+            }
             ContainerKind::Archive => archive::read,
             ContainerKind::Pages => read_pages,
         };
@@ -92,12 +125,7 @@ impl Container {
         match self {
             // Without the mark, the missing parts would count as deleted.
             Self::Other(items) => items.recv().await.unwrap_or_else(|| Err("cannot be read to its end".to_owned())),
-            Self::Film(film, file) => Ok(film.next().await?.map(|frame| {
-                let id = id_of_frame(&file.id, frame.second);
-                let (format, bytes) = (string(extension(&file.name).to_uppercase()), integer(file.stamp.bytes as i64));
-                let of_file = [("format".to_owned(), format), ("bytes".to_owned(), bytes)].into();
-                Item::Part(Part { own: frame_attributes(&id), id, bytes: frame.jpeg, of_file })
-            })),
+            Self::Film(frames) => frames.next().await,
         }
     }
 }
@@ -112,12 +140,14 @@ fn read_pages(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), Str
     let bytes = std::fs::read(path).map_err(|error| format!("cannot be read: {error}"))?;
     let (mut renderer, limits) = (Renderer::default(), Limits::default().into());
     let (pages, mut failures) = (renderer.inspect(&bytes, limits).1.ok_or("cannot be read any more")?, 0);
+    let digest = file_digest(blake3::hash(&bytes));
     for page in 1..pages.min(MAX_PAGES) {
         let (id, read) = (id_of_page(&file.id, page + 1), renderer.render(&bytes, true, page, limits));
         failures = if read.is_ok() { 0 } else { failures + 1 };
         emit(match read {
             Ok(read) => {
-                Item::Part(Part { id, bytes: read.jpeg.into(), of_file: from_json(&read.facts), ..Part::default() })
+                let of_file = from_json(&read.facts).into_iter().chain([digest.clone()]).collect();
+                Item::Part(Part { id, bytes: read.jpeg.into(), of_file, ..Part::default() })
             }
             Err(_) if failures > MAX_FAILURES => {
                 return Err(format!("is not read from page {} of {pages} on", page + 1));

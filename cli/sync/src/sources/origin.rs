@@ -8,7 +8,8 @@ use tempfile::{NamedTempFile, TempPath};
 use tokio::io::AsyncWriteExt;
 
 use super::picture::{self, Limits, Picture, PictureError};
-use super::picture_file::{PictureFile, Stamp};
+use super::picture_file::PictureFile;
+use super::stamp::Stamp;
 use super::web::WebClient;
 use crate::kind::{Kind, of_bytes};
 

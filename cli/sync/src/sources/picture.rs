@@ -6,12 +6,14 @@ use std::path::Path;
 
 use bytes::Bytes;
 use omma_client::ClientError;
-use omma_common::file_attributes::from_json;
+use omma_client::attributes::string;
+use omma_client::proto::AttributeValue;
+use omma_common::file_attributes::{FILE_DIGEST, from_json};
 use omma_common::limits::{DEFAULT_MAX_PICTURE_BYTES, DEFAULT_MAX_PICTURE_PIXELS};
 use omma_decode::{Renderer, RenditionLimits};
 use parking_lot::ReentrantMutex;
 
-use super::picture_file::Stamp;
+use super::stamp::Stamp;
 use crate::attributes::Attributes;
 use crate::kind::{Kind, of_bytes};
 
@@ -126,8 +128,14 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<Picture, Pictu
     let small = Renderer::default().render(&bytes, false, 0, limits);
     let small = small
         .map_err(|why| PictureError::Failed(format!("is too large to be sent, and cannot be made smaller: {why}")))?;
-    let (digest, of_file) = (blake3::hash(&small.jpeg), from_json(&small.facts));
+    let (digest, mut of_file) = (blake3::hash(&small.jpeg), from_json(&small.facts));
+    of_file.extend([file_digest(blake3::hash(&bytes))]);
     Ok(Picture { digest, bytes: small.jpeg.into(), scaled: true, of_file, pages })
+}
+
+/// The attribute that says of which file a smaller copy or a part was made.
+pub(super) fn file_digest(digest: blake3::Hash) -> (String, AttributeValue) {
+    (FILE_DIGEST.to_owned(), string(digest.to_hex().as_str()))
 }
 
 /// The picture, or a smaller copy of it if a server would refuse it; blocks.

@@ -3,13 +3,13 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::fs::Metadata;
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use omma_cli_common::causes::innermost;
 use walkdir::{DirEntry, WalkDir};
 
 use super::failure::{Failure, Unreadable};
 use super::left_out::{Exclude, LeftOut, LeftOutReason};
+use super::stamp::{Stamp, identity};
 use super::{live_photo, sidecars};
 use crate::ids::{id_of, id_of_archive, id_of_film, id_of_picture};
 use crate::kind::{self, Kind};
@@ -27,27 +27,10 @@ pub struct PictureFile {
     pub stamp: Stamp,
     /// Paths of the files beside it that describe it.
     pub sidecars: Vec<PathBuf>,
-}
-
-/// Size and time of a file. They show whether it has changed.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Stamp {
-    /// Size of the file.
-    pub bytes: u64,
-    /// Nanoseconds since 1970; 0 if unknown.
-    pub modified: u64,
-}
-
-impl From<&Metadata> for Stamp {
-    fn from(metadata: &Metadata) -> Self {
-        Self { bytes: metadata.len(), modified: metadata.modified().map_or(0, nanos) }
-    }
-}
-
-/// Nanoseconds since 1970; 0 for what is before.
-pub(crate) fn nanos(time: SystemTime) -> u64 {
-    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_nanos()).unwrap_or_default()
+    /// The same for all names of one file; `None` if it is not on a disk.
+    pub identity: Option<u64>,
+    /// Its name is a symbolic link.
+    pub is_link: bool,
 }
 
 /// Which files to list, and the prefix of their ids.
@@ -216,7 +199,7 @@ pub(crate) fn list_files(files: &[PathBuf], selection: &FileSelection) -> Listin
                 let reason = "is not a picture of a known format".to_owned();
                 walk.listing.failures.push(Failure { id: path.display().to_string(), reason });
             }
-            Ok((real, metadata)) => walk.file(&name, &real, &metadata),
+            Ok((real, metadata)) => walk.file(&name, &real, &metadata, path.is_symlink()),
             Err(error) => walk.failed(path.display().to_string(), &name, &error),
         }
     }
@@ -328,7 +311,7 @@ impl<'a> FolderWalk<'a> {
         }
         if !kind.is_symlink() {
             match path.symlink_metadata() {
-                Ok(metadata) if metadata.is_file() => self.file(relative, path, &metadata),
+                Ok(metadata) if metadata.is_file() => self.file(relative, path, &metadata, false),
                 // Pipes, sockets and devices.
                 Ok(_) => self.listing.others.push(self.id(relative)),
                 Err(error) => {
@@ -340,7 +323,7 @@ impl<'a> FolderWalk<'a> {
         }
         match path.canonicalize().and_then(|real| Ok((real.metadata()?, real))) {
             Ok((metadata, real)) if metadata.is_dir() => self.linked.push_back((relative.to_owned(), real)),
-            Ok((metadata, real)) if metadata.is_file() => self.file(relative, &real, &metadata),
+            Ok((metadata, real)) if metadata.is_file() => self.file(relative, &real, &metadata, true),
             Ok(_) => self.listing.others.push(self.id(relative)),
             Err(_) => {
                 self.listing.left_out.add(LeftOutReason::BrokenLink, &relative.to_string_lossy());
@@ -350,10 +333,10 @@ impl<'a> FolderWalk<'a> {
         false
     }
 
-    fn file(&mut self, relative: &Path, path: &Path, metadata: &Metadata) {
-        let stamp = metadata.into();
+    fn file(&mut self, relative: &Path, path: &Path, metadata: &Metadata, is_link: bool) {
+        let (stamp, identity) = (metadata.into(), Some(identity(metadata)));
         let file =
-            PictureFile { id: String::new(), path: path.into(), name: relative.into(), stamp, sidecars: Vec::new() };
+            PictureFile { path: path.into(), name: relative.into(), stamp, identity, is_link, ..Default::default() };
         if sidecars::may_be_one(relative) {
             self.sidecars.insert(path.to_owned());
         }

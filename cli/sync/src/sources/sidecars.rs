@@ -3,8 +3,8 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use omma_common::file_attributes::from_json;
-use omma_decode::{Facts, read_xmp};
+use omma_common::file_attributes::{SOURCE, TAKEN, UTC, add, from_json};
+use omma_decode::{Facts, place, read_xmp};
 use serde_json::Value;
 
 use crate::attributes::Attributes;
@@ -14,28 +14,49 @@ use crate::kind::extension;
 pub(super) const MAX_BYTES: u64 = 1 << 20;
 /// Takeout cuts names to so many characters, before the number of a copy and the extension.
 const TAKEOUT_CHARACTERS: usize = 46;
+const SUPPLEMENT: &str = ".supplemental-metadata";
+
+/// What Takeout adds to the name of an edited picture, in the language of its owner.
+const EDITED: [&str; 16] = [
+    "-edited",
+    "-bearbeitet",
+    "-modifié",
+    "-editado",
+    "-ha editado",
+    "-modificato",
+    "-bewerkt",
+    "-edytowane",
+    "-redigerad",
+    "-redigeret",
+    "-redigert",
+    "-muokattu",
+    "-upraveno",
+    "-измененный",
+    "-編集済み",
+    "-已修改",
+];
 
 pub(super) fn may_be_one(name: &Path) -> bool {
     ["xmp", "json"].contains(&extension(name).as_str())
 }
 
 /// The paths that the sidecars of a picture may have. Later ones win.
-pub(super) fn candidates(picture: &Path) -> Vec<PathBuf> {
+pub(crate) fn candidates(picture: &Path) -> Vec<PathBuf> {
     let name = picture.file_name().unwrap_or_default().to_string_lossy();
     let (stem, extension) = name.split_at(name.rfind('.').unwrap_or(name.len()));
     // The sidecar of "a(1).jpg" is "a.jpg(1).json", and an edited picture shares that of its original.
     let (original, number) = stem.split_at(stem.rfind('(').filter(|_| stem.ends_with(')')).unwrap_or(stem.len()));
-    let originals = [(original.trim_end_matches("-edited"), number), (stem, "")];
-    let takeout = originals.into_iter().flat_map(|(original, number)| {
-        ["", ".supplemental-metadata"].map(|suffix| {
+    let original = EDITED.iter().find_map(|suffix| original.strip_suffix(suffix)).unwrap_or(original);
+    let mut originals = vec![(original, number), (stem, "")];
+    originals.dedup();
+    let takeout = originals.iter().flat_map(|(original, number)| {
+        // A picture that was uploaded without an extension has got one, and its sidecar has not.
+        [("", ""), ("", SUPPLEMENT), (extension, ""), (extension, SUPPLEMENT)].map(|(extension, suffix)| {
             let start: String = format!("{original}{extension}{suffix}").chars().take(TAKEOUT_CHARACTERS).collect();
             format!("{start}{number}.json")
         })
     });
     let mut names: Vec<_> = takeout.collect();
-    if names[..2] == names[2..] {
-        names.truncate(2);
-    }
     names.extend([stem, &name].into_iter().flat_map(|start| [format!("{start}.XMP"), format!("{start}.xmp")]));
     names.into_iter().map(|name| picture.with_file_name(name)).collect()
 }
@@ -47,13 +68,26 @@ pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
         std::fs::File::open(path).ok()?.take(MAX_BYTES).read_to_end(&mut bytes).ok()?;
         parse(path, &bytes)
     };
-    paths.iter().filter_map(read).flatten().collect()
+    merged(paths.iter().filter_map(read))
+}
+
+/// Later ones win, unless they know less well when the picture was taken.
+pub(crate) fn merged(all: impl IntoIterator<Item = Attributes>) -> Attributes {
+    all.into_iter().fold(Attributes::new(), |mut known, more| {
+        add(&mut known, more);
+        known
+    })
 }
 
 /// `None` if it is no sidecar.
 pub(super) fn parse(name: &Path, bytes: &[u8]) -> Option<Attributes> {
     match extension(name).as_str() {
-        "xmp" => Some(from_json(&read_xmp(bytes))),
+        "xmp" => {
+            let mut facts = read_xmp(bytes);
+            // It names the program that wrote the sidecar, which has not touched the picture.
+            facts.remove("software");
+            Some(from_json(&facts))
+        }
         "json" => takeout(&serde_json::from_slice(bytes).ok()?).map(|facts| from_json(&facts)),
         _ => None,
     }
@@ -62,12 +96,11 @@ pub(super) fn parse(name: &Path, bytes: &[u8]) -> Option<Attributes> {
 fn takeout(json: &Value) -> Option<Facts> {
     let seconds = &json.get("photoTakenTime")?["timestamp"];
     let seconds = seconds.as_i64().or_else(|| seconds.as_str()?.parse().ok()).filter(|seconds| *seconds != 0);
-    let mut facts = Facts::from_iter([("taken".to_owned(), seconds.into())]);
-    // Zeros stand for an unknown place.
-    let places = ["geoData", "geoDataExif"].map(|name| ["latitude", "longitude"].map(|part| json[name][part].as_f64()));
-    if let Some([north, east]) = places.into_iter().find(|place| place.iter().flatten().any(|degrees| *degrees != 0.0))
-    {
-        facts.extend([("place.latitude".to_owned(), north.into()), ("place.longitude".to_owned(), east.into())]);
+    let caption = json["description"].as_str().map(str::trim).filter(|text| !text.is_empty());
+    let facts = [(TAKEN, seconds.into()), (SOURCE, UTC.into()), ("caption", caption.into())];
+    let mut facts = Facts::from_iter(facts.map(|(name, value): (&str, Value)| (name.to_owned(), value)));
+    for name in ["geoDataExif", "geoData"] {
+        facts.extend(place(json[name]["latitude"].as_f64(), json[name]["longitude"].as_f64()));
     }
     Some(facts)
 }
@@ -85,6 +118,8 @@ mod tests {
             ("a(1).jpg", "a.jpg.supplemental-metadata(1).json"),
             ("a (1).jpg", "a (1).jpg.json"),
             ("a-edited.jpg", "a.jpg.json"),
+            ("a-bearbeitet(1).jpg", "a.jpg(1).json"),
+            ("a.jpg", "a.supplemental-metadata.json"),
             ("PXL_20240501_123000123.PORTRAIT.jpg", "PXL_20240501_123000123.PORTRAIT.jpg.supplement.json"),
         ] {
             let folder = Path::new("x");
@@ -98,9 +133,12 @@ mod tests {
         let names =
             |json: &str| parse(Path::new("a.json"), json.as_bytes()).map(|all| all.into_keys().collect::<Vec<_>>());
         let taken = r#"{"photoTakenTime": {"timestamp": "1714566600"}, "geoData": {"latitude": 0.0, "longitude": 0.0}"#;
-        assert_eq!(names(&format!("{taken}}}")).unwrap(), ["taken"]);
+        assert_eq!(names(&format!("{taken}}}")).unwrap(), ["taken", "taken_source"]);
         let with_place = format!(r#"{taken}, "geoDataExif": {{"latitude": 48.1, "longitude": 11}}}}"#);
-        assert_eq!(names(&with_place).unwrap(), ["place.latitude", "place.longitude", "taken"]);
+        assert_eq!(
+            names(&with_place).unwrap(),
+            ["has_place", "place.latitude", "place.longitude", "taken", "taken_source"]
+        );
         assert_eq!([names(r#"{"caption": "a"}"#), names("[")], [None, None]);
     }
 }

@@ -10,7 +10,8 @@ use omma_cli_common::store::{BackupLocation, ObjectInfo, Purpose, Store, is_buck
 use super::failure::Failure;
 use super::left_out::LeftOutReason;
 use super::origin::Origin;
-use super::picture_file::{FileSelection, Listing, PictureFile, Stamp, list_files, list_selected, real_parent};
+use super::picture_file::{FileSelection, Listing, PictureFile, list_files, list_selected, real_parent};
+use super::stamp::Stamp;
 use super::web::WebClient;
 use crate::error::{SyncError, blocking};
 use crate::ids::{id_of, id_of_url};

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use url::{Position, Url};
 
-use super::picture_file::{Stamp, nanos};
+use super::stamp::{Stamp, nanos};
 use crate::error::SyncError;
 use crate::kind::{Kind, of_bytes};
 

@@ -144,6 +144,23 @@ class SkipReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SKIP_REASON_NO_EMBEDDING: _ClassVar[SkipReason]
     SKIP_REASON_UNUSABLE: _ClassVar[SkipReason]
 
+class Verdict(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    VERDICT_UNSPECIFIED: _ClassVar[Verdict]
+    VERDICT_KEEP: _ClassVar[Verdict]
+    VERDICT_SPARE: _ClassVar[Verdict]
+    VERDICT_LOOK: _ClassVar[Verdict]
+
+class Doubt(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    DOUBT_UNSPECIFIED: _ClassVar[Doubt]
+    DOUBT_EDITED: _ClassVar[Doubt]
+    DOUBT_HAS_MORE: _ClassVar[Doubt]
+    DOUBT_EVEN: _ClassVar[Doubt]
+    DOUBT_FINE_DETAIL: _ClassVar[Doubt]
+    DOUBT_SAME_FILE: _ClassVar[Doubt]
+    DOUBT_ONLY_ONE_LEFT: _ClassVar[Doubt]
+
 class KeepReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     KEEP_REASON_UNSPECIFIED: _ClassVar[KeepReason]
@@ -154,6 +171,11 @@ class KeepReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     KEEP_REASON_HAS_DATE: _ClassVar[KeepReason]
     KEEP_REASON_LESS_COMPRESSED: _ClassVar[KeepReason]
     KEEP_REASON_FIRST_ID: _ClassVar[KeepReason]
+    KEEP_REASON_NOT_ENLARGED: _ClassVar[KeepReason]
+    KEEP_REASON_NOT_SAVED_AGAIN: _ClassVar[KeepReason]
+    KEEP_REASON_NOT_DAMAGED: _ClassVar[KeepReason]
+    KEEP_REASON_NOT_MISSING: _ClassVar[KeepReason]
+    KEEP_REASON_MORE_DESCRIBED: _ClassVar[KeepReason]
 
 class Decision(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -244,6 +266,17 @@ SKIP_REASON_UNSPECIFIED: SkipReason
 SKIP_REASON_NO_THUMBNAIL: SkipReason
 SKIP_REASON_NO_EMBEDDING: SkipReason
 SKIP_REASON_UNUSABLE: SkipReason
+VERDICT_UNSPECIFIED: Verdict
+VERDICT_KEEP: Verdict
+VERDICT_SPARE: Verdict
+VERDICT_LOOK: Verdict
+DOUBT_UNSPECIFIED: Doubt
+DOUBT_EDITED: Doubt
+DOUBT_HAS_MORE: Doubt
+DOUBT_EVEN: Doubt
+DOUBT_FINE_DETAIL: Doubt
+DOUBT_SAME_FILE: Doubt
+DOUBT_ONLY_ONE_LEFT: Doubt
 KEEP_REASON_UNSPECIFIED: KeepReason
 KEEP_REASON_DECIDED: KeepReason
 KEEP_REASON_NOT_CROPPED: KeepReason
@@ -252,6 +285,11 @@ KEEP_REASON_MORE_PIXELS: KeepReason
 KEEP_REASON_HAS_DATE: KeepReason
 KEEP_REASON_LESS_COMPRESSED: KeepReason
 KEEP_REASON_FIRST_ID: KeepReason
+KEEP_REASON_NOT_ENLARGED: KeepReason
+KEEP_REASON_NOT_SAVED_AGAIN: KeepReason
+KEEP_REASON_NOT_DAMAGED: KeepReason
+KEEP_REASON_NOT_MISSING: KeepReason
+KEEP_REASON_MORE_DESCRIBED: KeepReason
 DECISION_UNSPECIFIED: Decision
 DECISION_KEPT: Decision
 DECISION_HIDDEN: Decision
@@ -2126,7 +2164,7 @@ class DuplicateGroup(_message.Message):
     def __init__(self, group_id: _Optional[str] = ..., images: _Optional[_Iterable[_Union[DuplicateImage, _Mapping]]] = ...) -> None: ...
 
 class DuplicateImage(_message.Message):
-    __slots__ = ("id", "relation", "keep", "reason", "decision", "file_attributes", "identical_to")
+    __slots__ = ("id", "relation", "keep", "reason", "decision", "file_attributes", "identical_to", "verdict", "kept_id", "doubt", "extras", "stand_in_id")
     class FileAttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -2141,6 +2179,11 @@ class DuplicateImage(_message.Message):
     DECISION_FIELD_NUMBER: _ClassVar[int]
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     IDENTICAL_TO_FIELD_NUMBER: _ClassVar[int]
+    VERDICT_FIELD_NUMBER: _ClassVar[int]
+    KEPT_ID_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
+    EXTRAS_FIELD_NUMBER: _ClassVar[int]
+    STAND_IN_ID_FIELD_NUMBER: _ClassVar[int]
     id: str
     relation: Relation
     keep: bool
@@ -2148,7 +2191,12 @@ class DuplicateImage(_message.Message):
     decision: Decision
     file_attributes: _containers.MessageMap[str, AttributeValue]
     identical_to: str
-    def __init__(self, id: _Optional[str] = ..., relation: _Optional[_Union[Relation, _Mapping]] = ..., keep: bool = ..., reason: _Optional[_Union[KeepReason, str]] = ..., decision: _Optional[_Union[Decision, str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., identical_to: _Optional[str] = ...) -> None: ...
+    verdict: Verdict
+    kept_id: str
+    doubt: Doubt
+    extras: _containers.RepeatedScalarFieldContainer[str]
+    stand_in_id: str
+    def __init__(self, id: _Optional[str] = ..., relation: _Optional[_Union[Relation, _Mapping]] = ..., keep: bool = ..., reason: _Optional[_Union[KeepReason, str]] = ..., decision: _Optional[_Union[Decision, str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., identical_to: _Optional[str] = ..., verdict: _Optional[_Union[Verdict, str]] = ..., kept_id: _Optional[str] = ..., doubt: _Optional[_Union[Doubt, str]] = ..., extras: _Optional[_Iterable[str]] = ..., stand_in_id: _Optional[str] = ...) -> None: ...
 
 class FindDuplicatesRequest(_message.Message):
     __slots__ = ("collection", "request_id")
@@ -2165,16 +2213,18 @@ class FindDuplicatesResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
 
 class ListDuplicatesRequest(_message.Message):
-    __slots__ = ("collection", "kind", "page_size", "page_token")
+    __slots__ = ("collection", "kind", "page_size", "page_token", "include_parts")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_PARTS_FIELD_NUMBER: _ClassVar[int]
     collection: str
     kind: DuplicateKind
     page_size: int
     page_token: str
-    def __init__(self, collection: _Optional[str] = ..., kind: _Optional[_Union[DuplicateKind, str]] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ...) -> None: ...
+    include_parts: bool
+    def __init__(self, collection: _Optional[str] = ..., kind: _Optional[_Union[DuplicateKind, str]] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_parts: bool = ...) -> None: ...
 
 class ListDuplicatesResponse(_message.Message):
     __slots__ = ("groups", "next_page_token", "counts")

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use omma_common::duplicates::relation::is_copy;
 use omma_common::duplicates::state::{HIDDEN, KIND, KINDS, name_of};
 use omma_common::error::ApiError;
-use omma_common::filter::{exists, is_in};
+use omma_common::filter::{all_of, equals, exists, greater_than, is_in, not};
 use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE};
-use omma_proto::attributes::string;
+use omma_proto::attributes::{integer, string};
 use omma_proto::v1::{self as pb, DuplicateKind};
 
 use super::member::{self, Member};
 use super::page_size;
-use super::proposal::group;
+use super::proposal::{group, repeats_its_files};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::count;
@@ -55,6 +55,7 @@ pub(crate) async fn list(
     let of = |one: &Member| group(members.get(one.group_id()?)?).filter(|group| group.group_id == one.id);
     let has_wanted = |group: &pb::DuplicateGroup| {
         group.images.iter().flat_map(|image| &image.relation).any(|to| is_wanted(to.kind()))
+            && (request.include_parts || !repeats_its_files(group))
     };
     let mut groups = Vec::from_iter(representatives.iter().filter_map(of).filter(has_wanted));
     if pages::cut(&mut groups, MAX_PAGE_BYTES)
@@ -68,8 +69,11 @@ pub(crate) async fn list(
 
 async fn counts(reader: GroupReader<'_>) -> Result<Vec<pb::DuplicateKindCount>, ApiError> {
     let by = [KIND.to_owned()];
-    let all = count(reader, Some(&exists(KIND)), &by, ALL_KINDS.len()).await?;
-    let hidden = count(reader, Some(&exists(HIDDEN)), &by, ALL_KINDS.len()).await?;
+    // Identical films count once.
+    let repeated = all_of([greater_than("page", integer(1)), equals(KIND, string(name_of(DuplicateKind::Identical)))]);
+    let [all, hidden] = [KIND, HIDDEN].map(|attribute| all_of([exists(attribute), not(repeated.clone())]));
+    let all = count(reader, Some(&all), &by, ALL_KINDS.len()).await?;
+    let hidden = count(reader, Some(&hidden), &by, ALL_KINDS.len()).await?;
     let of = |counted: &pb::CountImagesResponse, kind| {
         let mut values = counted.attributes.iter().flat_map(|counts| &counts.values);
         values.find(|count| count.value == Some(string(name_of(kind)))).map_or(0, |count| count.image_count)

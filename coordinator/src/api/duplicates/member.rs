@@ -9,7 +9,7 @@ use omma_common::error::ApiError;
 use omma_common::file_attributes::Attributes;
 use omma_common::filter::is_in;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::DUPLICATES;
+use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE};
 use omma_common::schema::values;
 use omma_proto::attributes::string;
 use omma_proto::internal::v1::{DuplicateState, GroupImage};
@@ -25,12 +25,16 @@ pub(super) struct Member {
     pub(super) id: String,
     pub(super) digest: Bytes,
     pub(super) state: DuplicateState,
+    pub(super) attributes: Attributes,
+    /// With the evidence.
     pub(super) file_attributes: Attributes,
 }
 
 impl Member {
     pub(super) fn of(GroupImage { id, content_digest: digest, values, .. }: GroupImage) -> Self {
-        Self { id, digest, state: state::read(&values), file_attributes: values::own_and_file(&values).1 }
+        let [attributes, file_attributes] =
+            [ATTRIBUTES, FILE].map(|field| values::attributes_value(&values, field).attributes);
+        Self { id, digest, state: state::read(&values), attributes, file_attributes }
     }
 
     pub(super) fn group_id(&self) -> Option<&String> {

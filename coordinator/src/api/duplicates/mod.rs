@@ -6,6 +6,7 @@ mod member;
 mod of_pictures;
 mod proposal;
 mod stand_ins;
+mod verdicts;
 
 use std::sync::Arc;
 use std::time::SystemTime;

@@ -9,7 +9,9 @@ import { between, corners, loaded, square, svg } from './duplicate_picture.js';
 /** Most images in one row of large pictures. */
 const FEW = 4;
 /** @type {Record<string, string>} */
-const REASONS = { not_cropped: 'is not cropped', not_edited: 'is not edited', more_pixels: 'has more pixels', has_date: 'knows when it was taken', less_compressed: 'is less compressed' };
+const REASONS = { not_cropped: 'is not cropped', not_edited: 'is not edited', more_pixels: 'has more pixels', has_date: 'has the camera’s data', less_compressed: 'is less compressed', not_saved_again: 'was not saved again', not_enlarged: 'is not enlarged', not_damaged: 'is not damaged', not_missing: 'is still there', more_described: 'is better described' };
+/** @type {Record<string, string>} */
+const DOUBTS = { even: 'Either may be the original.', fine_detail: 'Small print may differ.', same_file: 'It is a link, or has another name.', only_one_left: 'No sound copy is left for it.' };
 /** @type {Record<string, string>} */
 const DIFFERENCES = { grey: 'one is grey', brightness: 'brighter or darker', sharpness: 'other sharpness', overlay: 'caption or watermark', colours: 'other colours', content: 'other content' };
 const KINDS = { identical: 'Identical', same_picture: 'Same picture', part_of: 'A part', another_shot: 'Another shot' };
@@ -17,16 +19,20 @@ const KINDS = { identical: 'Identical', same_picture: 'Same picture', part_of: '
 /** @param {string} id */
 const fileName = (id) => id.slice(id.lastIndexOf('/') + 1) || id;
 /** @param {number} bytes */
-const size = (bytes) => (bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} KB` : `${(bytes / 1e6).toFixed(1)} MB`);
+export const size = (bytes) => (bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} KB` : bytes < 1e9 ? `${(bytes / 1e6).toFixed(1)} MB` : `${(bytes / 1e9).toFixed(1)} GB`);
+/** Why a copy is not spare, unless its differences say so.
+ * @param {Rest.Duplicate} image */
+const doubtOf = ({ doubt, extras, relation }) => (doubt === 'has_more' ? `The kept one lacks its ${extras.join(', ').replaceAll('_', ' ').replace('taken', 'date')}.`
+  : doubt === 'edited' && relation?.kind === 'same_picture' && !relation.differences?.length ? 'One has been through an editor.' : DOUBTS[doubt]);
 
 /** Why the keeper is preferred.
  * @param {Group} group */
 function reasonFor({ images }) {
-  const reasons = images.filter(({ keep }) => !keep).map(({ reason }) => reason);
+  const reasons = images.map(({ reason }) => reason);
   const plain = Object.keys(REASONS).filter((reason) => reasons.includes(reason)).map((reason) => REASONS[reason]);
   if (reasons.includes('decided')) return 'Chosen by hand';
   if (plain.length) return `It ${plain.slice(0, 2).join(' and ')}`;
-  return reasons.length ? 'As good, and first by name' : '';
+  return reasons.includes('first_id') ? 'As good, and first by name' : '';
 }
 
 /** "Same picture: mirrored, 25 % of the pixels".
@@ -61,7 +67,7 @@ function facts(image, keeper) {
 }
 
 /** @param {Rest.Duplicate} image */
-export const fateOf = (image) => (isHidden(image) ? 'Hidden' : !image.keep ? 'To hide' : isDecided(image) ? 'Kept' : 'Keep');
+export const fateOf = (image) => (isHidden(image) ? 'Hidden' : !image.keep ? 'Spare' : isDecided(image) ? 'Kept' : image.verdict === 'look' ? 'Look' : 'Keep');
 
 /** The outlines of the parts that lie in an image. Those in the centre are drawn on the keeper, if that shows as much.
  * @param {Group} group @param {Rest.Duplicate} image @param {Rest.Duplicate} keeper */
@@ -81,8 +87,9 @@ function card(collection, group, image, keeper, choose) {
   const { id } = image;
   const [fate, words] = [fateOf(image), described(group, image, keeper)];
   const button = el('button', { className: 'shot', 'aria-label': `${id}. ${fate}. ${words}`, onclick: () => choose?.(image) });
-  const root = /** @type {Card} */ (el('li', { className: `card ${image.keep ? 'stays' : isHidden(image) ? 'gone' : 'goes'}` }, button,
+  const root = /** @type {Card} */ (el('li', { className: `card ${fate === 'Look' ? 'doubted' : image.keep ? 'stays' : isHidden(image) ? 'gone' : 'goes'}` }, button,
     el('div', {}, el('p', { className: 'fate' }, el('b', {}, fate), ' ', el('span', {}, words)),
+      ...(fate === 'Look' && doubtOf(image) ? [el('p', { className: 'doubt' }, doubtOf(image))] : []),
       el('p', { className: 'file', title: id }, el('span', {}, id.slice(0, -fileName(id).length)), el('bdi', {}, fileName(id))), facts(image, keeper))));
   root.image = image;
   root.ready = loaded(collection, id).then((picture) => {

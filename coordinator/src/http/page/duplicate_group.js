@@ -17,7 +17,7 @@ const isCopy = ({ relation }) => relation?.kind !== 'another_shot' && !relation?
  * @param {Group} group */
 export function keeperOf({ images }) {
   const kept = images.filter(({ keep }) => keep);
-  return kept.find(isCopy) ?? kept.find(({ relation }) => relation?.is_whole) ?? images[0];
+  return kept.find((image) => isCopy(image) && image.verdict !== 'look') ?? kept.find(isCopy) ?? kept.find(({ relation }) => relation?.is_whole) ?? images[0];
 }
 
 /** How an image relates to the keeper, or else to the centre. The keeper has no relation.
@@ -41,11 +41,11 @@ export const isOpen = (group, kind) => !ofKind(group, kind).every(isDecided);
 /** @param {Rest.Duplicate[]} images */
 const ids = (images) => images.map(({ id }) => id);
 
-/** Decides a whole group. If `chosen` was not to be kept, it takes the place of the copies that were.
+/** Decides a whole group. If `chosen` was spare, it takes the place of the copy that was kept for it.
  * @param {Group} group @param {Rest.Duplicate} chosen */
 export function keeping({ images }, chosen) {
   /** @param {Rest.Duplicate} image */
-  const stays = (image) => image === chosen || (image.keep && (chosen.keep || !isCopy(chosen) || !isCopy(image)));
+  const stays = (image) => image === chosen || (image.keep && (chosen.keep || image.id !== chosen.kept_id));
   return { keep: ids(images.filter(stays)), hide: ids(images.filter((image) => !stays(image))) };
 }
 
@@ -53,11 +53,11 @@ export function keeping({ images }, chosen) {
  * @param {Group} group @param {Rest.Duplicate} chosen */
 export function toggling(group, chosen) {
   const kept = group.images.filter(({ keep }) => keep);
-  if (!chosen.keep) return { keep: ids([...kept.filter(isCopy), chosen]) };
+  if (!chosen.keep) return { keep: ids([...kept.filter((image) => isCopy(image) && image.verdict !== 'look'), chosen]) };
   const others = kept.filter((image) => image !== chosen);
   if (!others.length || (isCopy(chosen) && !others.some(isCopy) && group.images.some(isProposed))) return null;
   // The other copies are named, so that the server proposes no other keeper.
-  return { keep: isCopy(chosen) ? ids(others.filter(isCopy)) : [], hide: [chosen.id] };
+  return { keep: isCopy(chosen) && chosen.verdict !== 'look' ? ids(others.filter(isCopy)) : [], hide: [chosen.id] };
 }
 
 /** The images that are said to be no duplicates: the chosen one and the centre, or all if the keeper is chosen.

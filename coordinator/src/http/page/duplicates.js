@@ -1,5 +1,6 @@
 // The view of the duplicates: their classes, what can be done with a whole class, and one group at a time.
 import { $, count, el, plural, say, sure, targetOf, write } from './ui.js';
+import { Freeing } from './duplicate_freeing.js';
 import { Finder } from './duplicate_job.js';
 import { GroupList, pageOf, refusal } from './duplicate_list.js';
 import { Review } from './duplicate_review.js';
@@ -11,7 +12,7 @@ const CLASSES = {
   another_shot: ['Other shots', 'Alike, but no copies. Omma never proposes to hide them.'],
 };
 const KINDS = /** @type {Rest.DuplicateKind[]} */ (Object.keys(CLASSES));
-const SAFE = 'No file is ever touched. Hidden pictures are only left out of searches.';
+const SAFE = 'This page touches no file. Hidden pictures are only left out of searches.';
 /** Most changes that can be undone. */
 const UNDONE = 200;
 
@@ -27,6 +28,7 @@ class DuplicatesView {
   lead = el('p');
   meaning = el('p');
   last = el('span', { id: 'last' });
+  freeing = new Freeing();
   problem = el('p', { className: 'problem', role: 'alert', hidden: true });
 
   /** `changed()` is called when searches may have other hits.
@@ -39,10 +41,14 @@ class DuplicatesView {
     this.tabs = KINDS.map((kind) => el('a', { href: `#/duplicates/${kind}` }, el('b'), ' ', el('span', {}, CLASSES[kind][0]), ' ', el('small')));
     this.open = el('input', { id: 'undecided', type: 'checkbox', checked: true, onchange: () => this.#load(this.list?.kind) });
     this.all = Object.fromEntries(/** @type {const} */ (['hide', 'unhide']).map((how) => [how, el('button', { id: `${how}-all`, className: 'plain', onclick: () => this.#decideAll(how) })]));
+    const free = () => this.freeing.show(sure(this.collection)).catch((error) => {
+      this.freeing.root.close();
+      this.#tell(error.message);
+    });
     root.replaceChildren(
       el('div', { className: 'top' }, el('div', {}, this.title, this.lead), el('nav', { 'aria-label': 'Kinds of duplicates' }, ...this.tabs), this.finder.root),
-      el('div', { className: 'class' }, this.meaning, el('p', { className: 'acts' }, this.last, this.all.hide, this.all.unhide, el('label', {}, this.open, 'Only undecided'))),
-      this.problem, this.review.root);
+      el('div', { className: 'class' }, this.meaning, el('p', { className: 'acts' }, this.last, this.all.hide, this.all.unhide, el('button', { id: 'free', className: 'plain', onclick: free }, 'Free the disk…'), el('label', {}, this.open, 'Only undecided'))),
+      this.problem, this.review.root, this.freeing.root);
     root.className = 'loading';
     addEventListener('keydown', (event) => {
       if (root.hidden || root.className || event.ctrlKey || event.metaKey || event.altKey || targetOf(event).matches('select') || $('dialog[open]:not(#flip)')) return;
@@ -71,6 +77,7 @@ class DuplicatesView {
     Object.assign(this, { collection: null, before: null, turn: this.turn + 1, stopped: true });
     this.finder.follow(null);
     this.review.flip.root.close();
+    this.freeing.root.close();
   }
 
   /** @param {Maybe<string>} wanted */
@@ -116,7 +123,7 @@ class DuplicatesView {
     }
     write(this.meaning, CLASSES[kind][1]);
     const { image_count: n, hidden_count: hidden } = of(kind);
-    Object.assign(this.all.hide, { textContent: 'Hide all that are proposed', hidden: kind === 'another_shot', ariaDisabled: n === hidden });
+    Object.assign(this.all.hide, { textContent: 'Hide all that are spare', hidden: kind === 'another_shot', ariaDisabled: n === hidden });
     Object.assign(this.all.unhide, { textContent: 'Show all again', ariaDisabled: !hidden });
   }
 

@@ -1,5 +1,5 @@
 // Turns a state of the page into a search.
-import { list, recommend, search } from './api.js';
+import { list, recommend, search, valuesOf } from './api.js';
 import { cutOut } from './crop.js';
 import { thumbnail } from './thumbnails.js';
 import { present, sure } from './ui.js';
@@ -13,6 +13,8 @@ const WEIGHTS = { more: 1, less: -0.5 };
 const RECOMMENDED = 200;
 /** Hits with at least this relevance match their query. The server sees to that, for every calibrated model. */
 export const ALIKE = 0.5;
+
+const HIDDEN = 'omma.duplicates.hidden';
 
 /** Whether a state has a query.
  * @param {State} state */
@@ -54,6 +56,16 @@ async function all(collection, options, signal) {
   return answer;
 }
 
+/** All pictures but the hidden duplicates, which a list would have, unless the filter asks for them.
+ * @param {string} collection @param {Maybe<string>} filter @param {AbortSignal} [signal] */
+async function allShown(collection, filter, signal) {
+  // This also finds the mistakes in the filter as the user has typed it.
+  const [answer, counted] = await Promise.all([all(collection, filter ? { filter } : {}, signal), valuesOf(collection, [HIDDEN], 1).catch(() => null)]);
+  const hidden = counted?.[HIDDEN]?.values[0]?.image_count;
+  if (!hidden || filter?.includes(HIDDEN)) return answer;
+  return Object.assign(await all(collection, { filter: `not (${HIDDEN} = true)${filter ? ` and (${filter})` : ''}` }, signal), { hidden });
+}
+
 /** The query's picture as a part of a search. With a box, the server verifies the hits, which finds the thing exactly.
  * @param {Query} query @param {State} state @returns {Promise<Target>} */
 async function target({ like, file }, { image, part, text, marks }) {
@@ -69,7 +81,7 @@ export async function answerTo(state, signal) {
   const collection = sure(state.collection);
   /** @type {{ filter?: string }} */
   const narrowed = filter ? { filter } : {};
-  if (!hasQuery(state)) return all(collection, narrowed, signal);
+  if (!hasQuery(state)) return allShown(collection, filter, signal);
   /** @param {Mark['way']} wanted */
   const marked = (wanted) => marks.filter(({ way }) => way === wanted).map(({ id }) => id);
   const dislikes = marked('less');

@@ -11,7 +11,7 @@ declare namespace Rest {
   type Value = string | number | bigint | boolean | string[] | { time: string };
   type Attributes = Record<string, Value>;
   /** Those that the page knows by name. There are more. */
-  type FileAttributes = Partial<Record<'camera' | 'folder' | 'format', string>> & { taken?: { time: string } }
+  type FileAttributes = Partial<Record<'camera' | 'folder' | 'format', string>> & { taken?: { time: string }, missing?: boolean }
     & Partial<Record<'year' | 'width' | 'height' | 'bytes' | 'page' | 'pages' | 'place.latitude' | 'place.longitude', number>>;
 
   interface Field { name: string; id: number; kind: string; source: string; model: string; state: string }
@@ -94,6 +94,10 @@ declare namespace Rest {
     decision?: 'unspecified' | 'kept' | 'hidden';
     file_attributes: FileAttributes;
     identical_to: string;
+    verdict: 'keep' | 'spare' | 'look';
+    kept_id: string;
+    doubt: string;
+    extras: string[];
   }
   interface DuplicateGroup { images: Duplicate[] }
   interface KindCount { kind: DuplicateKind; image_count: number; hidden_count: number }

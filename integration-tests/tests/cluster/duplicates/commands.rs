@@ -38,15 +38,17 @@ async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
     let images = &groups[0]["images"];
     ensure!(all(&groups, "/group_id") == ["1.jpg"], "{groups}");
     ensure!(all(images, "/relation/kind")[1..] == ["identical", "same_picture", "same_picture", "part_of"], "{images}");
-    ensure!(all(images, "/reason")[1..] == ["first_id", "less_compressed", "more_pixels", "not_cropped"], "{images}");
+    ensure!(all(images, "/reason")[1..] == ["first_id", "unspecified", "more_pixels", "not_cropped"], "{images}");
+    ensure!(all(images, "/verdict") == ["keep", "spare", "look", "spare", "look"], "{images}");
     ensure!(images[4]["relation"]["box"]["left"].as_f64().is_some_and(|left| (left - 0.15).abs() < 0.02), "{images}");
     ensure!(home.json("get 1-small.jpg")? == before, "marks are no attributes, and no part of the etag");
-    home.says("duplicates list --csv", "1.jpg,1-mirrored.jpg,false,less_compressed,,same_picture,,,mirrored")?;
+    home.says("duplicates list --csv", "1.jpg,1-mirrored.jpg,true,,,same_picture,,,mirrored")?;
     ensure!((hits(&home, "")?, hits(&home, " --distinct")?) == (6, 2));
 
     home.says("duplicates keep 1-small.jpg", "1 image")?;
     home.says("duplicates separate 1.jpg 1-part.jpg", "no duplicates")?;
-    home.says("duplicates hide --all", "3 images")?;
+    home.says("duplicates hide --all", "1 image")?;
+    home.says("duplicates hide 1.jpg 1-mirrored.jpg", "2 images")?;
     home.fails("duplicates hide 2.jpg", "no group")?;
     home.fails("duplicates hide 1-small.jpg", "no image to stand in")?;
     home.says("index shots --replace", "")?;

@@ -1,7 +1,9 @@
-//! Duplicates: what the `commands` say, and that the same groups come out of any cluster under `faults`.
+//! Duplicates: what the `commands` say, and that the same groups come out of any cluster under `faults`, and that `freeing`
+//! the disk loses nothing.
 
 mod commands;
 mod faults;
+mod freeing;
 
 use anyhow::Result;
 use bytes::Bytes;

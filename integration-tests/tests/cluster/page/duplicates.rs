@@ -71,6 +71,8 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     browser.wait(&format!("{SHOWN}.split(',').sort().join() === 'a,a <i>2,b,c,c2'")).await?;
     click(browser, "#distinct").await?;
     browser.wait("document.querySelectorAll('.hit').length === 4").await?;
+    browser.open(&format!("http://127.0.0.1:{port}/?collection=twice")).await?;
+    browser.wait(&format!("{SHOWN}.split(',').sort().join() === 'a,a <i>2,b,c,c2,d'")).await?;
     Ok(())
 }
 
@@ -92,30 +94,37 @@ async fn finds(browser: &mut Browser, ids: &str) -> Result<()> {
 }
 
 async fn whole_class(browser: &mut Browser) -> Result<()> {
-    shows(browser, "a Keep,a <i>2 To hide").await?;
+    shows(browser, "a Keep,a <i>2 Spare").await?;
     accessibility::check(browser, "a group of duplicates").await?;
     click(browser, "#hide-all").await?;
     shows(browser, "").await?;
     finds(browser, "a,b,b2,c,c2").await?;
+    click(browser, "#free").await?;
+    let offers = r"/KB in 1 spare copy.*free -c twiceCopy.*KB in 1 picture.*free -c twice --hidden/s";
+    browser.wait(&format!("{offers}.test(document.querySelector('#freeing').textContent)")).await?;
+    accessibility::check(browser, "freeing the disk").await?;
+    browser.press("Escape").await?;
     click(browser, "#unhide-all").await?;
-    shows(browser, "a Keep,a <i>2 To hide").await?;
+    shows(browser, "a Keep,a <i>2 Spare").await?;
     finds(browser, ALL).await
 }
 
 async fn keep_and_undo(browser: &mut Browser) -> Result<()> {
     click(browser, "nav [href$=same_picture]").await?;
-    shows(browser, "b Keep,b2 To hide").await?;
-    browser.wait("/more pixels.*mirrored/s.test(document.querySelector('.cards').textContent)").await?;
+    shows(browser, "b Keep,b2 Look").await?;
+    browser.wait("/mirrored, 25/s.test(document.querySelector('.cards').textContent)").await?;
     browser.evaluate(REFUSE).await?;
     browser.press("k").await?;
     browser.wait("document.querySelector('.problem').textContent.startsWith('Your key may not')").await?;
-    browser.press("ArrowRight").await?;
-    browser.press("k").await?;
-    shows(browser, "").await?;
+    browser.press("h").await?;
+    shows(browser, "b Hidden,b2 Kept").await?;
     finds(browser, "a,a <i>2,b2,c,c2").await?;
     browser.press("u").await?;
-    shows(browser, "b Keep,b2 To hide").await?;
+    shows(browser, "b Keep,b2 Look").await?;
     finds(browser, ALL).await?;
+    browser.press("ArrowRight").await?;
+    browser.press("h").await?;
+    shows(browser, "b Keep,b2 Hidden").await?;
     browser.press("ArrowLeft").await?;
     browser.press("k").await?;
     shows(browser, "").await?;
@@ -133,7 +142,7 @@ async fn part(browser: &mut Browser) -> Result<()> {
         )
     };
     click(browser, "nav [href$=part_of]").await?;
-    shows(browser, "c Keep,c2 To hide").await?;
+    shows(browser, "c Keep,c2 Look").await?;
     browser.wait(&lies_in(".stays polygon", ".stays image")).await?;
     browser.press("f").await?;
     let (shown, other) = ("#flip [visibility=visible]", "#flip [visibility=hidden]");

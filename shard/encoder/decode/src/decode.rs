@@ -14,7 +14,7 @@ use image::{DynamicImage, ImageDecoder, Limits, RgbImage, codecs};
 use super::animation;
 use super::background::flatten_alpha;
 use super::colours::SrgbConversion;
-use super::decoders::{gif, png, raw, tiff, webp};
+use super::decoders::{dng, gif, png, raw, tiff, webp};
 use super::error::{DecodeError, Limit, damaged, short, unreadable, unsupported};
 use super::extent::Extent;
 use super::facts::{self, Facts};
@@ -64,19 +64,37 @@ impl Decode<'_> {
     ///
     /// # Errors
     /// If the picture is damaged, not supported or too large, or if `reserve` fails.
-    pub fn run(mut self, picture: &[u8]) -> Result<Picture, DecodeError> {
+    pub fn run(self, picture: &[u8]) -> Result<Picture, DecodeError> {
+        self.run_with(picture, false)
+    }
+
+    /// As [`Decode::run`]. The facts also have the evidence that tells an original from its copies, which takes a millisecond or
+    /// two, and for a large JPEG that is no camera's own file as long again as decoding.
+    pub fn examine(self, picture: &[u8]) -> Result<Picture, DecodeError> {
+        self.run_with(picture, true)
+    }
+
+    fn run_with(mut self, picture: &[u8], wants_evidence: bool) -> Result<Picture, DecodeError> {
         let format = detect_format(picture)?;
         // Nothing that the closure may leave half done is used after a panic.
         let decoded = catch_panic(|| self.decode(format, picture));
         let decoded = decoded.unwrap_or_else(|| Err(unreadable(format.name(), "its decoder failed")))?;
-        let Decoded { pixels, orientation, colours, reduced, exif, facts } = decoded;
-        let extent = reduced.map(|(size, divisor)| Extent::new(size, divisor, orientation));
-        let pixels = upright(pixels, orientation);
-        let size = extent.map_or(pixels.dimensions(), |extent| extent.size);
+        let extent = decoded.reduced.map(|(size, divisor)| Extent::new(size, divisor, decoded.orientation));
+        let size =
+            Extent::new(decoded.reduced.map_or(decoded.pixels.dimensions(), |(size, _)| size), 1, decoded.orientation)
+                .size;
         // What is wrong with these must not cost the picture.
-        let mut found = catch_panic(|| facts::read(picture, format, size, exif.as_deref())).unwrap_or_default();
-        found.extend(facts);
-        Ok(Picture { pixels, colours, extent, facts: found })
+        let mut found = catch_panic(|| facts::read(picture, format, size, decoded.exif.as_deref())).unwrap_or_default();
+        if wants_evidence {
+            found.extend(catch_panic(|| facts::evidence::of(picture, format, &decoded, &found)).unwrap_or_default());
+        }
+        found.extend(decoded.facts);
+        Ok(Picture {
+            pixels: upright(decoded.pixels, decoded.orientation),
+            colours: decoded.colours,
+            extent,
+            facts: found,
+        })
     }
 
     fn decode(&mut self, format: Format, picture: &[u8]) -> Result<Decoded, DecodeError> {
@@ -136,13 +154,20 @@ impl Decode<'_> {
         if animated {
             decoded.pixels = animation::representative_frame(decoded.pixels, format, picture);
         }
-        Ok(decoded)
+        Ok(decoded.with("animation", animated))
     }
 
     fn raw(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
-        let without = || unsupported("a camera raw file without a large preview");
-        let (photo, declared) = raw::photo(picture, self.max_pixels).ok_or_else(without)?;
-        let decoded = self.jpeg(photo)?;
+        let largest = |least| raw::photo(picture, least, self.max_pixels);
+        let (large, small) = (largest(raw::MIN_SIDE), largest(raw::MIN_PREVIEW_SIDE));
+        if let Some(sensor) = dng::Sensor::of(picture).filter(|_| large.is_none()) {
+            self.check_size(Format::Raw, sensor.size)?;
+            (self.reserve)(area(sensor.size) * dng::BYTES_PER_PIXEL)?;
+            return sensor.develop().ok_or_else(|| damaged(Format::Raw.name(), TRUNCATED));
+        }
+        let without = || unsupported("a camera raw file with compressed sensor data and without a preview");
+        let (photo, declared) = large.or(small).ok_or_else(without)?;
+        let decoded = self.jpeg(photo)?.with("small_preview", large.is_none());
         // Most previews have no orientation of their own.
         let orientation = if decoded.orientation == Orientation::NoTransforms { declared } else { decoded.orientation };
         Ok(Decoded { orientation, ..decoded })
@@ -188,8 +213,10 @@ impl Decode<'_> {
         decoder.set_limits(limits).map_err(error)?;
         let without_pixels = Decoded::header(&mut decoder);
         let image = DynamicImage::from_decoder(decoder).map_err(error)?;
+        let (is_deep, is_clear) =
+            (image.color().bytes_per_pixel() > image.color().channel_count(), is_transparent(&image));
         let pixels = if has_unused_alpha(format, &image) { image.into_rgb8() } else { opaque(image) };
-        Ok(Decoded { pixels, ..without_pixels })
+        Ok(Decoded { pixels, ..without_pixels }.with("high_depth", is_deep).with("transparency", is_clear))
     }
 
     /// Checks the size in the header.
@@ -242,13 +269,20 @@ pub(super) struct Decoded {
     pub(super) exif: Option<Vec<u8>>,
     /// What only this decoder knows.
     pub(super) facts: Facts,
+    /// What the file has, or lacks, that the pixels do not show.
+    pub(super) traits: Vec<&'static str>,
 }
 
 impl Decoded {
+    pub(super) fn with(mut self, name: &'static str, is_so: bool) -> Self {
+        self.traits.extend(is_so.then_some(name));
+        self
+    }
+
     /// Pixels that are upright and in sRGB.
     pub(super) fn of(pixels: RgbImage) -> Self {
         let orientation = Orientation::NoTransforms;
-        Self { pixels, orientation, colours: None, reduced: None, exif: None, facts: Facts::new() }
+        Self { pixels, orientation, colours: None, reduced: None, exif: None, facts: Facts::new(), traits: Vec::new() }
     }
 
     /// All but the pixels, from the Exif data and the colour profile of a picture that is `gray` or has colours.
@@ -274,6 +308,11 @@ impl Decoded {
 /// Lays a picture on its background, if it has transparency.
 pub(super) fn opaque(image: DynamicImage) -> RgbImage {
     if image.has_alpha() { flatten_alpha(&image.into_rgba8()) } else { image.into_rgb8() }
+}
+
+fn is_transparent(image: &DynamicImage) -> bool {
+    let size = usize::from(image.color().bytes_per_pixel());
+    image.has_alpha() && image.as_bytes().iter().skip(size - 1).step_by(size).any(|&alpha| alpha != 255)
 }
 
 /// Whether the alpha channel is unused: many programs write BMPs with zeros there.

@@ -1,6 +1,7 @@
 //! What each format needs beside the libraries: checks of the sizes that a file declares, and decoders for its rarer kinds.
 
 pub(crate) mod dicom;
+pub(crate) mod dng;
 pub(crate) mod gif;
 pub(crate) mod heif;
 pub(crate) mod jpeg;

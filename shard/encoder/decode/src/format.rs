@@ -165,8 +165,18 @@ pub(super) fn has_raw_signature(picture: &[u8]) -> bool {
         || (picture.get(4..8) == Some(b"ftyp") && picture.get(8..12) == Some(CANON_RAW))
 }
 
-fn is_dicom(start: &[u8]) -> bool {
+pub(super) fn has_preamble(start: &[u8]) -> bool {
     start.get(128..SNIFFED_BYTES) == Some(b"DICM")
+}
+
+/// Without a preamble, it begins with an early element of the group 2 or 8: with its type, or with a short length.
+fn is_dicom(start: &[u8]) -> bool {
+    has_preamble(start)
+        || matches!(start, [2, 0, 0, 0, b'U', b'L', 4, 0, ..])
+        || matches!(
+            start,
+            [8, 0, 0..=0x20, 0, b'A'..=b'Z', b'A'..=b'Z', 0..=128, 0, ..] | [8, 0, 0..=0x20, 0, 2..=128, 0, 0, 0, ..]
+        )
 }
 
 fn is_webp(start: &[u8]) -> bool {

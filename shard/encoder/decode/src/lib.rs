@@ -9,6 +9,7 @@
 mod animation;
 mod background;
 mod colours;
+mod comparison;
 mod decode;
 mod decoders;
 mod error;
@@ -20,12 +21,13 @@ mod rendition;
 mod spread;
 
 pub use colours::SrgbConversion;
+pub use comparison::Comparison;
 pub use decode::{Decode, MAX_DECODE_BYTES_PER_PIXEL, Picture, catch_panic};
 pub use decoders::heif::load_libheif;
 pub use decoders::jpeg::strip_metadata;
 pub use error::{DecodeError, Limit};
 pub use extent::Extent;
-pub use facts::{Facts, read_xmp};
+pub use facts::{Facts, place, read_xmp, time};
 pub use format::{SNIFFED_BYTES, Sniffed, sniff};
 pub use hdr::{ToneMap, Transfer};
 pub use rendition::{MAX_PAGES, Renderer, Rendition, RenditionLimits};

@@ -1,4 +1,5 @@
-//! Makes small JPEGs for clients, in a sandbox: of pictures that a server would refuse, and of the pages of a file.
+//! Decodes for clients, in a sandbox: makes small JPEGs of pictures that a server would refuse and of the pages of a file, and
+//! compares files.
 
 use std::time::{Duration, Instant};
 
@@ -6,6 +7,7 @@ use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, jpeg};
 use omma_sandbox::{Clock, Sandbox, Task, Work};
 use serde::{Deserialize, Serialize};
 
+use crate::comparison::{Comparison, compare};
 use crate::decode::{Decode, Picture, area, catch_panic};
 use crate::decoders::{dicom, jpeg::size as jpeg_size, tiff};
 use crate::error::DecodeError;
@@ -82,6 +84,15 @@ impl Renderer {
         }
     }
 
+    /// Compares the first pages of two files at their full resolution.
+    pub fn compare(&mut self, one: &[u8], other: &[u8]) -> Result<Comparison, String> {
+        match self.ask(&Request::Compare(one.len()), &[one, other].concat(), false)? {
+            (Reply::Compared(comparison), _) => Ok(comparison),
+            (Reply::Failed(why), _) => Err(why.replace(char::is_control, " ")),
+            _ => Err("its decoder gave a wrong answer".to_owned()),
+        }
+    }
+
     fn ask(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<(Reply, Vec<u8>), String> {
         let (deadline, reserve) = (Instant::now() + 2 * MOST_TIME, &mut |bytes: u64| Some(bytes.min(MOST_MEMORY)));
         let task =
@@ -96,12 +107,15 @@ enum Request {
     Inspect(u64),
     /// With the page.
     Render(u32, RenditionLimits),
+    /// With the bytes of the first file, which the second one follows.
+    Compare(usize),
 }
 
 #[derive(Serialize, Deserialize)]
 enum Reply {
     Header { is_large: bool, pages: Option<u32> },
     Rendered(Facts),
+    Compared(Comparison),
     Failed(String),
 }
 
@@ -120,26 +134,36 @@ impl Work for Render {
     }
 
     fn run(&mut self, request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Reply, Vec<u8>) {
-        let (page, limits) = match request {
-            Request::Inspect(max_pixels) => return (header(file, max_pixels), Vec::new()),
-            Request::Render(page, limits) => (page, limits),
+        let reply = match request {
+            Request::Inspect(max_pixels) => Ok((header(file, max_pixels), Vec::new())),
+            Request::Render(page, limits) => decode(file, SHORT, page, reserve)
+                .and_then(|picture| smaller(&picture, limits).map(|jpeg| (Reply::Rendered(picture.facts), jpeg))),
+            Request::Compare(first) => both(file.split_at(first.min(file.len())), reserve)
+                .and_then(compare)
+                .map(|comparison| (Reply::Compared(comparison), Vec::new())),
         };
-        let reserve = &mut |bytes| {
-            reserve(bytes);
-            Ok(())
-        };
-        let picture =
-            Decode { max_pixels: MOST_PIXELS, needed: SHORT, page, reserve }.run(file).map_err(|error| match error {
-                DecodeError::TooLarge { limit: Some(_), .. } => {
-                    format!("it has more than {MOST_PIXELS} pixels, or too long a side")
-                }
-                other => other.to_string(),
-            });
-        match picture.and_then(|picture| Ok((smaller(&picture, limits)?, picture.facts))) {
-            Ok((jpeg, facts)) => (Reply::Rendered(facts), jpeg),
-            Err(why) => (Reply::Failed(why), Vec::new()),
-        }
+        reply.unwrap_or_else(|why| (Reply::Failed(why), Vec::new()))
     }
+}
+
+fn decode(file: &[u8], needed: u32, page: u32, reserve: &mut dyn FnMut(u64)) -> Result<Picture, String> {
+    let reserve = &mut |bytes| {
+        reserve(bytes);
+        Ok(())
+    };
+    Decode { max_pixels: MOST_PIXELS, needed, page, reserve }.examine(file).map_err(|error| match error {
+        DecodeError::TooLarge { limit: Some(_), .. } => {
+            format!("it has more than {MOST_PIXELS} pixels, or too long a side")
+        }
+        other => other.to_string(),
+    })
+}
+
+fn both((one, other): (&[u8], &[u8]), reserve: &mut dyn FnMut(u64)) -> Result<[Picture; 2], String> {
+    let one = decode(one, u32::MAX, 0, reserve)?;
+    // The first picture stays, and one of the two may be resized.
+    let held = 3 * one.pixels.len() as u64;
+    Ok([one, decode(other, u32::MAX, 0, &mut |bytes| reserve(bytes + held))?])
 }
 
 fn header(file: &[u8], max_pixels: u64) -> Reply {

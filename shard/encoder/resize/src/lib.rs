@@ -14,7 +14,7 @@ mod reduced;
 pub use damaged::{DamagedJpeg, read_around_damage};
 pub use fast_image_resize::{FilterType, ResizeAlg as Algorithm};
 pub use reader::{JpegError, JpegReader};
-pub use reduced::read_reduced;
+pub use reduced::{read_part, read_reduced};
 
 /// Pixels, row by row, three bytes each.
 #[derive(Debug, Clone, Copy)]

@@ -204,7 +204,9 @@ impl Prepare {
             reserve(bytes);
             Ok(())
         };
-        let picture = Decode { max_pixels: request.max_pixels, needed, page: 0, reserve }.run(file)?;
+        let decode = Decode { max_pixels: request.max_pixels, needed, page: 0, reserve };
+        // Without a thumbnail, no copies of it are found.
+        let picture = if thumbnail && crop.is_none() { decode.examine(file) } else { decode.run(file) }?;
         // A file is no thumbnail of its part.
         let (picture, file) = match crop {
             Some(window) => (cropped(picture, window), &[][..]),

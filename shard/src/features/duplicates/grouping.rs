@@ -4,23 +4,19 @@
 //! (Aslam, Pelekhov and Rus, 2004). Matches only lead to candidates, so no group is a chain. Images that are still alone then
 //! join a representative of which they are another shot.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
 use omma_common::duplicates::Merits;
-use omma_common::duplicates::relation::{identical, is_close, is_copy};
+use omma_common::duplicates::relation::{identical, is_close, is_copy, is_plain, reversed};
 use omma_common::limits::MAX_GROUP_IMAGES;
 use omma_proto::internal::v1::{DuplicateState, Matches};
 use omma_proto::v1::{DuplicateKind, Relation};
 
+use super::marks::Marks;
 use super::subject::{Identity, seen_from};
 
 /// Most pictures that one representative considers.
 const MAX_CANDIDATES: usize = 2 * MAX_GROUP_IMAGES;
-
-/// An edited copy is the better one if it has more than so many times the pixels, and has not lost the date.
-/// Turning a picture can double them.
-const EDITED_PIXELS: u64 = 3;
 
 /// An image that has a match, or is one.
 #[derive(Debug, Clone, Default)]
@@ -73,30 +69,22 @@ impl Graph {
             merits.entry(image.identity).and_modify(|best| *best = image.merits.max(*best)).or_insert(image.merits);
         }
         let mut pictures: HashMap<_, _> = merits.keys().map(|identity| (*identity, Picture::default())).collect();
-        let (mut relations, mut cropped, mut edited) = (HashMap::new(), HashSet::new(), HashSet::new());
+        let (mut relations, mut marks) = (HashMap::new(), HashMap::<_, Marks>::new());
         for image in &mut images {
             for found in std::mem::take(&mut image.matches).matches {
                 let other = Identity::try_from(&found.identity[..]).ok().filter(|other| merits.contains_key(other));
                 let (Some(other), Some(relation)) = (other, found.relation) else { continue };
                 let (low, high) = pair(image.identity, other);
-                let (part, whole) = if relation.is_whole { (high, low) } else { (low, high) };
-                // A photo is not the lesser copy of a small collage that shows it.
-                if relation.kind() == DuplicateKind::PartOf && merits[&part].pixels <= merits[&whole].pixels {
-                    cropped.insert(part);
-                }
-                let (copy, original) = if relation.is_edited { (low, high) } else { (high, low) };
-                let (its, theirs) = (merits[&copy], merits[&original]);
-                let is_far_larger = its.pixels / EDITED_PIXELS > theirs.pixels && its.has_date >= theirs.has_date;
-                if relation.is_edited != relation.other_is_edited && !is_far_larger {
-                    edited.insert(copy);
+                for (own, other, seen) in [(low, high, relation.clone()), (high, low, reversed(&relation))] {
+                    marks.entry(own).or_default().add(&merits[&own], &merits[&other], &seen);
                 }
                 pictures.entry(low).or_default().linked.insert(high);
                 pictures.entry(high).or_default().linked.insert(low);
                 relations.insert((low, high), Some(relation));
             }
         }
-        let flaws = |image: &Entry| [&cropped, &edited].map(|flawed| flawed.contains(&image.identity));
-        images.sort_by_cached_key(|image| (flaws(image), Reverse(image.merits), image.id.len(), image.id.clone()));
+        let rank = |image: &Entry| marks.get(&image.identity).copied().unwrap_or_default().rank(image.merits);
+        images.sort_by_cached_key(|image| (rank(image), image.id.len(), image.id.clone()));
         images.iter().enumerate().for_each(|(at, image)| pictures.entry(image.identity).or_default().images.push(at));
         Self { images, pictures, relations }
     }
@@ -105,6 +93,19 @@ impl Graph {
     pub(super) fn relation(&self, of: usize, to: usize) -> Option<Relation> {
         let (of, to) = (self.images[of].identity, self.images[to].identity);
         if of == to { Some(identical()) } else { Some(seen_from(of, to, self.relations.get(&pair(of, to))?.as_ref()?)) }
+    }
+
+    /// The best images of those pictures that a match shows to be plain copies of an image's.
+    pub(super) fn plain_copies(&self, of: usize) -> impl Iterator<Item = usize> {
+        let own = self.images[of].identity;
+        let is_wanted = move |other: &&Identity| {
+            self.relations.get(&pair(own, **other)).is_some_and(|known| known.as_ref().is_some_and(is_plain))
+        };
+        self.pictures[&own]
+            .linked
+            .iter()
+            .filter(is_wanted)
+            .filter_map(|other| self.pictures[other].images.first().copied())
     }
 
     pub(super) fn groups(&self) -> Groups {

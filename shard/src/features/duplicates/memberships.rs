@@ -7,6 +7,9 @@ use omma_proto::v1::{Decision, DuplicateKind};
 
 use super::grouping::{Entry, Graph, pair};
 
+/// See `Membership.plain_copies`.
+const MAX_PLAIN_COPIES: usize = 8;
+
 /// The changes that give each image the membership that `representatives` say, if it has another one. An image only stays hidden
 /// if its group has one that stands in for it.
 pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<DuplicateChange> {
@@ -64,8 +67,13 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
     let of = |(at, image): (usize, &Entry)| {
         let representative = representatives[at]?;
         let (Entry { id, identity, .. }, picture) = (&graph.images[representative], picture(image));
+        let mut plain =
+            Vec::from_iter(graph.plain_copies(at).filter(|other| representatives[*other] == Some(representative)));
+        plain.sort_unstable();
+        let plain_copies =
+            plain.iter().take(MAX_PLAIN_COPIES).map(|other| self::picture(&graph.images[*other])).collect();
         if representative == at {
-            return Some(Membership { group_id: id.clone(), picture, ..Membership::default() });
+            return Some(Membership { group_id: id.clone(), picture, plain_copies, ..Membership::default() });
         }
         let (relation, is_twin) = (graph.relation(at, representative)?, !seen.insert((image.identity, representative)));
         kinds.entry(representative).or_default().insert(if is_twin {
@@ -83,6 +91,7 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
             is_twin,
             kinds: Vec::new(),
             picture,
+            plain_copies,
         })
     };
     let mut all: Vec<_> = graph.images.iter().enumerate().map(of).collect();

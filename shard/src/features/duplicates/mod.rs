@@ -10,6 +10,7 @@ pub(crate) mod changes;
 mod components;
 mod finder;
 mod grouping;
+mod marks;
 mod memberships;
 mod regroup;
 pub(crate) mod stand_ins;

@@ -104,7 +104,7 @@ impl<'a> Sample<'a> {
                 its.flat_map(|((_, attributes), _)| attributes.clone()).take(MAX_ATTRIBUTES + 2).collect();
             own.insert("archive".to_owned(), string(self.archive));
             let candidates = sidecars::candidates(Path::new(&name));
-            let of_file = candidates.iter().filter_map(|path| self.sidecars.get(path)).flat_map(Clone::clone).collect();
+            let of_file = sidecars::merged(candidates.iter().filter_map(|path| self.sidecars.get(path)).cloned());
             self.emit(Item::Part(Part { own, of_file, ..picture }))?;
         }
         Ok(())

@@ -1,6 +1,10 @@
-//! What ffmpeg logs: the time of each chosen frame, the dynamic range, and errors.
+//! What ffmpeg logs: the time of each chosen frame, the dynamic range, when and where it was filmed, and errors.
 
-use omma_decode::Transfer;
+use std::sync::Arc;
+
+use omma_common::file_attributes::{SOURCE, TAKEN, UTC};
+use omma_decode::{Facts, Transfer, place};
+use parking_lot::Mutex;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::ChildStderr;
 use tokio::sync::mpsc;
@@ -14,12 +18,15 @@ const LINE: u64 = 64 << 10;
 pub(super) struct Messages {
     /// Seconds of the next frames, at most those that ffmpeg holds, and the transfer function if they have a high dynamic range.
     pub(super) times: mpsc::UnboundedReceiver<(f64, Option<Transfer>)>,
+    /// Complete before the first frame.
+    pub(super) facts: Arc<Mutex<Facts>>,
     reading: Option<JoinHandle<Option<String>>>,
 }
 
 impl Messages {
     pub(super) fn of(log: ChildStderr) -> Self {
-        let (sender, times) = mpsc::unbounded_channel();
+        let ((sender, times), facts) = (mpsc::unbounded_channel(), Arc::<Mutex<Facts>>::default());
+        let known = Arc::clone(&facts);
         let reading = tokio::spawn(async move {
             let (mut log, mut line, mut first_error) = (BufReader::new(log), Vec::new(), None);
             let mut range = None;
@@ -29,18 +36,42 @@ impl Messages {
                     // The receiver is gone if the film is no longer wanted.
                     let _ = sender.send((time, range.flatten()));
                 }
+                note(&mut known.lock(), &text);
                 range = range.or_else(|| dynamic_range(&text));
                 first_error = first_error.or_else(|| error(&text));
                 line.clear();
             }
             first_error
         });
-        Self { times, reading: Some(reading) }
+        Self { times, facts, reading: Some(reading) }
     }
 
     /// The first error, after the process has ended.
     pub(super) async fn first_error(&mut self) -> Option<String> {
         self.reading.take()?.await.ok()?
+    }
+}
+
+/// Adds what a line of the film's metadata says, such as `[info]     creation_time   : 2019-07-14T12:00:00.000000Z`.
+fn note(facts: &mut Facts, line: &str) {
+    let Some((name, value)) = line.strip_prefix("[info]").and_then(|line| line.split_once(": ")) else { return };
+    // Devices without a clock write the beginning of their epoch.
+    let time = omma_decode::time(value).filter(|_| value > "1970-01-02");
+    match (name.trim(), time) {
+        ("com.apple.quicktime.creationdate", Some(local)) => {
+            facts.remove(SOURCE);
+            facts.insert(TAKEN.to_owned(), local);
+        }
+        ("creation_time", Some(time)) if !facts.contains_key(TAKEN) => {
+            facts.extend([(TAKEN.to_owned(), time), (SOURCE.to_owned(), UTC.into())]);
+        }
+        // "+48.1400+011.5800+520.0/" by ISO 6709.
+        ("location" | "com.apple.quicktime.location.ISO6709", _) => {
+            let spaced = value.replace('+', " +").replace('-', " -").replace('/', " ");
+            let mut degrees = spaced.split_whitespace().map_while(|number| number.parse().ok());
+            facts.extend(place(degrees.next(), degrees.next()));
+        }
+        _ => {}
     }
 }
 
@@ -76,5 +107,17 @@ mod tests {
         let line = "[mov,mp4 @ 0x5] [error] moov atom not found\n";
         assert_eq!((time(line), error(line)), (None, Some("moov atom not found".into())));
         assert_eq!(time("[info] config in time_base: 1/12800, pts_time:1"), None);
+    }
+
+    #[test]
+    fn the_local_time_beats_that_in_utc() {
+        let mut facts = Facts::new();
+        note(&mut facts, "[info]     creation_time   : 1970-01-01T00:00:00.000000Z\n");
+        note(&mut facts, "[info]     creation_time   : 2019-07-15T02:00:00.000000Z\n");
+        assert_eq!([&facts[TAKEN], &facts[SOURCE]], ["2019-07-15T02:00:00.000000Z", UTC]);
+        note(&mut facts, "[info]     com.apple.quicktime.creationdate: 2019-07-14T19:00:00-0700\n");
+        note(&mut facts, "[info]     location        : +37.5000-122.2500+010.0/\n");
+        let expected = serde_json::json!({ "taken": "2019-07-14T19:00:00Z", "has_place": true, "place.latitude": 37.5, "place.longitude": -122.25 });
+        assert_eq!(serde_json::json!(facts), expected);
     }
 }

@@ -128,6 +128,11 @@ impl Film {
         Ok(None)
     }
 
+    /// When and where it was filmed, once a frame has come.
+    pub(crate) fn facts(&self) -> omma_decode::Facts {
+        self.messages.facts.lock().clone()
+    }
+
     async fn read_in_time(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
         let (begun, limit) = (Instant::now(), self.time_left.min(STALL));
         let read = timeout(limit, self.read()).await;

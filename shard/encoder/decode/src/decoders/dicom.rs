@@ -1,5 +1,7 @@
 //! Decodes a frame of a DICOM file as a viewer shows it at first. DICOM PS3.3, C.7.6.3 and C.11.
 
+use std::borrow::Cow;
+
 use dicom_object::{DefaultDicomObject, OpenFileOptions, Tag};
 use dicom_pixeldata::{
     DecodedPixelData, PhotometricInterpretation, PixelDecoder, PixelRepresentation, PlanarConfiguration, Rescale,
@@ -11,7 +13,7 @@ use crate::colours::ycbcr_to_rgb;
 use crate::decode::{Decode, Decoded, area};
 use crate::error::{DecodeError, unreadable, unsupported};
 use crate::facts::{self, Facts, MAX_TEXT_BYTES};
-use crate::format::Format;
+use crate::format::{Format, has_preamble};
 
 /// All that is told of a file. Nothing else is read, so no name, date or number of a patient can get out.
 const TOLD: [(&str, Tag); 3] =
@@ -19,6 +21,7 @@ const TOLD: [(&str, Tag); 3] =
 const PHOTOMETRIC: Tag = Tag(0x0028, 0x0004);
 const FRAMES: Tag = Tag(0x0028, 0x0008);
 const PRESENTATION: Tag = Tag(0x2050, 0x0020);
+const PADDING: [Tag; 2] = [Tag(0x0028, 0x0120), Tag(0x0028, 0x0121)];
 const PIXELS: Tag = Tag(0x7FE0, 0x0010);
 const ROWS: Tag = Tag(0x0028, 0x0010);
 const COLUMNS: Tag = Tag(0x0028, 0x0011);
@@ -32,7 +35,7 @@ const BYTES_PER_PIXEL: u64 = 24;
 impl Decode<'_> {
     pub(crate) fn dicom(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
         // The library's messages may quote the file, and so the patient.
-        let file = dicom_object::from_reader(&picture[128..])
+        let file = dicom_object::from_reader(&*with_meta(picture))
             .map_err(|_| unreadable("DICOM", "it is cut off, or its tags are unusual"))?;
         let number = |tag| file.get(tag)?.to_int::<u32>().ok();
         let size = number(COLUMNS).zip(number(ROWS)).ok_or_else(|| unreadable("DICOM", "the file has no picture"))?;
@@ -53,9 +56,24 @@ impl Decode<'_> {
     }
 }
 
+/// The file from its magic code on. Older scanners and archives write only the data set, which then gets the meta information.
+fn with_meta(picture: &[u8]) -> Cow<'_, [u8]> {
+    let text = |number: u8, uid: &str| [&[2, 0, number, 0, b'U', b'I', uid.len() as u8, 0], uid.as_bytes()].concat();
+    match picture {
+        _ if has_preamble(picture) => Cow::Borrowed(&picture[128..]),
+        [2, 0, ..] => [b"DICM", picture].concat().into(),
+        _ => {
+            let is_explicit = picture.get(4..6).is_some_and(|kind| kind.iter().all(u8::is_ascii_uppercase));
+            let syntax = if is_explicit { "1.2.840.10008.1.2.1\0" } else { "1.2.840.10008.1.2\0" };
+            let meta = [text(2, "1.2\0"), text(3, "1.2\0"), text(0x10, syntax)].concat();
+            [b"DICM\x02\0\0\0UL\x04\0", &(meta.len() as u32).to_le_bytes()[..], &meta, picture].concat().into()
+        }
+    }
+}
+
 /// The number of frames: 0 for reports and other files without a picture. `None` if the file cannot be read.
 pub(crate) fn frames(picture: &[u8]) -> Option<u32> {
-    let file = OpenFileOptions::new().read_until(COLUMNS).from_reader(&picture[128..]).ok()?;
+    let file = OpenFileOptions::new().read_until(COLUMNS).from_reader(&*with_meta(picture)).ok()?;
     let frames = file.get(FRAMES).and_then(|frames| frames.to_int().ok()).unwrap_or(1).max(1);
     Some(if file.get(ROWS).is_some() { frames } else { 0 })
 }
@@ -82,7 +100,7 @@ fn shown(file: &DefaultDicomObject, frame: &DecodedPixelData<'_>) -> Option<Vec<
             Some(samples.into_iter().flat_map(colour).collect())
         }
         (photometric, 1) => {
-            let gray = window(frame, &samples)?;
+            let gray = window(frame, &samples, padding(file))?;
             let is_negative = *photometric == PhotometricInterpretation::Monochrome1
                 || text(file, PRESENTATION).is_some_and(|shape| shape == "INVERSE");
             let byte = |sample| (255.0 * if is_negative { 1.0 - gray(sample) } else { gray(sample) }).round() as u8;
@@ -119,7 +137,11 @@ fn samples(frame: &DecodedPixelData<'_>, is_big_endian: bool) -> Option<Vec<i64>
 }
 
 /// Maps a sample to a gray from 0 to 1: by the file's window or table, else from the least sample to the greatest.
-fn window<'a>(frame: &'a DecodedPixelData<'_>, samples: &[i64]) -> Option<Box<dyn Fn(i64) -> f64 + 'a>> {
+fn window<'a>(
+    frame: &'a DecodedPixelData<'_>,
+    samples: &[i64],
+    is_padding: impl Fn(i64) -> bool,
+) -> Option<Box<dyn Fn(i64) -> f64 + 'a>> {
     let rescale = frame.rescale().ok().and_then(|all| all.first().copied()).unwrap_or(Rescale::new(1.0, 0.0));
     let value = move |sample: i64| rescale.apply(sample as f64);
     let level = frame.window().ok().flatten().and_then(|all| all.first()).filter(|level| level.width > 0.0);
@@ -133,9 +155,17 @@ fn window<'a>(frame: &'a DecodedPixelData<'_>, samples: &[i64]) -> Option<Box<dy
         let (first, white) = (i64::from(table.min_pixel_value), 2f64.powi(table.bits_stored.into()) - 1.0);
         return Some(Box::new(move |sample| f64::from(*look_up(&table.data, value(sample) as i64 - first)) / white));
     }
-    let [one, other] = [samples.iter().min()?, samples.iter().max()?].map(|sample| value(*sample));
+    let scanned = || samples.iter().filter(|sample| !is_padding(**sample));
+    let [one, other] = [scanned().min(), scanned().max()].map(|sample| value(sample.copied().unwrap_or(0)));
     let (least, range) = (one.min(other), (one - other).abs().max(f64::MIN_POSITIVE));
     Some(Box::new(move |sample| (value(sample) - least) / range))
+}
+
+/// Whether a sample only fills the corners outside the scan. Files mix up signed and unsigned numbers here, so the bits count.
+fn padding(file: &DefaultDicomObject) -> impl Fn(i64) -> bool {
+    let [value, limit] = PADDING.map(|tag| file.get(tag)?.to_int::<i32>().ok().map(|number| number as i16));
+    let range = value.map(|value| value.min(limit.unwrap_or(value))..=value.max(limit.unwrap_or(value)));
+    move |sample| range.as_ref().is_some_and(|range| range.contains(&(sample as i16)))
 }
 
 /// The first index and the values of one channel of the palette. It is not empty.
@@ -209,5 +239,14 @@ mod tests {
                 "modality": "CT", "body_part": "HEAD", "series": "1.4" });
             assert_eq!((json!(picture.facts), frames(&file)), (told, Some(2)));
         }
+    }
+
+    #[test]
+    fn a_file_needs_neither_its_preamble_nor_its_meta_information() {
+        let file = file("MONOCHROME2 ");
+        let data_set = memchr::memmem::find(&file, b"\x08\0\x20\0DA").unwrap();
+        let pixels =
+            |file| Decode { max_pixels: 4, needed: 1, page: 1, reserve: &mut |_| Ok(()) }.run(file).unwrap().pixels;
+        assert_eq!([pixels(&file[132..]), pixels(&file[data_set..])], [pixels(&file), pixels(&file)]);
     }
 }

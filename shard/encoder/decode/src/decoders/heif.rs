@@ -46,7 +46,9 @@ impl Decode<'_> {
             (_, hdr @ Some(SrgbConversion::Hdr(_))) | (None, hdr) => hdr,
             (Some(profile), _) => SrgbConversion::of(&profile, false),
         };
-        Ok(Decoded { colours, exif: primary.exif(), ..Decoded::of(pixels) })
+        let is_hdr = matches!(colours, Some(SrgbConversion::Hdr(_)));
+        let decoded = Decoded { colours, exif: primary.exif(), ..Decoded::of(pixels) };
+        Ok(decoded.with("high_depth", is_hdr).with("transparency", primary.has_alpha()))
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) struct Markers {
 impl Markers {
     pub(crate) fn of(jpeg: &[u8]) -> Self {
         match Header::of(jpeg) {
-            Some((Header { progressive, components, scan_components, size }, scan, rest)) => {
+            Some((Header { progressive, components, scan_components, size, .. }, scan, rest)) => {
                 let mut scans = Scans::new(progressive, components);
                 let end = scans.add(scan).map_or(End::Truncated, |()| end_marker::find_end(jpeg, rest, scans));
                 Self { end, size, keeps_coefficients: progressive || scan_components != components }
@@ -62,6 +62,20 @@ pub(crate) fn size(jpeg: &[u8]) -> Option<(u32, u32)> {
     Header::of(jpeg).map(|(header, ..)| header.size).filter(|(width, height)| *width > 0 && *height > 0)
 }
 
+/// The quantisation steps of the lowest frequencies, from the table that the luma has in all usual files.
+pub(crate) fn luma_steps(jpeg: &[u8]) -> Option<omma_forensics::Steps> {
+    Header::of(jpeg)?.0.luma_steps
+}
+
+/// A JPEG that claims to have only its first `rows`, so that a decoder ends there.
+pub(crate) fn top(jpeg: &[u8], rows: u32) -> Option<Vec<u8>> {
+    let (Header { behind_height, .. }, mut top) = (Header::of(jpeg)?.0, jpeg.to_vec());
+    top.get_mut(jpeg.len() - behind_height..)?
+        .first_chunk_mut::<2>()?
+        .copy_from_slice(&u16::try_from(rows).ok()?.to_be_bytes());
+    Some(top)
+}
+
 /// The header, up to the data of the first scan.
 #[derive(Default)]
 struct Header {
@@ -73,6 +87,9 @@ struct Header {
     scan_components: u8,
     /// The largest width and height of all frame headers.
     size: (u32, u32),
+    /// Bytes from the frame's height to the end of the file.
+    behind_height: usize,
+    luma_steps: Option<omma_forensics::Steps>,
 }
 
 impl Header {
@@ -93,8 +110,9 @@ impl Header {
                     let &[a, b, c, d, components] = segment.get(3..8)? else { return None };
                     let side = |most: u32, bytes| most.max(u16::from_be_bytes(bytes).into());
                     header.size = (side(header.size.0, [c, d]), side(header.size.1, [a, b]));
-                    header.components = components;
+                    (header.components, header.behind_height) = (components, after.len() - 3);
                 }
+                0xDB => header.luma_steps = first_table(&segment[2..]).or(header.luma_steps),
                 0xDA => {
                     header.scan_components = *segment.get(2)?;
                     return Some((header, segment, after.get(length..)?));
@@ -105,6 +123,21 @@ impl Header {
             }
             rest = after.get(length..)?;
         }
+    }
+}
+
+/// The first steps of the table 0 in a segment of quantisation tables.
+fn first_table(mut tables: &[u8]) -> Option<omma_forensics::Steps> {
+    loop {
+        let (kind, rest) = tables.split_first()?;
+        let width = 1 + usize::from(kind >> 4 != 0);
+        let (table, rest) = rest.split_at_checked(64 * width)?;
+        if kind & 15 == 0 {
+            let step =
+                |at: usize| table[at * width..][..width].iter().fold(0, |step, byte| step << 8 | u16::from(*byte));
+            return Some(std::array::from_fn(step));
+        }
+        tables = rest;
     }
 }
 

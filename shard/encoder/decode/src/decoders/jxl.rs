@@ -49,9 +49,10 @@ impl Decode<'_> {
         };
         // It may be compressed, so that a search of the file's bytes would miss it.
         let mut facts = read_xmp(image.aux_boxes().first_xml().unwrap_or(&[]));
-        facts.retain(|name, _| exif.is_none() || name == "keywords" || name == "rating");
+        facts.retain(|name, _| exif.is_none() || ["keywords", "rating", "title", "caption"].contains(&name.as_str()));
         let colours = SrgbConversion::of(&profile, format.is_grayscale());
-        Ok(Decoded { colours, exif, facts, ..Decoded::of(pixels) })
+        let decoded = Decoded { colours, exif, facts, ..Decoded::of(pixels) };
+        Ok(decoded.with("animation", image.num_loaded_keyframes() > 1).with("transparency", format.has_alpha()))
     }
 }
 

@@ -20,6 +20,15 @@ fn chunk(bytes: &[u8]) -> Option<(&[u8], usize)> {
     (size <= bytes.len()).then_some((bytes.get(4..8)?, size))
 }
 
+/// The types and the data of all chunks that are whole.
+pub(crate) fn chunks(png: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    let mut rest = png.get(SIGNATURE_BYTES..).unwrap_or_default();
+    std::iter::from_fn(move || {
+        let (kind, size) = chunk(rest)?;
+        Some((kind, &rest.split_off(..size)?[8..size - 4]))
+    })
+}
+
 /// The colour profile in the data of its chunk. `None` if it is damaged or too large.
 pub(crate) fn inflate(chunk: &[u8]) -> Option<Vec<u8>> {
     // The name ends with a zero. The compression method follows, of which there is only one.

@@ -9,15 +9,17 @@ use crate::format::has_raw_signature;
 
 /// Photometric interpretations of sensor data: one colour per pixel behind a colour filter array, or all colours,
 /// unprocessed.
-const COLOUR_FILTER_ARRAY: u32 = 32803;
-const LINEAR_RAW: u32 = 34892;
+pub(super) const COLOUR_FILTER_ARRAY: u32 = 32803;
+pub(super) const LINEAR_RAW: u32 = 34892;
 /// Compression schemes that only raw files of Nikon, Sony, Samsung and Pentax have.
 const RAW_COMPRESSIONS: [u32; 4] = [34713, 32767, 32770, 65535];
 /// Tag that every DNG file has.
-const DNG_VERSION: u16 = 50706;
+pub(super) const DNG_VERSION: u16 = 50706;
 
 /// Least pixels on the shorter side of the photo: as many as the model sees. Smaller JPEGs are previews.
-const MIN_SIDE: u32 = 224;
+pub(crate) const MIN_SIDE: u32 = 224;
+/// The same of a preview that is better than nothing.
+pub(crate) const MIN_PREVIEW_SIDE: u32 = 96;
 /// In files whose directories list no JPEG: most JPEG starts that are examined, and most bytes of each header.
 const MAX_JPEG_STARTS: usize = 64;
 const MAX_HEADER_BYTES: usize = 1 << 18;
@@ -34,17 +36,18 @@ fn has_sensor_data(directory: &Directory<'_>) -> bool {
         || directory.number(DNG_VERSION).is_some()
 }
 
-/// The photo in `picture`: its largest JPEG of at most `pixels`, and the orientation that the file declares.
-pub(crate) fn photo(picture: &[u8], pixels: u64) -> Option<(&[u8], Orientation)> {
+/// The photo in `picture`: its largest JPEG with no side below `least` and at most `pixels`, and the orientation that the file
+/// declares.
+pub(crate) fn photo(picture: &[u8], least: u32, pixels: u64) -> Option<(&[u8], Orientation)> {
     let directories = Tiff::of(picture).map(Tiff::directories).unwrap_or_default();
     let first = directories.first().copied().or_else(|| canon_directory(picture, b"CMT1"));
     let orientation = first.and_then(|first| Orientation::from_exif(first.number(ORIENTATION)?.try_into().ok()?));
     // Sensor data may itself be stored as JPEGs: tiles of the photo in unprocessed colours.
     let listed =
         directories.iter().filter(|d| !matches!(d.number(PHOTOMETRIC), Some(COLOUR_FILTER_ARRAY | LINEAR_RAW)));
-    let photo = largest(listed.flat_map(Directory::jpegs), pixels).or_else(|| {
+    let photo = largest(listed.flat_map(Directory::jpegs), least, pixels).or_else(|| {
         let has_tiles = directories.iter().any(|d| d.number(PHOTOMETRIC) == Some(LINEAR_RAW));
-        if has_tiles { None } else { largest(jpeg_starts(picture), pixels) }
+        if has_tiles { None } else { largest(jpeg_starts(picture), least, pixels) }
     });
     Some((photo?, orientation.unwrap_or(Orientation::NoTransforms)))
 }
@@ -61,11 +64,11 @@ fn jpeg_starts(picture: &[u8]) -> impl Iterator<Item = &[u8]> {
     starts.map(|(at, _)| &picture[at..]).take(MAX_JPEG_STARTS)
 }
 
-fn largest<'a>(jpegs: impl Iterator<Item = &'a [u8]>, pixels: u64) -> Option<&'a [u8]> {
+fn largest<'a>(jpegs: impl Iterator<Item = &'a [u8]>, least: u32, pixels: u64) -> Option<&'a [u8]> {
     let sized = jpegs.filter_map(|bytes| {
         let (width, height) = jpeg::size(&bytes[..bytes.len().min(MAX_HEADER_BYTES)])?;
         let area = u64::from(width) * u64::from(height);
-        (width.min(height) >= MIN_SIDE && area <= pixels).then_some((area, bytes))
+        (width.min(height) >= least && area <= pixels).then_some((area, bytes))
     });
     sized.max_by_key(|(area, _)| *area).map(|(_, bytes)| bytes)
 }
@@ -115,14 +118,14 @@ mod tests {
                 &[(COMPRESSION, 6), (273, 8 + first), (279, second)],
             ],
         );
-        assert_eq!(photo(&listed, ANY), Some((&large[..], Orientation::Rotate270)));
-        assert_eq!(photo(&listed, 400 * 300 - 1), None, "the other one is a thumbnail");
+        assert_eq!(photo(&listed, MIN_SIDE, ANY), Some((&large[..], Orientation::Rotate270)));
+        assert_eq!(photo(&listed, MIN_SIDE, 400 * 300 - 1), None, "the other one is a thumbnail");
         // No directory lists the JPEGs.
         let other = [b"FUJIFILMCCD-RAW ", &data[..]].concat();
-        assert_eq!(photo(&other, ANY).map(|(jpeg, _)| jpeg.len()), Some(large.len()));
+        assert_eq!(photo(&other, MIN_SIDE, ANY).map(|(jpeg, _)| jpeg.len()), Some(large.len()));
         // Tiles of sensor data are not photos.
         let tiles = tiff(&data, &[&[(PHOTOMETRIC, LINEAR_RAW), (COMPRESSION, 7), (273, 8 + first), (279, second)]]);
-        assert_eq!(photo(&tiles, ANY), None);
+        assert_eq!(photo(&tiles, MIN_SIDE, ANY), None);
     }
 
     proptest! {
@@ -135,7 +138,7 @@ mod tests {
                 file[at] = value;
             }
             is_raw(&file);
-            prop_assert!(photo(&file, ANY).is_none_or(|(jpeg, _)| jpeg.starts_with(b"\xFF\xD8")));
+            prop_assert!(photo(&file, MIN_SIDE, ANY).is_none_or(|(jpeg, _)| jpeg.starts_with(b"\xFF\xD8")));
         }
     }
 }

@@ -6,6 +6,8 @@
 const MAX_DIRECTORIES: usize = 32;
 /// Bytes of an entry: tag, type, count, and the values or their offset.
 const ENTRY_BYTES: usize = 12;
+/// The type of values that are two signed numbers.
+const SIGNED_FRACTION: u16 = 10;
 
 pub(crate) const BITS: u16 = 258;
 pub(crate) const COMPRESSION: u16 = 259;
@@ -24,7 +26,7 @@ const PANASONIC_JPEG: u16 = 0x2E;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Tiff<'a> {
     bytes: &'a [u8],
-    big_endian: bool,
+    pub(super) big_endian: bool,
 }
 
 /// A directory: its offset and number of entries.
@@ -102,7 +104,7 @@ impl<'a> Directory<'a> {
             1 | 2 | 6 | 7 => 1,
             3 | 8 => 2,
             4 | 9 | 13 => 4,
-            5 => 8,
+            5 | SIGNED_FRACTION => 8,
             _ => return None,
         };
         let length = usize::try_from(self.file.long(at + 4)?).ok()?.checked_mul(size)?;
@@ -136,7 +138,9 @@ impl<'a> Directory<'a> {
     pub(crate) fn fractions(&self, tag: u16) -> impl Iterator<Item = f64> + use<'a> {
         let values = self.values(tag).filter(|(_, size)| *size == 8).map_or(&[][..], |(values, _)| values);
         let file = Tiff { bytes: values, ..self.file };
-        (0..values.len() / 8).filter_map(move |n| Some(f64::from(file.long(8 * n)?) / f64::from(file.long(8 * n + 4)?)))
+        let is_signed = self.entry(tag).and_then(|at| self.file.short(at + 2)) == Some(SIGNED_FRACTION);
+        let number = move |at| file.long(at).map(|n| if is_signed { f64::from(n as i32) } else { f64::from(n) });
+        (0..values.len() / 8).filter_map(move |n| Some(number(8 * n)? / number(8 * n + 4)?))
     }
 
     /// The directory whose offset is the value of `tag`.

@@ -1,4 +1,4 @@
-//! Reads keywords, rating, time, camera and place from XMP. ISO 16684-1.
+//! Reads words, rating, time, camera and place from XMP. ISO 16684-1.
 
 use std::collections::HashMap;
 
@@ -7,11 +7,15 @@ use quick_xml::Reader;
 use quick_xml::escape::unescape;
 use quick_xml::events::Event;
 
-use super::{Facts, MAX_TEXT_BYTES, camera, degrees, named, place, time};
+use super::{Facts, MAX_TEXT_BYTES, camera, degrees, named, place, taken, time, words};
 
-const TIMES: [&str; 4] = ["exif:DateTimeOriginal", "photoshop:DateCreated", "xmp:CreateDate", "xap:CreateDate"];
+const TAKEN: [&str; 2] = ["exif:DateTimeOriginal", "photoshop:DateCreated"];
+const CREATED: [&str; 3] = ["xmp:CreateDate", "xap:CreateDate", "exif:DateTimeDigitized"];
+/// Lists of keywords with the keywords above them, and what separates these.
+const HIERARCHIES: [(&str, char); 3] =
+    [("digiKam:TagsList", '/'), ("lr:hierarchicalSubject", '|'), ("MicrosoftPhoto:LastKeywordXMP", '/')];
 const MAX_PACKETS: usize = 16;
-const MAX_KEYWORDS: usize = 64;
+const MAX_ITEMS: usize = 1024;
 
 /// Reads the XMP packets that are somewhere in `bytes`. Of several, the first one wins. Damaged parts are ignored.
 pub fn read_xmp(bytes: &[u8]) -> Facts {
@@ -19,25 +23,34 @@ pub fn read_xmp(bytes: &[u8]) -> Facts {
     for start in memmem::find_iter(bytes, b"<rdf:RDF").take(MAX_PACKETS) {
         let packet = &bytes[start..];
         let packet = &packet[..memmem::find(packet, b"</rdf:RDF>").unwrap_or(packet.len())];
-        each_property(&String::from_utf8_lossy(packet), |name, value| match name {
-            "dc:subject" if keywords.len() < MAX_KEYWORDS && !keywords.contains(&value) => keywords.push(value),
-            _ => drop(values.entry(name.to_owned()).or_insert(value)),
+        each_property(&String::from_utf8_lossy(packet), |name, value| {
+            match HIERARCHIES.iter().find(|(list, _)| *list == name) {
+                _ if keywords.len().max(values.len()) >= MAX_ITEMS => {}
+                Some((_, separator)) => keywords.extend(value.rsplit(*separator).next().map(str::to_owned)),
+                None if name == "dc:subject" => keywords.push(value),
+                None => drop(values.entry(name.to_owned()).or_insert(value)),
+            }
         });
     }
-    let get = |name: &str| values.get(name).map(String::as_str);
+    let long = |name: &str| values.get(name).map(String::as_str);
+    let get = |name: &str| long(name).filter(|text| text.len() <= MAX_TEXT_BYTES);
     // -1 is "rejected", and 0 "not rated".
     let rating = get("xmp:Rating").or_else(|| get("xap:Rating")).and_then(|text| text.parse::<f64>().ok());
-    // "48,8.4N"
+    // "48,8.4N" by the standard. Apple Photos writes "48.14", and the direction in a property of its own.
     let angle = |name| {
-        let (numbers, direction) = get(name)?.split_at_checked(get(name)?.len().checked_sub(1)?)?;
-        degrees(numbers.split(',').map_while(|part| part.parse().ok()), direction)
+        let numbers = get(name)?.trim_end_matches(char::is_alphabetic);
+        let direction = Some(&get(name)?[numbers.len()..]).filter(|own| !own.is_empty());
+        let parts = numbers.split(',').map_while(|part| part.trim().parse().ok());
+        degrees(parts, direction.or_else(|| get(&format!("{name}Ref"))).unwrap_or_default())
     };
     let mut facts = named([
-        ("taken", TIMES.iter().find_map(|name| time(get(name)?))),
         ("camera", camera(get("tiff:Make"), get("tiff:Model"))),
+        ("software", get("xmp:CreatorTool").or_else(|| get("xap:CreatorTool")).map(Into::into)),
         ("rating", rating.filter(|stars| (-1.0..=5.0).contains(stars)).map(|stars| (stars.round() as i64).into())),
-        ("keywords", (!keywords.is_empty()).then(|| keywords.into())),
     ]);
+    let first = |names: &[&str]| names.iter().find_map(|name| time(get(name)?));
+    facts.extend(taken(first(&TAKEN), first(&CREATED)));
+    facts.extend(words(long("dc:title"), long("dc:description"), keywords));
     facts.extend(place(angle("exif:GPSLatitude"), angle("exif:GPSLongitude")));
     facts
 }
@@ -47,7 +60,7 @@ pub fn read_xmp(bytes: &[u8]) -> Facts {
 fn each_property(packet: &str, mut each: impl FnMut(&str, String)) {
     let mut tell = |name: &[u8], text: &[u8]| {
         if let (Ok(name), Ok(Ok(text))) = (str::from_utf8(name), str::from_utf8(text).map(|text| unescape(text.trim())))
-            && (1..=MAX_TEXT_BYTES).contains(&text.len())
+            && !text.is_empty()
         {
             each(name, text.into_owned());
         }
@@ -90,8 +103,18 @@ mod tests {
             <dc:subject><rdf:Bag><rdf:li>cat</rdf:li> <rdf:li>Tom &amp; Jerry</rdf:li><rdf:li>cat</rdf:li><rdf:li/></rdf:Bag>
             </dc:subject></rdf:Description></rdf:RDF>"#;
         let expected = json!({ "rating": 4, "taken": "2020-02-03T04:05:06Z", "keywords": ["cat", "Tom & Jerry"],
+            "taken_source": "created", "title": "No keyword", "has_place": true,
             "place.latitude": -48.5, "place.longitude": 11.25 });
         assert_eq!(json!(read_xmp(packet)), expected);
         (0..packet.len()).for_each(|end| drop(read_xmp(&packet[..end])));
+    }
+
+    #[test]
+    fn a_direction_may_stand_apart_and_a_keyword_below_others() {
+        let packet = br#"<rdf:RDF><rdf:Description exif:GPSLatitude="40.75" exif:GPSLatitudeRef="N" exif:GPSLongitude="73.5"
+            exif:GPSLongitudeRef="W"><lr:hierarchicalSubject><rdf:li>Places|New York</rdf:li></lr:hierarchicalSubject>"#;
+        let expected =
+            json!({ "keywords": ["New York"], "has_place": true, "place.latitude": 40.75, "place.longitude": -73.5 });
+        assert_eq!(json!(read_xmp(packet)), expected);
     }
 }

@@ -39,10 +39,12 @@ impl Decode<'_> {
             return Ok(decoded);
         }
         let extra_bytes = extra_bytes + decoder.extra_bytes();
-        self.pixels(format, decoder, extra_bytes).map_err(|error| match error {
+        let decoded = self.pixels(format, decoder, extra_bytes).map_err(|error| match error {
             DecodeError::Invalid(_) if lacks_end => damaged(format.name(), TRUNCATED),
             _ => error,
-        })
+        })?;
+        // Programs that recover files fill in zeros for what is lost, and those decode.
+        Ok(decoded.with("damage", lacks_end && picture.ends_with(&[0; 64])))
     }
 
     /// Decodes as viewers do, which go on at the next restart marker; this also reads rare kinds, such as arithmetic coding.
@@ -65,7 +67,8 @@ impl Decode<'_> {
         if is_damaged && percent > MAX_LOST_PERCENT {
             return Err(damaged("JPEG", format!("{percent} % of its pixels are lost")));
         }
-        Ok(Some((Decoded { pixels, ..Decoded::described(read.exif, read.profile.as_deref(), false) }, is_damaged)))
+        let decoded = Decoded { pixels, ..Decoded::described(read.exif, read.profile.as_deref(), false) };
+        Ok(Some((decoded.with("damage", is_damaged), is_damaged)))
     }
 
     /// Decodes `jpeg` at a quarter or an eighth of its size, if that has enough pixels. Half the size would take as

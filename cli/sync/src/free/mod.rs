@@ -1,0 +1,162 @@
+//! Frees the disk of spare copies, on the machine that has the files: the work of `omma duplicates free`.
+//!
+//! The server says which images are spare, but has seen only thumbnails, and some time ago. So [`Plan::make`] looks for both files of
+//! each pair in the indexed `folders`, and lets `check` compare them with their `companions`. [`Plan::carry_out`] chooses each
+//! `destination`, writes all of them into a `journal`, makes the `moves`, and only then deletes images. From the journal, [`undo`]
+//! can take back whatever part of that has happened.
+
+mod check;
+mod companions;
+mod destination;
+mod folders;
+mod images;
+mod journal;
+mod left;
+mod moves;
+mod undo;
+
+use std::collections::HashSet;
+use std::path::{Path, PathBuf};
+
+use indicatif::ProgressBar;
+use omma_client::Omma;
+use omma_client::proto::Collection;
+
+use self::check::{Checked, Checker};
+use self::destination::Destination;
+use self::folders::Folders;
+use self::journal::{Entry, Journal};
+pub use self::left::{Left, Why};
+pub use self::undo::{Undone, undo};
+use crate::error::{SyncError, blocking};
+
+/// An image whose file is to go, and the one whose file stays for it.
+#[derive(Debug, Clone)]
+pub struct Pair {
+    /// The id of the first.
+    pub spare: String,
+    /// The id of the second.
+    pub kept: String,
+}
+
+/// What the user has chosen.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// Only files in these go. Empty: in all that this machine has indexed.
+    pub folders: Vec<PathBuf>,
+    /// Where they go; `None`: the system's trash.
+    pub to: Option<PathBuf>,
+    /// The user has compared the pictures, so a file also goes if it shows or knows something that the kept one does not.
+    pub is_chosen_by_hand: bool,
+}
+
+/// A file that goes.
+#[derive(Debug, Clone)]
+pub struct Going {
+    /// The id of its image.
+    pub id: String,
+    /// Where it is.
+    pub path: PathBuf,
+    /// The file that stays for it.
+    pub kept: PathBuf,
+    /// Files that go with it, such as its sidecars.
+    pub companions: Vec<PathBuf>,
+    /// Of all of these.
+    pub bytes: u64,
+}
+
+/// What would go, and what would not. It has touched nothing.
+pub struct Plan {
+    collection: Collection,
+    to: Option<PathBuf>,
+    checked: Vec<Checked>,
+    /// The files that stay although the server has proposed them.
+    pub left: Vec<Left>,
+}
+
+/// What has happened.
+#[derive(Debug, Default)]
+pub struct Freed {
+    /// The files that were moved.
+    pub moved: Vec<Going>,
+    /// Those that have changed since the plan, or could not be moved.
+    pub left: Vec<Left>,
+}
+
+impl Plan {
+    /// Checks the files of these pairs. `progress` counts pairs.
+    pub async fn make(
+        omma: &Omma,
+        collection: &Collection,
+        pairs: &[Pair],
+        options: Options,
+        progress: ProgressBar,
+    ) -> Result<Self, SyncError> {
+        let (pairs, collection) = (images::of_pairs(omma, &collection.name, pairs).await?, collection.clone());
+        let check = move || {
+            let mut checker = Checker::new(Folders::of(&collection, &options.folders)?, options.is_chosen_by_hand);
+            let (mut checked, mut left) = (Vec::new(), Vec::new());
+            for (spare, kept) in progress.wrap_iter(pairs.into_iter()) {
+                match checker.check(&spare, &kept) {
+                    Ok(one) => checked.extend(one),
+                    Err(why) => left.push(Left { id: spare.id, why }),
+                }
+            }
+            // Under several ids, one file may be spare twice, or spare and kept.
+            let mut taken: HashSet<_> = checked.iter().map(|one| one.going.kept.clone()).collect();
+            let twice = checked.extract_if(.., |one| !taken.insert(one.going.path.clone()));
+            left.extend(twice.map(|one| Left { id: one.going.id, why: Why::SameFile }));
+            Ok(Self { collection, to: options.to, checked, left })
+        };
+        blocking("checking the files", check).await?
+    }
+
+    /// The files that would go.
+    pub fn going(&self) -> impl Iterator<Item = &Going> {
+        self.checked.iter().map(|one| &one.going)
+    }
+
+    /// Moves the files, and deletes their images. `progress` counts files.
+    ///
+    /// # Errors
+    /// If the journal cannot be written, and then nothing is moved; or if the images cannot be deleted, which [`finish`] makes up for.
+    pub async fn carry_out(self, omma: &Omma, progress: ProgressBar) -> Result<Freed, SyncError> {
+        let Self { collection, to, checked, .. } = self;
+        let (name, journal) = (collection.name.clone(), Journal::open(&collection)?);
+        let work = move || move_all(&journal, to.as_deref(), checked, &progress).map(|freed| (journal, freed));
+        let (journal, freed) = blocking("moving the files", work).await??;
+        images::delete_moved(omma, &name, &journal).await?;
+        Ok(freed)
+    }
+}
+
+/// Deletes the images of files that a run has moved before it was killed.
+pub async fn finish(omma: &Omma, collection: &Collection) -> Result<(), SyncError> {
+    images::delete_moved(omma, &collection.name, &Journal::open(collection)?).await
+}
+
+fn move_all(
+    journal: &Journal,
+    to: Option<&Path>,
+    checked: Vec<Checked>,
+    progress: &ProgressBar,
+) -> Result<Freed, SyncError> {
+    let (mut destination, mut freed, mut ready) = (Destination::new(to)?, Freed::default(), Vec::new());
+    for one in checked {
+        match destination.moves_for(&one) {
+            Ok(moves) => ready.push((Entry::new(&one.image, moves), one)),
+            Err(error) => freed.left.push(Left { id: one.going.id, why: Why::NotMoved(error.to_string()) }),
+        }
+    }
+    let run = journal.begin(ready.iter().map(|(entry, _)| entry))?;
+    for (Entry { moves, .. }, one) in progress.wrap_iter(ready.into_iter()) {
+        match one.is_unchanged().and_then(|()| moves::away(&moves).map_err(|error| Why::NotMoved(error.to_string()))) {
+            Ok(()) => freed.moved.push(one.going),
+            Err(why) => freed.left.push(Left { id: one.going.id, why }),
+        }
+    }
+    if freed.moved.is_empty() && run.entries()?.iter().all(|entry| !entry.has_gone()) {
+        run.remove()?;
+    }
+    Ok(freed)
+}

@@ -1,0 +1,129 @@
+//! A user frees the disk, and takes it back: in plain cases here, and in `random` folders with all that can go wrong.
+
+mod random;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+use image::Rgb;
+use omma_integration_tests::pictures::{jpeg, scene};
+
+use crate::home::Home;
+
+const TAGGED: &str =
+    "<rdf:RDF><rdf:Description><dc:subject><rdf:li>holiday</rdf:li></dc:subject></rdf:Description></rdf:RDF>";
+
+/// Each file's bytes and time, or where a link leads.
+type Content = BTreeMap<PathBuf, (blake3::Hash, Option<std::time::SystemTime>)>;
+
+fn content(folder: &Path) -> Result<Content> {
+    let mut all = Content::new();
+    for entry in std::fs::read_dir(folder).into_iter().flatten() {
+        let path = entry?.path();
+        if path.is_symlink() {
+            all.insert(path.clone(), (blake3::hash(path.read_link()?.as_os_str().as_encoded_bytes()), None));
+        } else if path.is_dir() {
+            all.extend(content(&path)?);
+        } else {
+            all.insert(path.clone(), (blake3::hash(&std::fs::read(&path)?), Some(path.metadata()?.modified()?)));
+        }
+    }
+    Ok(all)
+}
+
+fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {
+    std::fs::create_dir_all(path.parent().unwrap_or(path))?;
+    Ok(std::fs::write(path, bytes)?)
+}
+
+fn image_count(home: &Home) -> Result<usize> {
+    Ok(home.json("list -n 0")?["images"].as_array().map_or(0, Vec::len))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes() -> Result<()> {
+    let home = Home::start("freeing").await?;
+    let (folder, mut signed) = (home.folder.join("photos"), scene(2));
+    // No thumbnail shows this.
+    (0..9).for_each(|n| {
+        signed[(200 + n % 3, 150 + n / 3)] = Rgb([if scene(2)[(201, 151)][1] < 128 { 255 } else { 0 }; 3])
+    });
+    for (name, bytes) in [
+        ("a.jpg", jpeg(&scene(1), 92)?),
+        ("a.xmp", TAGGED.into()),
+        ("old/a,1.jpg", jpeg(&scene(1), 92)?),
+        ("old/a,1.jpg.xmp", TAGGED.into()),
+        ("old/edited.jpg", jpeg(&scene(1), 92)?),
+        ("old/edited.aae", "what Apple Photos has done to it".into()),
+        ("b.jpg", jpeg(&scene(2), 92)?),
+        ("old/a.jpg", jpeg(&scene(2), 60)?),
+        ("old/signed.jpg", jpeg(&signed, 70)?),
+    ] {
+        write(&folder.join(name), bytes)?;
+    }
+    let before = content(&folder)?;
+    home.says("index photos", "")?;
+    home.says("update a.jpg old/a,1.jpg --set price=5", "")?;
+    home.says("duplicates", "4 copies are spare")?;
+    let said = home.fails("duplicates free", "--yes")?;
+    ensure!(
+        said.contains("2 files (") && said.contains("lacks: edited.aae") && said.contains("differ at full resolution"),
+        "{said}"
+    );
+    ensure!(content(&folder)? == before);
+
+    let in_the_way = home.folder.join("shared/Trash/files/a.jpg");
+    write(&in_the_way, "older")?;
+    home.says("duplicates free --yes", "Moved 2 files")?;
+    ensure!((content(&folder)?.len(), image_count(&home)?) == (6, 4) && std::fs::read(&in_the_way)? == b"older");
+    let note = std::fs::read_to_string(home.folder.join("shared/Trash/info/2-a.jpg.trashinfo"))?;
+    ensure!(note.contains("photos/old/a.jpg\nDeletionDate=2"), "{note}");
+    ensure!(!home.says("index photos", "4 unchanged")?.contains("missing"));
+
+    write(&folder.join("old/a.jpg"), "newer")?;
+    home.fails("duplicates free --undo", "another file has its name")?;
+    std::fs::remove_file(folder.join("old/a.jpg"))?;
+    home.says("duplicates free --undo", "Brought back 1 file")?;
+    ensure!(content(&folder)? == before && content(&home.folder.join("shared"))?.len() == 1);
+    ensure!(
+        home.json("list --where price=5")?["images"].as_array().map(Vec::len) == Some(2) && image_count(&home)? == 6
+    );
+    home.says("duplicates free --undo", "nothing to undo")?;
+
+    home.says("duplicates hide old/signed.jpg", "")?;
+    home.says("duplicates free --hidden --yes", "No file can go")?;
+    home.says("duplicates free --hidden --even-if-different --to spare --yes", "Moved 1 file")?;
+    ensure!(home.folder.join("spare/old/signed.jpg").exists());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_way_of_indexing_makes_the_only_file_spare() -> Result<()> {
+    let home = Home::start("only-file").await?;
+    let at = |name: &str| home.folder.join(name);
+    write(&at("library/new/1.jpg"), jpeg(&scene(1), 90)?)?;
+    write(&at("library/2.jpg"), jpeg(&scene(2), 90)?)?;
+    home.says("index library/new", "")?;
+    home.says("index library", "")?;
+    ensure!(home.json("duplicates")?["spare_files"] == 0, "one file has two ids");
+
+    home.says("delete 1.jpg", "")?;
+    std::fs::rename(at("library/new"), at("library/renamed"))?;
+    home.says("index library", "missing")?;
+    home.says("duplicates --csv", "new/1.jpg,false,not_missing")?;
+    std::fs::rename(at("library/renamed"), at("library/new"))?;
+    home.says("index library", "missing")?;
+    home.says("duplicates --csv", "renamed/1.jpg,false,not_missing")?;
+
+    write(&at("backup/2.jpg"), jpeg(&scene(2), 90)?)?;
+    home.says("index backup", "--prefix backup/")?;
+    home.says("index backup --prefix backup/", "")?;
+    home.says("duplicates", "1 copy is spare")?;
+    home.says("duplicates hide --all", "2 images")?;
+    home.says("search --id new/1.jpg --where folder='backup'", "backup/2.jpg")?;
+    ensure!(!home.says("search --id new/1.jpg", "2.jpg")?.contains("backup/"));
+    home.says("duplicates free --yes", "Moved 1 file")?;
+    ensure!(at("library/2.jpg").exists() && !at("backup/2.jpg").exists());
+    Ok(())
+}
