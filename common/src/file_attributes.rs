@@ -12,6 +12,7 @@ use prost::Message;
 use prost_types::Timestamp;
 use serde_json::{Map, Value};
 
+pub(crate) use self::dates::differ_by_zone;
 pub use self::dates::{CREATED, GUESSED, SOURCE, UTC};
 use crate::boxes;
 use crate::limits::MAX_BOXES;
@@ -20,7 +21,7 @@ use crate::limits::MAX_BOXES;
 pub type Attributes = BTreeMap<String, AttributeValue>;
 
 /// All that pass [`check`] have fewer bytes together.
-pub const MAX_BYTES: usize = 12 << 10;
+pub const MAX_BYTES: usize = 16 << 10;
 /// When the picture was taken.
 pub const TAKEN: &str = "taken";
 const YEAR: &str = "year";
@@ -31,6 +32,8 @@ const PLACE: &str = "place.";
 const EVIDENCE: &str = "evidence.";
 /// The same for two names of one file.
 pub const IDENTITY: &str = "evidence.identity";
+/// Names and digests of what the sidecars say, and Omma does not read. The file's own are in `evidence.notes`.
+pub const SIDECAR_NOTES: &str = "evidence.sidecar_notes";
 /// The BLAKE3 digest of the whole file, in hex, if the image's picture is a smaller copy or a part of it.
 pub const FILE_DIGEST: &str = "file_digest";
 /// The file was not there when its folder was last indexed.
@@ -51,7 +54,7 @@ enum Type {
     Boxes,
 }
 
-const KNOWN: [(&str, Type); 38] = [
+const KNOWN: [(&str, Type); 42] = [
     ("body_part", Type::Text),
     (BOXES, Type::Boxes),
     ("bytes", Type::Integer),
@@ -61,10 +64,14 @@ const KNOWN: [(&str, Type); 38] = [
     ("evidence.earlier_quality", Type::Integer),
     (IDENTITY, Type::Integer),
     ("evidence.native", Type::Integer),
+    ("evidence.notes", Type::Texts),
+    ("evidence.own_steps", Type::Integer),
     ("evidence.parities", Type::Integer),
     ("evidence.pixels", Type::Integer),
     ("evidence.ruled_out", Type::Integer),
+    (SIDECAR_NOTES, Type::Texts),
     ("evidence.spectrum", Type::Text),
+    ("evidence.tint", Type::Integer),
     ("evidence.upright", Type::Integer),
     ("exposure", Type::Text),
     (FILE_DIGEST, Type::Text),

@@ -92,13 +92,15 @@ def main() -> None:
     """Both tables."""
     omma, data, photos = sys.argv[1], pathlib.Path(sys.argv[2]), [pathlib.Path(path) for path in sys.argv[3:]]
     rows = list(csv.DictReader((data / "neardup/groundtruth.csv").open()))
-    others = sorted(set(data.glob("photos/*/*/*")) - {data / row["original"] for row in rows})
+    # Thresholds were fitted to each sixth photo from the second on.
+    originals = {data / row["original"] for row in rows}
+    others = [path for path in sorted(data.glob("photos/*/*/*"))[4::12] if path not in originals]
     with tempfile.TemporaryDirectory() as temporary:
         taken, made = (pathlib.Path(temporary, name) for name in ("taken", "made"))
         taken.mkdir()
         made.mkdir()
         take_copies(data, rows, taken)
-        make_copies(photos or others[7 :: len(others) // 100][:100], made)
+        make_copies(photos or others[-100:], made)
         if not all([judge(omma, "The copies of the test data", taken), judge(omma, "Copies made here", made)]):
             sys.exit(f"\nMISSED: at most {MOST_ORIGINALS} of the originals and at least {LEAST_COPIES} of the copies are spare")
     print("\nall checks passed")

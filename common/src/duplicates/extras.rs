@@ -1,7 +1,7 @@
 //! What one file has beside its pixels, and another one lacks.
 
 use super::File;
-use crate::file_attributes::SOURCE;
+use crate::file_attributes::{SIDECAR_NOTES, SOURCE, UTC, differ_by_zone};
 
 /// What people write, and what a camera notes.
 const TEXTS: [&str; 4] = ["title", "caption", "camera", "exposure"];
@@ -11,7 +11,7 @@ const CONTENTS: [&str; 5] = ["animation", "film", "attachments", "transparency",
 const SAME_PLACE: f64 = 1e-4;
 
 /// The names of what would be lost with `copy`, if `kept` stayed. `is_identical`: they have the same bytes, though perhaps other sidecars.
-pub fn extras(copy: File<'_>, kept: File<'_>, is_identical: bool) -> Vec<&'static str> {
+pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a str> {
     let is_elsewhere = |name| {
         copy.float(name).is_some_and(|own| kept.float(name).is_none_or(|other| (own - other).abs() > SAME_PLACE))
     };
@@ -26,14 +26,27 @@ pub fn extras(copy: File<'_>, kept: File<'_>, is_identical: bool) -> Vec<&'stati
     let texts = TEXTS.map(|name| (name, copy.text(name).is_some_and(|own| kept.text(name) != Some(own))));
     // Nothing has compared these, so it is not enough that the other has some, too.
     let contents = CONTENTS.map(|name| (name, !is_identical && copy.has(name)));
-    found.into_iter().chain(texts).chain(contents).filter_map(|(name, is_so)| is_so.then_some(name)).collect()
+    let unread =
+        notes(copy).filter(|note| notes(kept).all(|other| other != *note)).filter_map(|note| note.split('=').next());
+    found
+        .into_iter()
+        .chain(texts)
+        .chain(contents)
+        .filter_map(|(name, is_so)| is_so.then_some(name))
+        .chain(unread)
+        .collect()
+}
+
+fn notes(file: File<'_>) -> impl Iterator<Item = &String> {
+    file.texts("evidence.notes").iter().chain(file.texts(SIDECAR_NOTES))
 }
 
 fn lacks_time(copy: File<'_>, kept: File<'_>) -> bool {
     match (copy.taken(), kept.taken()) {
         (None, _) => false,
         (Some(_), None) => true,
-        // The day on which a copy was made, sent or uploaded is worth nothing beside that of the photo.
+        (Some(own), Some(other)) if copy.text(SOURCE) == Some(UTC) => !differ_by_zone(own.seconds, other.seconds),
+        // The day on which a copy was made or sent is worth nothing beside that of the photo.
         (Some(own), Some(other)) if copy.text(SOURCE).is_some() && own.seconds >= other.seconds => false,
         (Some(own), Some(other)) if !copy.has_date() => !kept.has_date() && own.seconds != other.seconds,
         (Some(own), Some(other)) => own.seconds != other.seconds || ![0, other.nanos].contains(&own.nanos),
@@ -60,6 +73,11 @@ mod tests {
         for (copy, expected) in [
             (json!({ "taken": "2020-01-01T10:00:00Z", "keywords": ["b"], "rating": 0, "traits": ["text"] }), &[][..]),
             (json!({ "taken": "2021-01-01", "taken_source": "created" }), &[]),
+            (json!({ "taken": "2020-01-01T17:00:00Z", "taken_source": "utc" }), &[]),
+            (
+                json!({ "taken": "2022-01-01", "taken_source": "utc", "evidence.notes": ["people=1"] }),
+                &["taken", "people"],
+            ),
             (json!({ "taken": "2019-01-01", "taken_source": "guessed" }), &[]),
             (json!({ "taken": "2020-01-01T10:00:00.7Z", "has_place": true }), &["taken", "place"]),
             (

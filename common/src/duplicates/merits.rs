@@ -12,6 +12,9 @@ use self::detail::Detail;
 use super::File;
 use crate::file_attributes::{Attributes, MISSING};
 
+/// The quality from which a JPEG has about the fine detail of its original.
+const NOISELESS: u8 = 70;
+
 /// What speaks for keeping an image. Its order is a rough one for sorting, in which the greater is better and earlier fields count
 /// first. [`Merits::reason_over`] weighs two.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +33,8 @@ pub struct Merits {
     pub is_upright: bool,
     compression: Compression,
     detail: Detail,
+    /// See `omma_forensics::tint`.
+    tint: Option<i64>,
 }
 
 impl Merits {
@@ -47,6 +52,7 @@ impl Merits {
             is_upright: file.integer("evidence.upright").is_some(),
             compression: Compression::of(file),
             detail: Detail::of(file),
+            tint: file.integer("evidence.tint"),
         }
     }
 
@@ -55,6 +61,11 @@ impl Merits {
     pub fn reason_over(&self, other: &Self) -> Option<KeepReason> {
         if self.is_sound != other.is_sound {
             return self.is_sound.then_some(KeepReason::NotDamaged);
+        }
+        // At a low quality, noise would count as detail.
+        let is_decent = other.compression.quality().is_none_or(|quality| quality >= NOISELESS);
+        if self.pixels == other.pixels && is_decent && self.detail.is_softer_than(&other.detail) {
+            return None;
         }
         match self.evidence_over(other) {
             // A thumbnail may have kept the camera's data that a large copy has lost.
@@ -68,6 +79,17 @@ impl Merits {
         }
     }
 
+    /// Whether their tones or colours differ by more than compression explains, though too little for thumbnails to show it.
+    pub fn has_other_tint_than(&self, other: &Self) -> bool {
+        let Some((own, theirs)) = self.tint.zip(other.tint) else { return false };
+        let quality = [self, other].iter().map(|one| one.compression.quality().unwrap_or(60)).min().unwrap_or(100);
+        let slack = 1.0 + 75.0 / f32::from(quality.max(1));
+        let means = |shift: u32| [own, theirs].map(|all| f32::from((all >> shift) as u16) / 64.0);
+        let [one, another] = means(0);
+        [48, 32, 16].map(means).iter().any(|[a, b]| (a - b).abs() > slack)
+            || (one - another).abs() > slack + 0.06 * one.max(another)
+    }
+
     /// Whether the two have the same pixels.
     pub fn is_as_good_as(&self, other: &Self) -> bool {
         self.pixels == other.pixels && self.compression.has_pixels_of(&other.compression)
@@ -76,7 +98,10 @@ impl Merits {
     fn evidence_over(&self, other: &Self) -> Option<KeepReason> {
         let scale = (self.pixels as f32 / other.pixels as f32).sqrt();
         if self.pixels == other.pixels {
-            self.compression.reason_over(&other.compression, [self.has_camera_data, other.has_camera_data])
+            let reason =
+                self.compression.reason_over(&other.compression, [self.has_camera_data, other.has_camera_data]);
+            // Whoever turns the pixels upright drops the orientation, and moves the blocks with their traces.
+            reason.filter(|reason| *reason != KeepReason::LessCompressed || self.is_upright >= other.is_upright)
         } else if scale > 1.0 {
             let is_real = self.detail.is_real_beside(&other.detail, scale) == Some(true);
             (is_real && self.compression.can_stand_for(&other.compression)).then_some(KeepReason::MorePixels)

@@ -6,7 +6,7 @@
 use omma_proto::attributes::integer;
 use omma_proto::internal::v1::GetStandInsResponse;
 use omma_proto::v1::filter::Condition;
-use omma_proto::v1::{EqualsCondition, ExistsCondition, Filter, InCondition};
+use omma_proto::v1::{AttributeValue, EqualsCondition, ExistsCondition, Filter, InCondition};
 
 use super::state::{HIDDEN, STAND_IN};
 use crate::filter::{all_of, exists, is_in, not};
@@ -24,6 +24,11 @@ impl Vacancies {
         vacant.sort_unstable();
         vacant.dedup();
         Self(vacant)
+    }
+
+    /// Bytes of memory by which a filter grows for each condition on being hidden, with its copies on the way to a group.
+    pub fn bytes(&self) -> usize {
+        4 * size_of::<AttributeValue>() * self.0.len()
     }
 
     /// The filter for the images that are hidden.
@@ -51,16 +56,21 @@ impl Vacancies {
 
 /// Whether a filter needs [`Vacancies::resolve`].
 pub fn asks_for_hidden(filter: &Filter) -> bool {
+    conditions_on_hidden(filter) > 0
+}
+
+/// The number of conditions that [`Vacancies::resolve`] would extend.
+pub fn conditions_on_hidden(filter: &Filter) -> usize {
     match &filter.condition {
-        Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().any(asks_for_hidden),
-        Some(Condition::Not(part)) => asks_for_hidden(part),
+        Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().map(conditions_on_hidden).sum(),
+        Some(Condition::Not(part)) => conditions_on_hidden(part),
         Some(
             Condition::Equals(EqualsCondition { attribute, .. })
             | Condition::In(InCondition { attribute, .. })
             | Condition::Exists(ExistsCondition { attribute }),
-        ) => attribute == HIDDEN,
+        ) => usize::from(attribute == HIDDEN),
         // They never hold for a bool.
-        Some(Condition::Range(_) | Condition::Within(_) | Condition::Text(_) | Condition::Ids(_)) | None => false,
+        Some(Condition::Range(_) | Condition::Within(_) | Condition::Text(_) | Condition::Ids(_)) | None => 0,
     }
 }
 

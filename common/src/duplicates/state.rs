@@ -29,6 +29,9 @@ pub const MATCHED: &str = "omma.duplicates.matched";
 /// The number of the [`SkipReason`] for which the next job looks at the image again.
 pub const SKIPPED: &str = "omma.duplicates.skipped";
 
+/// Most of `Membership.plain_copies`.
+pub const MAX_PLAIN_COPIES: usize = 8;
+
 /// Whether an attribute says what the last job has found. That may be of images that are gone.
 pub fn is_finding(attribute: &str) -> bool {
     attribute.starts_with("omma.duplicates.") && attribute != HIDDEN

@@ -22,13 +22,19 @@ const SLACK: u64 = 3;
 pub(super) fn replaces(sent: &Attributes, known: &Attributes) -> bool {
     let Some((new, new_source)) = time(sent) else { return false };
     let Some((old, old_source)) = time(known) else { return true };
-    let (apart, [new_is_utc, old_is_utc]) = (new.abs_diff(old), [new_source, old_source].map(|source| source == UTC));
+    let [new_is_utc, old_is_utc] = [new_source, old_source].map(|source| source == UTC);
     // They are the same moment, and the local clock has the photographer's day.
-    if new_is_utc != old_is_utc && apart <= ZONES.1 + SLACK && (apart + SLACK) % ZONES.0 <= 2 * SLACK {
+    if new_is_utc != old_is_utc && differ_by_zone(new, old) {
         return old_is_utc;
     }
     let weakness = |source| [CREATED, GUESSED].iter().position(|weak| *weak == source);
     weakness(new_source) <= weakness(old_source)
+}
+
+/// Whether two times in seconds may be one moment in two time zones.
+pub(crate) fn differ_by_zone(one: i64, other: i64) -> bool {
+    let apart = one.abs_diff(other);
+    apart <= ZONES.1 + SLACK && (apart + SLACK) % ZONES.0 <= 2 * SLACK
 }
 
 /// In seconds, with its source.

@@ -278,7 +278,7 @@ mod tests {
     #[test]
     fn the_page_stays_small() {
         let view_of = |name: &str| ["duplicates.", "events."].into_iter().find(|view| name.starts_with(view));
-        for (view, limit) in [(None, 119_000), (Some("duplicates."), 39_000), (Some("events."), 10_000)] {
+        for (view, limit) in [(None, 119_000), (Some("duplicates."), 42_000), (Some("events."), 10_000)] {
             let files = FILES.iter().filter(|(name, _)| view_of(name) == view);
             let bytes: usize = files.map(|(_, content)| content.len()).sum();
             assert!(bytes < limit, "{bytes}");

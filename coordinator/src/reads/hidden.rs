@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use omma_common::duplicates::stand_ins::{Vacancies, asks_for_hidden};
+use omma_common::duplicates::stand_ins::{Vacancies, asks_for_hidden, conditions_on_hidden};
 use omma_common::error::ApiError;
+use omma_common::limits::MAX_JOB_FILTER_BYTES;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1::Filter;
+use prost::Message;
 
 use crate::router::GroupReader;
 use crate::scatter::vacancies::KnownVacancies;
@@ -52,8 +54,24 @@ pub(crate) async fn within(
 pub(crate) async fn resolve(reader: GroupReader<'_>, filter: Option<Filter>) -> Result<Option<Filter>, ApiError> {
     match filter {
         Some(filter) if asks_for_hidden(&filter) => {
-            Ok(Some(Box::pin(refresh(reader, false)).await?.vacancies.resolve(filter)))
+            let known = Box::pin(refresh(reader, false)).await?;
+            reader.context.memory.reserve(known.vacancies.bytes() * conditions_on_hidden(&filter))?;
+            Ok(Some(known.vacancies.resolve(filter)))
         }
         filter => Ok(filter),
     }
+}
+
+/// As [`resolve`], for a job, whose filter is stored in the metadata.
+pub(crate) async fn resolve_for_job(
+    reader: GroupReader<'_>,
+    filter: Option<Filter>,
+) -> Result<Option<Filter>, ApiError> {
+    let resolved = resolve(reader, filter).await?;
+    if resolved.as_ref().is_some_and(|filter| filter.encoded_len() > 2 * MAX_JOB_FILTER_BYTES) {
+        let problem =
+            "asks for hidden images, of which too many have lost their stand-ins: search for duplicates again first";
+        return Err(ApiError::field("filter", problem));
+    }
+    Ok(resolved)
 }

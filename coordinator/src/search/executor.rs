@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use std::vec::IntoIter;
 
 use futures::{StreamExt, TryStreamExt};
-use omma_common::duplicates::stand_ins::{Vacancies, asks_for_hidden};
+use omma_common::duplicates::stand_ins::{Vacancies, asks_for_hidden, conditions_on_hidden};
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::{FieldId, GroupId};
@@ -141,6 +141,9 @@ async fn retrieve(
     options: Options<'_>,
     vacancies: &Vacancies,
 ) -> Result<(Vec<Ranking>, Report), ApiError> {
+    let uses =
+        |plan: &Plan| usize::from(!plan.include_hidden) + plan.query.filter.as_ref().map_or(0, conditions_on_hidden);
+    reader.context.memory.reserve(vacancies.bytes() * plans.iter().map(uses).sum::<usize>())?;
     let query = |plan: &Plan| GroupQuery {
         limit: plan.depth() as u32,
         filter: plan.query.filter.clone().map(|filter| vacancies.resolve(filter)),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use omma_common::duplicates::stand_ins::conditions_on_hidden;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, any_of, not, parse_with};
 use omma_common::limits::{
@@ -17,6 +18,8 @@ use crate::validate;
 
 /// Most parameters of one text.
 const MAX_PARAMETERS: usize = 1000;
+/// Each condition on being hidden grows by the list of the images that have lost their stand-ins.
+const MAX_ON_HIDDEN: usize = 2;
 
 /// Checks a filter, if there is one, and parses its texts. `field` is its path in the request.
 pub(crate) fn read(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
@@ -82,7 +85,16 @@ impl Reader<'_> {
     fn whole(mut self, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
         let Some(filter) = filter else { return Ok(None) };
         self.check_bytes(filter.encoded_len())?;
-        self.part(self.root, filter, 1)
+        let read = self.part(self.root, filter, 1)?;
+        let on_hidden = read.as_ref().map_or(0, conditions_on_hidden);
+        validate::at_most(
+            self.root,
+            ["has", "conditions on being hidden"],
+            on_hidden,
+            "conditions on being hidden",
+            MAX_ON_HIDDEN,
+        )?;
+        Ok(read)
     }
 
     fn check_bytes(&self, bytes: usize) -> Result<(), ApiError> {

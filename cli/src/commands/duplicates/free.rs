@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use omma_client::Omma;
-use omma_client::proto::{Collection, Decision, DuplicateImage, DuplicateKind, Verdict};
+use omma_client::proto::{Collection, Decision, DuplicateImage, DuplicateKind, KeepReason, Verdict};
 use omma_common::duplicates::File;
 use omma_sync::Observer;
 use omma_sync::free::{self, Going, Left, Options, Pair, Plan};
@@ -104,13 +104,15 @@ async fn pairs(omma: &Omma, collection: &str, wants_hidden: bool) -> Result<Vec<
         let kept = if image.verdict() == Verdict::Spare { &image.kept_id } else { &image.stand_in_id };
         let is_wanted =
             if wants_hidden { image.decision() == Decision::Hidden } else { image.verdict() == Verdict::Spare };
-        (is_wanted && !File(&image.file_attributes).is_further_part()).then(|| (image.id.clone(), kept.clone()))
+        let is_even = !wants_hidden && image.reason() == KeepReason::FirstId;
+        let pair = Pair { spare: image.id.clone(), kept: kept.clone(), is_even };
+        (is_wanted && !File(&image.file_attributes).is_further_part()).then(|| (image.id.clone(), pair))
     };
     let mut pairs = std::collections::BTreeMap::new();
     for kind in [DuplicateKind::Unspecified].into_iter().chain(wants_hidden.then_some(DuplicateKind::AnotherShot)) {
         each_group(omma, collection, kind, false, |group| pairs.extend(group.images.iter().filter_map(pair))).await?;
     }
-    Ok(pairs.into_iter().map(|(spare, kept)| Pair { spare, kept }).collect())
+    Ok(pairs.into_values().collect())
 }
 
 /// Such as "38 files (5.3 MB)".

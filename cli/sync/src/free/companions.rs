@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use omma_common::file_attributes::Attributes;
 
-use crate::kind::{Kind, extension, of_name};
+use crate::kind::{Kind, of_name};
 use crate::sources::picture_file::PictureFile;
 use crate::sources::stamp::Stamp;
 use crate::sources::{live_photo, sidecars};
@@ -13,8 +13,6 @@ use crate::sources::{live_photo, sidecars};
 /// Extensions of files that describe the picture with their name.
 const DESCRIPTIONS: [&str; 9] = ["aae", "txt", "xml", "pp3", "dop", "cos", "thm", "wav", "srt"];
 const FILMS: [&str; 2] = ["mov", "mp4"];
-/// An XMP file with one of these has settings for developing, or regions such as faces, which Omma does not read.
-const UNREAD: [&str; 4] = ["crs:", "darktable:history", "mwg-rs:", "MPRI:"];
 
 /// The folders that were looked at.
 #[derive(Default)]
@@ -89,13 +87,8 @@ impl Companions {
         sidecars::read(&self.all)
     }
 
-    /// Those of which [`Companions::facts`] does not say all that matters.
+    /// Those of which [`Companions::facts`] says nothing.
     pub(super) fn unread(&self) -> impl Iterator<Item = &PathBuf> {
-        let is_read = |path: &PathBuf| {
-            let is_plain =
-                || std::fs::read_to_string(path).is_ok_and(|text| UNREAD.iter().all(|mark| !text.contains(mark)));
-            !sidecars::read(std::slice::from_ref(path)).is_empty() && (extension(path) != "xmp" || is_plain())
-        };
-        self.all.iter().filter(move |path| !is_read(path))
+        self.all.iter().filter(|path| sidecars::read(std::slice::from_ref(path)).is_empty())
     }
 }

@@ -14,7 +14,11 @@ use crate::kind::may_have_pages;
 use crate::lookup::{LOOKUP_IMAGES, by_id};
 
 /// Without the pairs of which an image has been deleted meanwhile.
-pub(super) async fn of_pairs(omma: &Omma, collection: &str, pairs: &[Pair]) -> Result<Vec<(Image, Image)>, SyncError> {
+pub(super) async fn of_pairs(
+    omma: &Omma,
+    collection: &str,
+    pairs: &[Pair],
+) -> Result<Vec<(Image, Image, bool)>, SyncError> {
     let ids =
         Vec::from_iter(BTreeSet::from_iter(pairs.iter().flat_map(|pair| [pair.spare.clone(), pair.kept.clone()])));
     let mut images = HashMap::new();
@@ -23,7 +27,7 @@ pub(super) async fn of_pairs(omma: &Omma, collection: &str, pairs: &[Pair]) -> R
     }
     Ok(pairs
         .iter()
-        .filter_map(|pair| Some((images.get(&pair.spare)?.clone(), images.get(&pair.kept)?.clone())))
+        .filter_map(|pair| Some((images.get(&pair.spare)?.clone(), images.get(&pair.kept)?.clone(), pair.is_even)))
         .collect())
 }
 

@@ -23,6 +23,7 @@ pub enum Why {
     Linked,
     InSeveralFolders,
     PartOfFile,
+    MayBeOriginal,
     /// With a place, in pixels.
     Differs(u32, u32),
     /// With the names of what the kept file lacks.
@@ -46,9 +47,10 @@ impl fmt::Display for Why {
             Self::KeptNotFound => out.write_str("the file that would be kept is not there"),
             Self::KeptChanged => out.write_str("the file that would be kept has changed since it was indexed"),
             Self::SameFile => out.write_str("it is the same file as another image's"),
-            Self::Linked => out.write_str("it is a link, or a link leads to it"),
+            Self::Linked => out.write_str("it or a sidecar of it is a link, or a link leads there"),
             Self::InSeveralFolders => out.write_str("several folders have a file with its id: name the folder to free"),
             Self::PartOfFile => out.write_str("it is only a part of its file"),
+            Self::MayBeOriginal => out.write_str("at full resolution it may be the original"),
             Self::Differs(x, y) => write!(out, "the two pictures differ at full resolution, near the pixel {x}, {y}"),
             Self::HasMore(names) => write!(out, "it has what the kept file lacks: {}", names.join(", ")),
             Self::Unreadable(why) => write!(out, "one of the two files cannot be read: {why}"),

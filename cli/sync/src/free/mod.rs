@@ -1,7 +1,7 @@
 //! Frees the disk of spare copies, on the machine that has the files: the work of `omma duplicates free`.
 //!
 //! The server says which images are spare, but has seen only thumbnails, and some time ago. So [`Plan::make`] looks for both files of
-//! each pair in the indexed `folders`, and lets `check` compare them with their `companions`. [`Plan::carry_out`] chooses each
+//! each pair in the indexed `folders`, lets `check` look at them and their `companions`, and `loss` compare them. [`Plan::carry_out`] chooses each
 //! `destination`, writes all of them into a `journal`, makes the `moves`, and only then deletes images. From the journal, [`undo`]
 //! can take back whatever part of that has happened.
 
@@ -12,7 +12,9 @@ mod folders;
 mod images;
 mod journal;
 mod left;
+mod loss;
 mod moves;
+mod seen;
 mod undo;
 
 use std::collections::HashSet;
@@ -37,6 +39,8 @@ pub struct Pair {
     pub spare: String,
     /// The id of the second.
     pub kept: String,
+    /// The two are equally good, so they change places if only the second is in the folders to free.
+    pub is_even: bool,
 }
 
 /// What the user has chosen.
@@ -96,7 +100,15 @@ impl Plan {
         let check = move || {
             let mut checker = Checker::new(Folders::of(&collection, &options.folders)?, options.is_chosen_by_hand);
             let (mut checked, mut left) = (Vec::new(), Vec::new());
-            for (spare, kept) in progress.wrap_iter(pairs.into_iter()) {
+            for (mut spare, mut kept, is_even) in progress.wrap_iter(pairs.into_iter()) {
+                if is_even
+                    && kept.attributes == spare.attributes
+                    && !checker.may_free(&spare)
+                    && checker.may_free(&kept)
+                    && !options.folders.is_empty()
+                {
+                    std::mem::swap(&mut spare, &mut kept);
+                }
                 match checker.check(&spare, &kept) {
                     Ok(one) => checked.extend(one),
                     Err(why) => left.push(Left { id: spare.id, why }),

@@ -12,7 +12,11 @@ const YEARS: (u32, u32, u32) = (1900, 1995, 2039);
 pub(crate) fn guess(name: &str) -> Attributes {
     // Hashes have digits after small letters and digits.
     let may_begin = |at: &usize| !name[..*at].ends_with(|c: char| c.is_ascii_digit() || ('a'..='f').contains(&c));
-    let times = name.char_indices().map(|(at, _)| at).filter(may_begin).filter_map(|at| time(&name[at..]));
+    let times = name
+        .char_indices()
+        .map(|(at, _)| at)
+        .filter(may_begin)
+        .filter_map(|at| time(&name[at..]).or_else(|| day_first(&name[at..])));
     let facts =
         times.map(|time| Facts::from_iter([(TAKEN.to_owned(), time.into()), (SOURCE.to_owned(), GUESSED.into())]));
     facts.map(|facts| from_json(&facts)).find(|found| !found.is_empty()).unwrap_or_default()
@@ -32,6 +36,12 @@ fn time(mut text: &str) -> Option<String> {
     let first = if sign.is_empty() { YEARS.1 } else { YEARS.0 };
     (has_ended && (first..=YEARS.2).contains(&year))
         .then(|| format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z"))
+}
+
+/// "14.07.2019". With other signs, the month may come first.
+fn day_first(text: &str) -> Option<String> {
+    let &[day, month, year] = &Vec::from_iter(text.get(..10)?.split('.'))[..] else { return None };
+    time(&format!("{year}-{month}-{day}{}", &text[10..]))
 }
 
 fn clock(text: &str) -> Option<[u32; 3]> {
@@ -70,9 +80,10 @@ mod tests {
             ("PXL_20190714_212530123.jpg", "21:25:30"),
             ("VID20190714212530.mp4", "21:25:30"),
             ("Screenshot 2019-07-14 at 9.25.30\u{202f}PM.png", "21:25:30"),
+            ("14.07.2019 Party.jpg", "00:00:00"),
             ("été 2019.07.14.jpg", "00:00:00"),
         ] {
-            assert_eq!(serde_json::json!(guess(name)[TAKEN]), format!("2019-07-14T{expected}Z"), "{name}");
+            assert_eq!(serde_json::json!(guess(name)[TAKEN])["time"], format!("2019-07-14T{expected}Z"), "{name}");
         }
         for name in [
             "19780615.jpg",

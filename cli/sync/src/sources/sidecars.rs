@@ -3,8 +3,10 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use omma_common::file_attributes::{SOURCE, TAKEN, UTC, add, from_json};
-use omma_decode::{Facts, place, read_xmp};
+use omma_client::attributes::strings;
+use omma_common::duplicates::File;
+use omma_common::file_attributes::{SIDECAR_NOTES, SOURCE, TAKEN, UTC, add, from_json};
+use omma_decode::{Facts, NOTES, Notes, place, read_xmp};
 use serde_json::Value;
 
 use crate::attributes::Attributes;
@@ -74,23 +76,25 @@ pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
 /// Later ones win, unless they know less well when the picture was taken.
 pub(crate) fn merged(all: impl IntoIterator<Item = Attributes>) -> Attributes {
     all.into_iter().fold(Attributes::new(), |mut known, more| {
+        let notes = [File(&known).texts(SIDECAR_NOTES), File(&more).texts(SIDECAR_NOTES)].concat();
         add(&mut known, more);
+        known.extend((!notes.is_empty()).then(|| (SIDECAR_NOTES.to_owned(), strings(notes))));
         known
     })
 }
 
 /// `None` if it is no sidecar.
 pub(super) fn parse(name: &Path, bytes: &[u8]) -> Option<Attributes> {
-    match extension(name).as_str() {
-        "xmp" => {
-            let mut facts = read_xmp(bytes);
-            // It names the program that wrote the sidecar, which has not touched the picture.
-            facts.remove("software");
-            Some(from_json(&facts))
-        }
-        "json" => takeout(&serde_json::from_slice(bytes).ok()?).map(|facts| from_json(&facts)),
-        _ => None,
-    }
+    let mut facts = match extension(name).as_str() {
+        "xmp" => read_xmp(bytes),
+        "json" => takeout(&serde_json::from_slice(bytes).ok()?)?,
+        _ => return None,
+    };
+    // It names the program that wrote the sidecar, which has not touched the picture.
+    facts.remove("software");
+    let notes = facts.remove(NOTES);
+    facts.extend(notes.map(|notes| (SIDECAR_NOTES.to_owned(), notes)));
+    Some(from_json(&facts))
 }
 
 fn takeout(json: &Value) -> Option<Facts> {
@@ -102,6 +106,14 @@ fn takeout(json: &Value) -> Option<Facts> {
     for name in ["geoDataExif", "geoData"] {
         facts.extend(place(json[name]["latitude"].as_f64(), json[name]["longitude"].as_f64()));
     }
+    let mut notes = Notes::default();
+    for name in ["people", "favorited", "sharedAlbumComments"]
+        .into_iter()
+        .filter(|name| !matches!(json[name], Value::Null | Value::Bool(false)))
+    {
+        notes.add(name, json[name].to_string().as_bytes());
+    }
+    facts.extend(notes.into_facts());
     Some(facts)
 }
 

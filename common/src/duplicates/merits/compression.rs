@@ -8,14 +8,18 @@ use super::File;
 const NEAR: u8 = 3;
 /// From this quality on, a picture has what a smaller copy at any quality has.
 const DECENT: u8 = 50;
+/// The quality that most cameras have at least.
+const OF_CAMERAS: u8 = 86;
 /// Of 64 parities, saving again changes at most so many. Those of another shot differ in half.
 const CHANGED_PARITIES: u32 = 14;
 /// The least share of the steps in colour that saving again takes away.
 const BLURRED: f64 = 0.002;
 
-/// The order is that of the qualities, and then of the sizes.
+/// A camera's file comes first. Then the order is that of the qualities, and then of the sizes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Compression {
+    /// It has a camera's data, and steps that are not those of libjpeg.
+    is_of_camera: bool,
     /// The quality, or a lower one that the picture had before. `None` for formats that name none.
     first_quality: Option<u8>,
     is_first: bool,
@@ -36,6 +40,9 @@ impl Compression {
         let [quality, earlier] =
             ["quality", "evidence.earlier_quality"].map(|name| u8::try_from(file.integer(name)?).ok());
         Self {
+            is_of_camera: file.text("camera").is_some()
+                && file.integer("evidence.own_steps").is_some()
+                && !file.names_editor(),
             first_quality: earlier.or(quality),
             is_first: earlier.is_none(),
             bytes: file.integer("bytes").unwrap_or(0),
@@ -51,6 +58,11 @@ impl Compression {
 
     pub(super) fn has_pixels_of(&self, other: &Self) -> bool {
         self.pixels.is_some() && (self.pixels, self.quality) == (other.pixels, other.quality)
+    }
+
+    /// `None` for formats that name none.
+    pub(super) fn quality(&self) -> Option<u8> {
+        self.quality
     }
 
     /// Whether it is good enough to stay for a `smaller` copy.
@@ -72,8 +84,9 @@ impl Compression {
             let has_trace = !other.is_first && their_first.abs_diff(own).min(their_first.abs_diff(own_first)) <= NEAR;
             has_trace.then_some(KeepReason::NotSavedAgain)
         } else if theirs < own {
-            // A lossless file with a camera's data was converted from something.
-            let is_converted = !self.is_jpeg && are_of_camera[1];
+            // Turning, scaling or another format wipes the traces. No camera writes a lossless file, and few a low quality.
+            let is_converted =
+                are_of_camera[1] && !self.is_of_camera && (!self.is_jpeg || other.is_of_camera || theirs >= OF_CAMERAS);
             // A trace that was not found proves nothing in a plain or burnt-out picture.
             let is_better =
                 if self.is_first { theirs <= self.ruled_out } else { own_first > theirs.saturating_add(NEAR) };

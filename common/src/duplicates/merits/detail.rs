@@ -8,6 +8,9 @@ const SCORES: (f32, f32) = (-0.8, -1.6);
 /// enlargement has only the noise of its compression.
 const BEYOND: f32 = 0.25;
 
+/// Decibels of fine detail by which copies of one size differ, unless one of them is blurred or sharpened.
+const SOFTER: f32 = 1.5;
+
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Detail {
     /// Whether it has the size that its camera has noted; `None` if none has.
@@ -23,6 +26,12 @@ impl Detail {
             is_native: file.integer("evidence.native").map(|flag| flag == 1),
             spectrum: spectrum.map(u128::to_be_bytes),
         }
+    }
+
+    /// Whether it has clearly less fine detail than a picture of its size.
+    pub(super) fn is_softer_than(&self, other: &Self) -> bool {
+        let fine = |levels: [u8; 16]| levels[5..12].iter().map(|halves| f32::from(*halves) / 2.0).sum::<f32>() / 7.0;
+        self.spectrum.zip(other.spectrum).is_some_and(|(own, theirs)| fine(own) + SOFTER < fine(theirs))
     }
 
     /// `scale`: how many times as wide as the `smaller` picture this one is. `None` if the evidence is even.

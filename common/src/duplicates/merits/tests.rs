@@ -26,6 +26,7 @@ fn the_original_is_known_by_evidence_or_not_at_all() {
         (json!({ "format": "WebP", "quality": null, "bytes": 5000 }), None),
         (json!({ "evidence.parities": -1, "evidence.chroma": 980 }), None),
         (json!({ "quality": 90, "evidence.ruled_out": 60 }), None),
+        (json!({ "quality": 98, "evidence.ruled_out": 90, "evidence.spectrum": soft }), None),
         (json!({ "width": 200, "height": 200, "evidence.spectrum": null }), None),
     ] {
         let (original, other) = (file(json!({})), file(copy.clone()));
@@ -42,4 +43,15 @@ fn a_cameras_data_count_unless_the_other_has_more() {
     );
     let larger = file(json!({ "width": 400, "height": 400 }));
     assert_eq!((camera.reason_over(&larger), larger.reason_over(&camera)), (None, Some(MorePixels)));
+}
+
+#[test]
+fn a_higher_quality_without_traces_does_not_beat_a_cameras_own_file() {
+    let copy = file(json!({ "camera": "X", "quality": 98, "evidence.ruled_out": 97 }));
+    for sign in ["evidence.own_steps", "evidence.upright"] {
+        let original = file(json!({ "camera": "X", sign: 1 }));
+        assert!(copy.reason_over(&original).is_none() && original > copy, "{sign}");
+    }
+    let tinted = |red: i64| file(json!({ "evidence.tint": (64 * red) << 48 }));
+    assert_eq!([101, 105].map(|red| tinted(100).has_other_tint_than(&tinted(red))), [false, true]);
 }

@@ -40,10 +40,12 @@ pub(crate) async fn decide(
         .iter()
         .map(|(id, (_, change))| (id.clone(), DuplicateChange { id: id.clone(), ..change.clone() }))
         .collect();
-    for group in member::of_groups(reader, &hiding_in, &[]).await?.values() {
+    for group in member::of_groups(reader, &hiding_in, &[]).await?.into_values() {
         let nobody =
             |id| ApiError::field("hide", format!("leaves no image to stand in for {id:?}: keep one of its group"));
-        stand_ins::assign(group, &mut all).map_err(nobody)?;
+        all = member::with_members(context, group, move |group| stand_ins::assign(group, &mut all).map(|()| all))
+            .await?
+            .map_err(nobody)?;
     }
     // What follows for other images is no part of the request: a retry would find it done, and so differ from the first try.
     let (asked, following): (Vec<_>, Vec<_>) = all.into_values().partition(|change| changes.contains_key(&change.id));

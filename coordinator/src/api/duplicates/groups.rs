@@ -10,6 +10,7 @@ use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE};
 use omma_proto::attributes::{integer, string};
 use omma_proto::v1::{self as pb, DuplicateKind};
+use prost::Message;
 
 use super::member::{self, Member};
 use super::page_size;
@@ -51,14 +52,23 @@ pub(crate) async fn list(
     let reader = GroupReader { context: &context, collection: &collection, freshness: &Freshness::linearizable() };
     let ids = representatives.iter().filter_map(Member::group_id).cloned().collect();
     let members = member::of_groups(reader, &ids, &[ATTRIBUTES, FILE]).await?;
-    // Images may have been deleted, or have left, since the job. While a representative is renamed, its group has two.
-    let of = |one: &Member| group(members.get(one.group_id()?)?).filter(|group| group.group_id == one.id);
     let has_wanted = |group: &pb::DuplicateGroup| {
         group.images.iter().flat_map(|image| &image.relation).any(|to| is_wanted(to.kind()))
             && (request.include_parts || !repeats_its_files(group))
     };
-    let mut groups = Vec::from_iter(representatives.iter().filter_map(of).filter(has_wanted));
-    if pages::cut(&mut groups, MAX_PAGE_BYTES)
+    let (mut groups, mut bytes) = (Vec::new(), 0);
+    for one in &representatives {
+        let Some(images) = one.group_id().and_then(|id| members.get(id)).filter(|_| bytes <= MAX_PAGE_BYTES) else {
+            continue;
+        };
+        // Images may have been deleted, or have left, since the job. While a representative is renamed, its group has two.
+        let found = member::with_members(&context, images.clone(), group).await?;
+        for found in found.into_iter().filter(|found| found.group_id == one.id && has_wanted(found)) {
+            bytes += found.encoded_len();
+            groups.push(found);
+        }
+    }
+    if (pages::cut(&mut groups, MAX_PAGE_BYTES) || bytes > MAX_PAGE_BYTES)
         && let Some(last) = groups.last()
     {
         next_page_token = list::token_after(&wanted, &collection, last.group_id.as_bytes());

@@ -14,7 +14,7 @@ const SHOWN: [&str; 10] = ["bytes", "camera", "folder", "format", "height", MISS
 
 /// `None` if the representative is not among the members, or nothing else.
 pub(super) fn group(members: &[Member]) -> Option<DuplicateGroup> {
-    let candidates = Vec::from_iter(members.iter().filter_map(|member| Candidate::of(member, members)));
+    let candidates = Candidate::all(members);
     let judged = verdicts(&candidates);
     let shown = judged.iter().map(|(one, _)| one).filter(|one| one.decision != Decision::Hidden);
     let stand_ins: HashMap<_, _> = shown.rev().map(|one| (one.membership.picture, &one.member.id)).collect();

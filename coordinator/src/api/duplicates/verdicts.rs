@@ -8,7 +8,7 @@ mod pair;
 mod tests;
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use omma_common::duplicates::relation::is_plain;
 use omma_common::duplicates::{File, Merits, description_count};
@@ -19,7 +19,26 @@ use omma_proto::v1::{Decision, Doubt, DuplicateImage, DuplicateKind, KeepReason,
 use super::member::Member;
 
 /// Most images that stay and that a further one is weighed against.
-const MAX_RIVALS: usize = 32;
+const MAX_RIVALS: usize = 8;
+
+const PASSING: [&str; 16] = [
+    "trash",
+    "recycle",
+    "deleted",
+    "tmp",
+    "temp",
+    "cache",
+    "download",
+    "downloads",
+    "desktop",
+    "inbox",
+    "unsorted",
+    "backup",
+    "backups",
+    "old",
+    "copy",
+    "copies",
+];
 
 /// An image of the group.
 pub(super) struct Candidate<'a> {
@@ -33,21 +52,25 @@ pub(super) struct Candidate<'a> {
 }
 
 impl<'a> Candidate<'a> {
-    pub(super) fn of(member: &'a Member, group: &[Member]) -> Option<Self> {
-        let name = |one: &Member| {
+    pub(super) fn all(group: &'a [Member]) -> Vec<Self> {
+        let name = |one: &'a Member| {
             let file = File(&one.file_attributes);
-            Some((file.integer(IDENTITY).filter(|_| !file.flag(MISSING))?, file.integer("page")))
+            Some((file.integer(IDENTITY).filter(|_| !file.flag(MISSING))?, file.integer("page"), &one.digest))
         };
-        let own = name(member);
-        let is_other_name =
-            |other: &Member| other.digest == member.digest && other.id != member.id && name(other) == own;
-        Some(Self {
-            member,
-            membership: member.state.membership.as_ref()?,
-            decision: if member.is_orphan(group) { Decision::Unspecified } else { member.state.decision() },
-            merits: Merits::of(&member.id, &member.file_attributes),
-            has_other_name: own.is_some() && group.iter().any(is_other_name),
-        })
+        let (mut names, shown) =
+            (HashMap::new(), HashSet::<_>::from_iter(group.iter().filter_map(Member::shown_picture)));
+        group.iter().filter_map(name).for_each(|name| *names.entry(name).or_insert(0) += 1);
+        let of = |member: &'a Member| {
+            let is_orphan = member.state.decision() == Decision::Hidden && !shown.contains(&member.state.stand_in);
+            Some(Self {
+                member,
+                membership: member.state.membership.as_ref()?,
+                decision: if is_orphan { Decision::Unspecified } else { member.state.decision() },
+                merits: Merits::of(&member.id, &member.file_attributes),
+                has_other_name: name(member).is_some_and(|name| names[&name] > 1),
+            })
+        };
+        group.iter().filter_map(of).collect()
     }
 
     fn file(&self) -> File<'a> {
@@ -57,17 +80,6 @@ impl<'a> Candidate<'a> {
     /// Whether it shows something that the representative does not.
     fn shows_more(&self) -> bool {
         self.membership.relation.as_ref().is_some_and(|to| to.kind() == DuplicateKind::AnotherShot || to.is_whole)
-    }
-
-    /// Whether the two are known to differ in nothing but size and compression.
-    fn is_plain_copy_of(&self, other: &Self) -> bool {
-        let knows = |one: &Membership, other: &Membership| {
-            let is_representative = other.relation.as_ref().is_none_or(|to| to.kind() == DuplicateKind::Identical);
-            one.plain_copies.contains(&other.picture)
-                || (is_representative && one.relation.as_ref().is_some_and(is_plain))
-        };
-        let (own, other) = (self.membership, other.membership);
-        own.picture == other.picture || knows(own, other) || knows(other, own)
     }
 
     /// Whether others may go because it stays.
@@ -91,47 +103,83 @@ impl<'a> Candidate<'a> {
         // Of the same pixels, the best described file stays, whichever is the representative.
         let plainness =
             if self.membership.relation.as_ref().is_none_or(is_plain) { DuplicateKind::Identical } else { kind };
-        (flaws, plainness, Reverse(merits), kind, id.len(), id)
+        (flaws, plainness, Reverse(merits), kind, looks_passing(id), id.len(), id)
     }
+}
+
+/// Whether a path is one where people leave files for a while, or put copies of them.
+fn looks_passing(id: &str) -> bool {
+    let mut words = id.split(|c: char| !c.is_alphabetic());
+    words.any(|word| PASSING.iter().any(|passing| word.eq_ignore_ascii_case(passing)))
+}
+
+/// For each picture, those that are known to differ from it in nothing but size and compression.
+fn plain_copies(group: &[Candidate<'_>]) -> HashMap<i64, BTreeSet<i64>> {
+    let representative = group.iter().find(|one| one.membership.relation.is_none()).map(|one| one.membership.picture);
+    let mut all = HashMap::<_, BTreeSet<_>>::new();
+    for Membership { picture, plain_copies, relation, .. } in group.iter().map(|one| one.membership) {
+        let representative = representative.filter(|_| relation.as_ref().is_some_and(is_plain));
+        for other in plain_copies.iter().copied().chain(representative).filter(|other| other != picture) {
+            all.entry(*picture).or_default().insert(other);
+            all.entry(other).or_default().insert(*picture);
+        }
+    }
+    all
 }
 
 /// The images, those that should rather stay first, each with its id and what concerns its verdict.
 pub(super) fn verdicts<'a, 'b>(group: &'b [Candidate<'a>]) -> Vec<(&'b Candidate<'a>, DuplicateImage)> {
-    let usable = group.iter().filter(|one| one.can_stay_for_others());
-    let pictures: HashMap<_, _> = usable.map(|one| (one.membership.picture, one)).collect();
-    let is_derived = |one: &Candidate<'_>| {
-        pictures.values().any(|other| one.is_plain_copy_of(other) && other.merits.reason_over(&one.merits).is_some())
-    };
+    let (plain, usable) = (plain_copies(group), group.iter().filter(|one| one.can_stay_for_others()));
+    let copies_of = |one: &Candidate<'_>| plain.get(&one.membership.picture).into_iter().flatten();
+    let mut best = HashMap::new();
+    for one in usable {
+        best.entry(one.membership.picture).and_modify(|known| *known = one.merits.max(*known)).or_insert(one.merits);
+    }
+    let is_derived =
+        |one| copies_of(one).filter_map(|other| best.get(other)).any(|other| other.reason_over(&one.merits).is_some());
     let mut ranked = Vec::from_iter(group.iter().map(|one| (one, is_derived(one))));
     ranked.sort_by_cached_key(|(one, is_derived)| one.rank(*is_derived));
-    let mut staying = Vec::new();
-    let judge = |(one, is_derived): (&'b Candidate<'a>, bool)| {
-        let image = DuplicateImage { id: one.member.id.clone(), ..verdict(one, &staying) };
-        staying.extend((image.verdict() != Verdict::Spare && one.can_stay_for_others()).then_some((one, is_derived)));
-        (one, image)
+    // Those that stay by their pictures, each with its rank and whether other pictures may go for it; and the first of all.
+    let (mut staying, mut first) = (HashMap::<_, Vec<(usize, &Candidate<'_>, bool)>>::new(), None);
+    let judge = |(rank, (one, is_derived)): (usize, (&'b Candidate<'a>, bool))| {
+        let of = |picture| staying.get(picture).into_iter().flatten().take(MAX_RIVALS);
+        let mut rivals = Vec::from_iter(
+            of(&one.membership.picture).chain(copies_of(one).flat_map(of).filter(|(.., counts)| *counts)),
+        );
+        rivals.sort_unstable_by_key(|(rank, ..)| *rank);
+        let image = verdict(one, rivals.iter().take(MAX_RIVALS).map(|(_, kept, _)| *kept), first);
+        if image.verdict() != Verdict::Spare && one.can_stay_for_others() {
+            // An enlargement is no reason for a smaller copy to go.
+            staying.entry(one.membership.picture).or_default().push((
+                rank,
+                one,
+                !is_derived || one.decision == Decision::Kept,
+            ));
+            first = first.or(Some(one).filter(|one| !one.shows_more()));
+        }
+        (one, DuplicateImage { id: one.member.id.clone(), ..image })
     };
-    ranked.into_iter().map(judge).collect()
+    ranked.into_iter().enumerate().map(judge).collect()
 }
 
-/// `staying`: each with whether it is derived.
-fn verdict(one: &Candidate<'_>, staying: &[(&Candidate<'_>, bool)]) -> DuplicateImage {
+/// `rivals`: its plain copies that stay. `first`: the best copy that stays.
+fn verdict<'a>(
+    one: &Candidate<'_>,
+    mut rivals: impl Iterator<Item = &'a Candidate<'a>>,
+    first: Option<&Candidate<'_>>,
+) -> DuplicateImage {
     let keep = DuplicateImage { verdict: Verdict::Keep.into(), ..DuplicateImage::default() };
-    if one.decision == Decision::Kept {
-        return keep;
-    }
-    // An enlargement is no reason for a smaller copy to go.
-    let is_rival = |(kept, is_derived): &&(&Candidate<'_>, bool)| {
-        kept.membership.picture == one.membership.picture
-            || (one.is_plain_copy_of(kept) && (!is_derived || kept.decision == Decision::Kept))
-    };
-    let rivals = staying.iter().filter(is_rival).take(MAX_RIVALS);
-    let weighed = rivals.map(|(kept, _)| pair::weigh(one, kept)).min_by_key(|image| image.verdict() != Verdict::Spare);
-    weighed.unwrap_or_else(|| match staying.iter().map(|(kept, _)| kept).find(|kept| !kept.shows_more()) {
+    match (rivals.next().map(|best| pair::weigh(one, best)), first) {
+        _ if one.decision == Decision::Kept => keep,
+        (Some(weighed), _) if weighed.verdict() == Verdict::Spare => weighed,
+        (Some(weighed), _) => {
+            rivals.map(|kept| pair::weigh(one, kept)).find(|other| other.verdict() == Verdict::Spare).unwrap_or(weighed)
+        }
         _ if one.shows_more() && one.can_stay_for_others() => keep,
-        Some(kept) => DuplicateImage { reason: altered(one).into(), ..pair::look(kept, Doubt::Edited) },
-        None if one.can_stay_for_others() => keep,
-        None => DuplicateImage { verdict: Verdict::Look.into(), doubt: Doubt::OnlyOneLeft.into(), ..keep },
-    })
+        (None, Some(kept)) => DuplicateImage { reason: altered(one).into(), ..pair::look(kept, Doubt::Edited) },
+        _ if one.can_stay_for_others() => keep,
+        _ => DuplicateImage { verdict: Verdict::Look.into(), doubt: Doubt::OnlyOneLeft.into(), ..keep },
+    }
 }
 
 /// What speaks for the representative.

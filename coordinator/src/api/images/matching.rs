@@ -43,7 +43,7 @@ pub(crate) async fn delete_matching_images(
     if !request.allow_unknown_attributes {
         check_negated(reader, wanted, |_| false).await?;
     }
-    let (filter, time) = (hidden::resolve(reader, Some(wanted.clone())).await?, Some(SystemTime::now().into()));
+    let (filter, time) = (hidden::resolve_for_job(reader, Some(wanted.clone())).await?, Some(SystemTime::now().into()));
     let start = Command::StartDeletion(StartDeletion { collection_uid: collection.entry.uid, filter, time });
     let started = propose(&context, Some(&identity), start).await?.map_err(|why| refused(why, &request.collection))?;
     // The job goes on, so no error may say that nothing has happened.
@@ -76,7 +76,7 @@ pub(crate) async fn update_matching_images(
             check_negated(reader, wanted, |name| request.set.contains_key(name)).await?;
         }
     }
-    update.condition = hidden::resolve(reader, wanted.clone()).await?;
+    update.condition = hidden::resolve_for_job(reader, wanted.clone()).await?;
     let update = MatchingUpdate { update: Some(update), limits: Some(updates::limits_of_image(limits)) };
     let (update, time) = (update.encode_to_vec().into(), Some(SystemTime::now().into()));
     let start = Command::StartUpdate(StartUpdate { collection_uid: collection.entry.uid, update, time });

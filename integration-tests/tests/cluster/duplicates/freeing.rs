@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use image::Rgb;
+use image::imageops::{FilterType, resize};
 use omma_integration_tests::pictures::{jpeg, scene};
 
 use crate::home::Home;
@@ -44,11 +45,10 @@ fn image_count(home: &Home) -> Result<usize> {
 #[tokio::test(flavor = "multi_thread")]
 async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes() -> Result<()> {
     let home = Home::start("freeing").await?;
-    let (folder, mut signed) = (home.folder.join("photos"), scene(2));
+    let (folder, large) = (home.folder.join("photos"), resize(&scene(2), 1000, 750, FilterType::Nearest));
     // No thumbnail shows this.
-    (0..9).for_each(|n| {
-        signed[(200 + n % 3, 150 + n / 3)] = Rgb([if scene(2)[(201, 151)][1] < 128 { 255 } else { 0 }; 3])
-    });
+    let (mut signed, ink) = (large.clone(), Rgb([if large[(501, 401)][1] < 128 { 220 } else { 30 }; 3]));
+    (0..6).for_each(|n| signed[(500 + n % 2, 400 + n / 2)] = ink);
     for (name, bytes) in [
         ("a.jpg", jpeg(&scene(1), 92)?),
         ("a.xmp", TAGGED.into()),
@@ -56,8 +56,8 @@ async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes(
         ("old/a,1.jpg.xmp", TAGGED.into()),
         ("old/edited.jpg", jpeg(&scene(1), 92)?),
         ("old/edited.aae", "what Apple Photos has done to it".into()),
-        ("b.jpg", jpeg(&scene(2), 92)?),
-        ("old/a.jpg", jpeg(&scene(2), 60)?),
+        ("b.jpg", jpeg(&large, 92)?),
+        ("old/a.jpg", jpeg(&large, 60)?),
         ("old/signed.jpg", jpeg(&signed, 70)?),
     ] {
         write(&folder.join(name), bytes)?;
@@ -125,5 +125,11 @@ async fn no_way_of_indexing_makes_the_only_file_spare() -> Result<()> {
     ensure!(!home.says("search --id new/1.jpg", "2.jpg")?.contains("backup/"));
     home.says("duplicates free --yes", "Moved 1 file")?;
     ensure!(at("library/2.jpg").exists() && !at("backup/2.jpg").exists());
+    home.says("duplicates free --undo", "1 file")?;
+    home.says("duplicates free library --yes", "Moved 1 file")?;
+    ensure!(
+        !at("library/2.jpg").exists() && at("backup/2.jpg").exists(),
+        "of equal files, that in the named folder goes"
+    );
     Ok(())
 }

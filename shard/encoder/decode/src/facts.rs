@@ -4,9 +4,11 @@
 pub(crate) mod evidence;
 mod exif;
 mod iptc;
+mod notes;
 mod png;
 mod xmp;
 
+pub use notes::{NOTES, Notes};
 use serde_json::Value;
 pub use xmp::read_xmp;
 
@@ -49,7 +51,8 @@ pub(crate) fn read(file: &[u8], format: Format, (width, height): (u32, u32), exi
         .map(|exif| exif::read(exif, (width, height)))
         .chain([listed(XMP).unwrap_or_default(), start, end].map(read_xmp))
         .chain(listed(IPTC).or_else(|| iptc::find(start)).map(iptc::read))
-        .chain(of_exif().map(exif::words));
+        .chain(of_exif().map(exif::words))
+        .chain((format == Format::Png).then(|| taken(None, png::creation_time(file))));
     let mut facts = sources.fold(Facts::new(), filled);
     let name = if format == Format::Raw { "RAW" } else { format.name() };
     let basics =

@@ -27,7 +27,7 @@ pub use decoders::heif::load_libheif;
 pub use decoders::jpeg::strip_metadata;
 pub use error::{DecodeError, Limit};
 pub use extent::Extent;
-pub use facts::{Facts, place, read_xmp, time};
+pub use facts::{Facts, NOTES, Notes, place, read_xmp, time};
 pub use format::{SNIFFED_BYTES, Sniffed, sniff};
 pub use hdr::{ToneMap, Transfer};
 pub use rendition::{MAX_PAGES, Renderer, Rendition, RenditionLimits};

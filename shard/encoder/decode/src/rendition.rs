@@ -139,7 +139,7 @@ impl Work for Render {
             Request::Render(page, limits) => decode(file, SHORT, page, reserve)
                 .and_then(|picture| smaller(&picture, limits).map(|jpeg| (Reply::Rendered(picture.facts), jpeg))),
             Request::Compare(first) => both(file.split_at(first.min(file.len())), reserve)
-                .and_then(compare)
+                .and_then(|pictures| compare(pictures, file))
                 .map(|comparison| (Reply::Compared(comparison), Vec::new())),
         };
         reply.unwrap_or_else(|why| (Reply::Failed(why), Vec::new()))

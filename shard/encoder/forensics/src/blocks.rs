@@ -15,7 +15,7 @@ const MOST_BLOCKS: usize = 1536;
 pub(crate) struct Block {
     /// Of the luma, for each of [`FREQUENCIES`].
     pub(crate) coefficients: [f32; 10],
-    /// A channel is at its end somewhere, which moves the coefficients.
+    /// A channel is near its end somewhere, which moves the coefficients.
     pub(crate) is_clipped: bool,
     /// The sum of the squared steps in colour between neighbouring pixels.
     pub(crate) chroma_energy: f32,
@@ -40,7 +40,7 @@ fn block(pixels: Pixels<'_>, (left, top): (usize, usize), cosines: &[[f32; 8]; 4
     for (y, x) in (0..81).map(|at| (at / 9, at % 9)) {
         let pixel = rgb(pixels, left + x, top + y);
         let level = luma(pixel);
-        is_clipped |= x < 8 && y < 8 && (pixel.contains(&0) || pixel.contains(&255));
+        is_clipped |= x < 8 && y < 8 && pixel.iter().any(|level| !(4..=251).contains(level));
         planes[0][y][x] = level - 128.0;
         planes[1][y][x] = f32::from(pixel[0]) - level;
         planes[2][y][x] = f32::from(pixel[2]) - level;

@@ -18,9 +18,9 @@ const LARGEST: f32 = 400.0;
 /// The log-likelihood ratio from which a step is believed: this much, and this much more for each coefficient.
 const BELIEVED: (f32, f32) = (8.0, 0.02);
 /// The ratio below which a quality is ruled out.
-const RULED_OUT: f32 = -24.0;
+const RULED_OUT: f32 = -40.0;
 /// The share of the coefficients that may be anywhere, and how far rounding to pixels moves the others.
-const STRAYS: f32 = 0.1;
+const STRAYS: f32 = 0.3;
 const NOISE: f32 = 0.25;
 
 /// What the blocks of a picture show.
@@ -41,6 +41,28 @@ pub fn quality_of(steps: &Steps) -> u8 {
     let distance =
         |quality: &u8| steps_of(*quality).iter().zip(steps).map(|(a, b)| u32::from(a.abs_diff(*b))).sum::<u32>();
     (1..=100).rev().min_by_key(distance).unwrap_or(100)
+}
+
+/// Whether these are the steps of libjpeg, as most programs have them. Many cameras have their own.
+pub fn is_of_libjpeg(steps: &Steps) -> bool {
+    steps_of(quality_of(steps)) == *steps
+}
+
+/// Whether compressing `original` with these `steps` gives about `copy`, which has its size. If the original had been made of the
+/// copy by way of another format or size, its coefficients would lie further off.
+pub fn is_compressed_from(copy: Pixels<'_>, steps: &Steps, original: Pixels<'_>) -> bool {
+    let pairs = blocks::sample(copy)
+        .into_iter()
+        .zip(blocks::sample(original))
+        .filter(|(one, other)| !one.is_clipped && !other.is_clipped);
+    let (mut all, mut astray) = (0, 0);
+    for (one, other) in pairs {
+        let is_astray = |at: &usize| {
+            (one.coefficients[*at] - other.coefficients[*at]).abs() > f32::from(steps[*at]) / 2.0 + 4.0 * NOISE
+        };
+        (all, astray) = (all + steps.len(), astray + (0..steps.len()).filter(is_astray).count());
+    }
+    astray * 25 <= all
 }
 
 fn steps_of(quality: u8) -> Steps {

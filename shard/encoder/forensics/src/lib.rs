@@ -13,8 +13,8 @@ mod spectrum;
 #[cfg(test)]
 mod tests;
 
-pub use agreement::{Tolerance, first_difference};
-pub use compression::{Compression, Steps, quality_of};
+pub use agreement::{Tolerance, first_difference, tint};
+pub use compression::{Compression, Steps, is_compressed_from, is_of_libjpeg, quality_of};
 use omma_resize::Pixels;
 pub use page::is_page_of_text;
 pub use spectrum::spectrum;

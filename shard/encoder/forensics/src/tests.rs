@@ -56,8 +56,8 @@ fn an_earlier_quality_shows_in_a_lossless_file_and_in_a_better_jpeg() {
 
 #[test]
 fn an_enlargement_lacks_the_finest_detail() {
-    let finest = |bytes: &[u8]| spectrum(square(bytes), [0, 0, SIDE, SIDE]).unwrap()[9];
-    assert!(finest(&photo(1)) > finest(&resized(&resized(&photo(1), SIDE / 2), SIDE)) + 8);
+    let finest = |bytes: &[u8]| spectrum(square(bytes), [0, 0, SIDE, SIDE]).unwrap()[5];
+    assert!(finest(&photo(1)) > finest(&resized(&resized(&photo(1), SIDE / 4), SIDE)) + 8);
     assert_eq!(spectrum(square(&photo(1)), [0, 0, 31, SIDE]), None);
 }
 
@@ -74,6 +74,23 @@ fn copies_agree_and_one_stroke_does_not() {
             "{quality}"
         );
     }
+}
+
+#[test]
+fn a_warmer_picture_is_no_copy_and_a_detour_no_original() {
+    let (original, of_90) = (photo(4), [3, 2, 2, 3, 2, 2, 3, 3, 3, 3]);
+    let warmer =
+        Vec::from_iter(original.iter().enumerate().map(|(at, level)| level + 4 * u8::from(at.is_multiple_of(3))));
+    assert!(
+        first_difference(square(&original), square(&saved(&warmer, 75)), Tolerance::new(Some(75), false)).is_some()
+    );
+    assert!((tint(&warmer)[0] - tint(&original)[0]).abs_diff(4 * 64) <= 1);
+    let copy = saved(&original, 90);
+    let detour = resized(&resized(&copy, SIDE / 3), SIDE);
+    assert!(
+        is_compressed_from(square(&copy), &of_90, square(&original))
+            && !is_compressed_from(square(&copy), &of_90, square(&detour))
+    );
 }
 
 #[test]

@@ -2,13 +2,11 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use omma_common::duplicates::state::MAX_PLAIN_COPIES;
 use omma_proto::internal::v1::{DuplicateChange, Match, Membership};
 use omma_proto::v1::{Decision, DuplicateKind};
 
 use super::grouping::{Entry, Graph, pair};
-
-/// See `Membership.plain_copies`.
-const MAX_PLAIN_COPIES: usize = 8;
 
 /// The changes that give each image the membership that `representatives` say, if it has another one. An image only stays hidden
 /// if its group has one that stands in for it.

@@ -23,7 +23,9 @@ pub(super) fn weigh(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateImag
     let has_fine_detail = files.iter().any(|file| file.has("text") || file.text("format") == Some("DICOM"));
     let doubt = match reason {
         _ if (copy.has_other_name || files[0].flag(LINK)) && !files[0].flag(MISSING) => Doubt::SameFile,
-        _ if !is_as_good && is_edit_and_original(files) => Doubt::Edited,
+        _ if !is_as_good && (is_edit_and_original(files) || copy.merits.has_other_tint_than(&kept.merits)) => {
+            Doubt::Edited
+        }
         _ if !extras.is_empty() => Doubt::HasMore,
         _ if !is_as_good && has_fine_detail => Doubt::FineDetail,
         _ if !is_identical && !kept.merits.is_sound => Doubt::OnlyOneLeft,

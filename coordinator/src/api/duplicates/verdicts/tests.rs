@@ -68,6 +68,8 @@ fn of_identical_files_one_stays_that_is_there_and_has_the_most() {
     for (first, second) in [(json!({ "missing": true }), json!({})), (json!({}), json!({ "keywords": ["x"] }))] {
         assert_eq!(told(&[member("a", 1, first), member("long", 1, second)]), ["a: Spare for long", "long: Keep"]);
     }
+    let (kept, passing) = ("Photos/2020/IMG_1.jpg", member("Trash/I.jpg", 1, json!({})));
+    assert!(told(&[member("a", 3, json!({})), member(kept, 1, json!({})), passing]).contains(&format!("{kept}: Keep")));
     let (file, link) = (json!({ "evidence.identity": 7 }), json!({ "evidence.identity": 7, "link": true }));
     let members = [member("a", 1, json!({})), member("b", 1, link), member("target", 1, file)];
     assert_eq!(told(&members), ["a: Spare for target", "b: SameFile", "target: Keep"]);

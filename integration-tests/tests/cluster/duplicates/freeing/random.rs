@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use image::imageops::{FilterType, brighten, resize};
+use image::imageops::brighten;
 use omma_integration_tests::folders::binary;
 use omma_integration_tests::note;
 use omma_integration_tests::vectors::{generator, seed};

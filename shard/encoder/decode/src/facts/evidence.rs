@@ -3,7 +3,7 @@
 use image::RgbImage;
 use image::metadata::Orientation;
 use memchr::memmem;
-use omma_forensics::{Compression, Steps, is_page_of_text, quality_of, spectrum};
+use omma_forensics::{Compression, Steps, is_of_libjpeg, is_page_of_text, quality_of, spectrum, tint};
 use omma_resize::{Pixels, read_part};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -15,7 +15,7 @@ use crate::format::Format;
 /// 1 if the picture has the size that its camera has noted, and 0 if it has another.
 pub(super) const NATIVE: &str = "evidence.native";
 /// Rows that are read of a camera's own file. They cost little, and show whether it was saved again.
-const TOP_ROWS: u32 = 64;
+const TOP_ROWS: u32 = 128;
 /// How the films begin that phones append to their photos.
 const FILMS: [&[u8]; 3] = [b"ftypmp4", b"ftypisom", b"ftypqt  "];
 
@@ -29,6 +29,8 @@ pub(crate) fn of(file: &[u8], format: Format, decoded: &Decoded, known: &Facts) 
         ("quality", steps.map(|steps| quality_of(&steps)).or(is_lossless.then_some(100)).map(Into::into)),
         ("traits", (!traits.is_empty()).then(|| traits.into())),
         ("evidence.pixels", Some((xxh3_64(content) as i64).into())),
+        ("evidence.own_steps", steps.filter(|steps| !is_of_libjpeg(steps)).map(|_| 1.into())),
+        ("evidence.tint", Some(tint_of(decoded).into())),
         ("evidence.upright", (decoded.orientation != Orientation::NoTransforms).then(|| 1.into())),
     ]);
     let steps = steps.unwrap_or([1; 10]);
@@ -59,6 +61,15 @@ fn traits(file: &[u8], format: Format, decoded: &Decoded) -> Vec<&'static str> {
         ("text", is_page_of_text(view(&decoded.pixels))),
     ];
     decoded.traits.iter().copied().chain(found.into_iter().filter_map(|(name, is_so)| is_so.then_some(name))).collect()
+}
+
+/// Of a grid of pixels in sRGB, in one number.
+fn tint_of(Decoded { pixels, colours, .. }: &Decoded) -> i64 {
+    const GRID: u32 = 96;
+    let at = |n: u32, side: u32| (u64::from(2 * n + 1) * u64::from(side) / u64::from(2 * GRID)) as u32;
+    let mut grid = RgbImage::from_fn(GRID, GRID, |x, y| pixels[(at(x, pixels.width()), at(y, pixels.height()))]);
+    colours.iter().for_each(|colours| colours.apply(&mut grid));
+    tint(&grid).iter().fold(0, |all, mean| all << 16 | i64::from(*mean))
 }
 
 pub(crate) fn view(pixels: &RgbImage) -> Pixels<'_> {

@@ -1,6 +1,6 @@
 //! Reads Exif data, which have the form of a TIFF. CIPA DC-008.
 
-use super::{Facts, MAX_TEXT_BYTES, camera, decoded, degrees, named, place, taken, time};
+use super::{Facts, MAX_TEXT_BYTES, Notes, camera, decoded, degrees, named, place, taken, time};
 use crate::decoders::raw::canon_directory;
 use crate::decoders::tiff_directory::{Directory, Tiff};
 
@@ -20,6 +20,14 @@ const SIDES: [u16; 2] = [0xA002, 0xA003];
 /// The title, the comment and the keywords of Windows, and its rating.
 const WINDOWS: [u16; 3] = [0x9C9B, 0x9C9C, 0x9C9E];
 const RATING: u16 = 0x4746;
+/// What else people write, in either directory. A comment begins with eight bytes that name its encoding.
+const WRITTEN: [(&str, u16, usize); 5] = [
+    ("artist", 315, 0),
+    ("copyright", 33432, 0),
+    ("comment", 0x9286, 8),
+    ("author", 0x9C9D, 0),
+    ("subject", 0x9C9F, 0),
+];
 /// Each has its direction in the tag before it.
 const LATITUDE: u16 = 2;
 const LONGITUDE: u16 = 4;
@@ -74,7 +82,7 @@ fn exposure(exif: Directory<'_>) -> Option<String> {
 
 /// What people have written.
 pub(super) fn words(file: &[u8]) -> Facts {
-    let [Some(first), ..] = directories(file) else { return Facts::new() };
+    let [Some(first), exif, _] = directories(file) else { return Facts::new() };
     let [title, comment, keywords] = WINDOWS.map(|tag| {
         let units = first.bytes(tag)?.as_chunks().0.iter().copied().map(u16::from_le_bytes);
         Some(String::from_utf16_lossy(&Vec::from_iter(units.take_while(|unit| *unit != 0))))
@@ -83,6 +91,14 @@ pub(super) fn words(file: &[u8]) -> Facts {
     let caption = description.filter(|text| !text.trim().is_empty()).or(comment);
     let mut facts = super::words(title.as_deref(), caption.as_deref(), keywords.unwrap_or_default().split(';'));
     facts.extend(named([("rating", first.number(RATING).filter(|stars| *stars <= 5).map(Into::into))]));
+    let mut notes = Notes::default();
+    for (name, tag, start) in WRITTEN {
+        let text =
+            first.bytes(tag).or_else(|| exif?.bytes(tag)).and_then(|bytes| bytes.get(start..)).unwrap_or_default();
+        let letters = Vec::from_iter(text.iter().copied().filter(|byte| *byte > b' '));
+        Some(letters).iter().filter(|letters| !letters.is_empty()).for_each(|letters| notes.add(name, letters));
+    }
+    facts.extend(notes.into_facts());
     facts
 }
 

@@ -26,6 +26,12 @@ pub(super) fn unpacked(png: &[u8]) -> Vec<u8> {
         .collect()
 }
 
+/// The text of that name, if it has the form of Exif or of RFC 3339.
+pub(super) fn creation_time(png: &[u8]) -> Option<serde_json::Value> {
+    let (kind, data) = chunks(png).find(|(_, data)| data.starts_with(b"Creation Time\0"))?;
+    super::time(str::from_utf8(&text(kind, data)?).ok()?)
+}
+
 fn text(kind: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     let (name, rest) = data.split_at(data.iter().position(|byte| *byte == 0)? + 1);
     let (is_packed, rest) = match kind {

@@ -23,6 +23,7 @@ fn image(id: usize, place: u8, pixels: u64, linked: impl Iterator<Item = u8>) ->
         ..Match::default()
     };
     let mut entry = Entry { id: id.to_string(), identity: [place; 16], ..Entry::default() };
+    entry.merits.is_sound = true;
     (entry.merits.pixels, entry.matches) =
         (pixels, Matches { matches: linked.map(found).collect(), ..Matches::default() });
     entry
