@@ -9,7 +9,7 @@ const NEAR: u8 = 3;
 /// From this quality on, a picture has what a smaller copy at any quality has.
 const DECENT: u8 = 50;
 /// The quality that most cameras have at least.
-const OF_CAMERAS: u8 = 86;
+const OF_CAMERAS: u8 = 85;
 /// Of 64 parities, saving again changes at most so many. Those of another shot differ in half.
 const CHANGED_PARITIES: u32 = 14;
 /// The least share of the steps in colour that saving again takes away.

@@ -21,7 +21,7 @@ use super::member::Member;
 /// Most images that stay and that a further one is weighed against.
 const MAX_RIVALS: usize = 8;
 
-const PASSING: [&str; 16] = [
+const PASSING: [&str; 17] = [
     "trash",
     "recycle",
     "deleted",
@@ -30,6 +30,7 @@ const PASSING: [&str; 16] = [
     "cache",
     "download",
     "downloads",
+    "dl",
     "desktop",
     "inbox",
     "unsorted",

@@ -19,10 +19,10 @@ const KINDS = { identical: 'Identical', same_picture: 'Same picture', part_of: '
 /** @param {string} id */
 const fileName = (id) => id.slice(id.lastIndexOf('/') + 1) || id;
 /** @param {number} bytes */
-export const size = (bytes) => (bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} KB` : bytes < 1e9 ? `${(bytes / 1e6).toFixed(1)} MB` : `${(bytes / 1e9).toFixed(1)} GB`);
+export const size = (bytes) => (bytes < 1e6 ? `${Math.round(bytes / 1e3) || 1} KB` : bytes < 1e9 ? `${(bytes / 1e6).toFixed(1)} MB` : `${(bytes / 1e9).toFixed(1)} GB`);
 /** Why a copy is not spare, unless its differences say so.
  * @param {Rest.Duplicate} image */
-const doubtOf = ({ doubt, extras, relation }) => (doubt === 'has_more' ? `The kept one lacks its ${extras.join(', ').replaceAll('_', ' ').replace('taken', 'date')}.`
+const doubtOf = ({ doubt, extras, relation }) => (`${extras}` === 'pixels' ? 'Its further pixels may be real.' : doubt === 'has_more' ? `The kept one lacks its ${extras.join(', ').replaceAll('_', ' ').replace('taken', 'date')}.`
   : doubt === 'edited' && relation?.kind === 'same_picture' && !relation.differences?.length ? 'One has been through an editor.' : DOUBTS[doubt]);
 
 /** Why the keeper is preferred.
@@ -30,8 +30,8 @@ const doubtOf = ({ doubt, extras, relation }) => (doubt === 'has_more' ? `The ke
 function reasonFor({ images }) {
   const reasons = images.map(({ reason }) => reason);
   const plain = Object.keys(REASONS).filter((reason) => reasons.includes(reason)).map((reason) => REASONS[reason]);
-  if (reasons.includes('decided')) return 'Chosen by hand';
   if (plain.length) return `It ${plain.slice(0, 2).join(' and ')}`;
+  if (reasons.includes('decided')) return 'Chosen by hand';
   return reasons.includes('first_id') ? 'As good, and first by name' : '';
 }
 

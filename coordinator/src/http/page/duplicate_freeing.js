@@ -51,12 +51,12 @@ export class Freeing {
     this.body.replaceChildren(
       this.#offer(spare, plural(spare.ids.size, 'spare copy', 'spare copies'), command),
       this.#offer(hidden, `${plural(hidden.ids.size, 'picture')} that you have hidden`, `${command} --hidden`,
-        differing ? 'Edits and other shots among them only go with --even-if-different.' : ''));
+        differing > 0));
     $('button', this.body)?.focus();
   }
 
   /** @param {Sum} sum @param {string} what @param {string} command */
-  #offer({ ids, bytes }, what, command, remark = '') {
+  #offer({ ids, bytes }, what, command, differ = false) {
     const code = el('code', {}, command);
     const copy = el('button', { className: 'plain', 'aria-label': `Copy ${command}` }, 'Copy');
     // Browsers have no clipboard for a page without TLS.
@@ -64,7 +64,7 @@ export class Freeing {
       getSelection()?.selectAllChildren(code);
       await navigator.clipboard?.writeText(command).then(() => { copy.textContent = 'Copied'; }, () => {});
     };
-    const lines = [el('p', { className: 'command' }, code, copy), ...(remark ? [el('p', {}, remark)] : [])];
+    const lines = [el('p', { className: 'command' }, code, copy), ...(differ ? [el('p', {}, 'Edits and other shots only go with ', el('code', {}, '--even-if-different'), '.')] : [])];
     return el('section', {}, el('h3', {}, ...(ids.size ? [el('b', {}, size(bytes)), ` in ${what}`] : [what])), ...(ids.size ? lines : []));
   }
 }

@@ -136,3 +136,10 @@ fn a_job_takes_no_empty_part_and_no_large_filter() {
         assert!(read("f", Some(&filter)).is_ok() && read_for_write("f", Some(&filter)).is_err());
     }
 }
+
+#[test]
+fn few_conditions_may_ask_for_hidden_images() {
+    let asking =
+        |times| read("filter", Some(&any_of(vec![omma_common::filter::exists("omma.duplicates.hidden"); times])));
+    assert!(asking(2).is_ok() && asking(3).is_err_and(|error| error.to_string().contains("on being hidden")));
+}

@@ -48,21 +48,20 @@ pub fn is_of_libjpeg(steps: &Steps) -> bool {
     steps_of(quality_of(steps)) == *steps
 }
 
-/// Whether compressing `original` with these `steps` gives about `copy`, which has its size. If the original had been made of the
-/// copy by way of another format or size, its coefficients would lie further off.
+/// Whether compressing `original` with these `steps` gives about `copy`, which has its size: its coefficients then lie anywhere within
+/// half a step of the copy's. If it was made of the copy, by way of another format or size, they lie further off or much nearer.
 pub fn is_compressed_from(copy: Pixels<'_>, steps: &Steps, original: Pixels<'_>) -> bool {
-    let pairs = blocks::sample(copy)
-        .into_iter()
-        .zip(blocks::sample(original))
-        .filter(|(one, other)| !one.is_clipped && !other.is_clipped);
-    let (mut all, mut astray) = (0, 0);
-    for (one, other) in pairs {
-        let is_astray = |at: &usize| {
-            (one.coefficients[*at] - other.coefficients[*at]).abs() > f32::from(steps[*at]) / 2.0 + 4.0 * NOISE
-        };
-        (all, astray) = (all + steps.len(), astray + (0..steps.len()).filter(is_astray).count());
+    let pairs = blocks::sample(copy).into_iter().zip(blocks::sample(original));
+    let (mut all, mut astray, mut rounded) = (0, 0, Vec::new());
+    for (one, other) in pairs.filter(|(one, other)| !one.is_clipped && !other.is_clipped) {
+        for ((own, theirs), step) in one.coefficients.iter().zip(other.coefficients).zip(steps.map(f32::from)) {
+            let apart = (own - theirs).abs();
+            (all, astray) = (all + 1, astray + usize::from(apart > step / 2.0 + 4.0 * NOISE));
+            rounded.extend((own.abs() > step / 2.0).then_some(apart / step));
+        }
     }
-    astray * 25 <= all
+    // Rounding moves by a quarter of a step on average.
+    astray * 25 <= all && rounded.iter().sum::<f32>() >= 0.2 * rounded.len() as f32
 }
 
 fn steps_of(quality: u8) -> Steps {

@@ -43,9 +43,10 @@ pub(super) fn weigh(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateImag
 
 /// A file that has been through an editor and still has its time is somebody's work. Not all editors are known, so a dated copy counts
 /// as such if it names any program that the kept file does not.
-fn is_edit_and_original(files @ [copy, kept]: [File<'_>; 2]) -> bool {
-    let is_work = files.iter().any(|file| file.names_editor() && file.has_date());
-    copy.text("software") != kept.text("software") && (is_work || (copy.has_date() && copy.text("software").is_some()))
+fn is_edit_and_original([copy, kept]: [File<'_>; 2]) -> bool {
+    copy.has_date()
+        && copy.text("software") != kept.text("software")
+        && (copy.text("software").is_some() || kept.names_editor())
 }
 
 /// Whether the two are the same part of files with the same bytes. The picture of a frame or of a very large file is not its file.
