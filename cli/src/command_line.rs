@@ -79,7 +79,7 @@ pub(crate) enum Command {
     /// Store a query, and learn of each new image that matches it
     #[command(subcommand)]
     Subscription(subscription::SubscriptionCommand),
-    /// Find the duplicates of a collection, and decide about them; no file is ever touched
+    /// Find the duplicates of a collection, decide about them, and free the disk of them
     ///
     /// A job of the cluster puts them into groups, and proposes which to keep. Later runs look only at what is new.
     Duplicates(duplicates::DuplicatesArgs),

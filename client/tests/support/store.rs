@@ -36,6 +36,12 @@ struct Stored {
 }
 
 impl Stored {
+    /// As a server shows it afterwards.
+    fn add(&mut self, of_file: BTreeMap<String, AttributeValue>) {
+        omma_common::file_attributes::add(&mut self.file_attributes, of_file);
+        self.file_attributes.retain(|name, _| !omma_common::file_attributes::is_evidence(name));
+    }
+
     fn etag(&self) -> String {
         blake3::hash(format!("{self:?}").as_bytes()).to_string()
     }
@@ -139,7 +145,8 @@ impl Store {
             }
             None => return Err(ApiError::field("image.content", "must be set")),
         };
-        let stored = Stored { embedding, attributes: image.attributes, file_attributes: image.file_attributes, digest };
+        let mut stored = Stored { embedding, attributes: image.attributes, file_attributes: BTreeMap::new(), digest };
+        stored.add(image.file_attributes);
         let effect = match images.get(&image.id) {
             None => PutEffect::Created,
             Some(old)
@@ -162,14 +169,16 @@ impl Store {
         Ok(effect)
     }
 
-    /// Only as `omma index` sends it: with an etag, and with all attributes.
+    /// Only as `omma index` sends it: with an etag, and with all attributes or none.
     pub fn update(&mut self, collection: &str, update: AttributeUpdate) -> Result<PutEffect, ApiError> {
-        assert!(update.remove_others);
+        assert!(update.remove_others || update.set.is_empty());
         let (_, images) = self.collections.get_mut(collection).ok_or_else(|| no_collection(collection))?;
         let stored = images.get_mut(&update.id).filter(|stored| stored.etag() == update.if_match);
         let stored = stored.ok_or_else(|| ApiError::new(Reason::ImageChanged, "the image has changed"))?;
-        stored.attributes = update.set;
-        stored.file_attributes.extend(update.file_attributes);
+        if update.remove_others {
+            stored.attributes = update.set;
+        }
+        stored.add(update.file_attributes);
         self.applied += 1;
         Ok(if stored.etag() == update.if_match { PutEffect::Unchanged } else { PutEffect::Replaced })
     }

@@ -103,7 +103,7 @@ async fn filter(browser: &mut Browser) -> Result<()> {
     browser.evaluate(misspelt).await?;
     let said = browser.wait("document.querySelector('#filter-error:not([hidden])').textContent").await?;
     ensure!(
-        said == "No picture has an attribute colur. There are colour, price, bytes, format, height and width.",
+        said == "No picture has an attribute colur. There are colour, price, bytes, format, height, quality and width.",
         "{said}"
     );
     browser

@@ -163,6 +163,9 @@ async fn undo(context: &Context, omma: &Omma, collection: &Collection) -> Result
     };
     undone.gone.iter().for_each(|path| note(format!("{path} cannot come back: it has been deleted since")));
     undone.failures.iter().for_each(|failure| note(format!("{}: {}", failure.id, failure.reason)));
+    if let Some(run) = &undone.unfinished {
+        note(format!("Undo again once that is mended. To give this run up, delete {}", run.display()));
+    }
     let for_people = || format!("Brought back {}.", count(undone.restored, "file", "files"));
     context.output.result(|| json!({ "restored": undone.restored, "gone": undone.gone }), for_people)?;
     regroup(omma, collection).await;

@@ -19,6 +19,7 @@ use crate::kind::is_archive;
 /// A file that may go.
 pub(super) struct Checked {
     pub(super) going: Going,
+    /// Without an etag, it is not deleted.
     pub(super) image: Image,
     /// The picture, and then its companions.
     pub(super) files: Vec<Seen>,
@@ -70,7 +71,12 @@ impl Checker {
         if !paths.is_empty() && !paths.iter().any(|path| self.folders.may_free(path)) {
             return Ok(None);
         }
-        paths.retain(|path| self.folders.may_free(path));
+        let elsewhere = Vec::from_iter(paths.extract_if(.., |path| !self.folders.may_free(path)));
+        let mut image = spare.clone();
+        // Another folder has a file of this image, too.
+        if self.as_indexed(spare, &elsewhere, [Why::NotFound, Why::Changed]).is_ok() {
+            image.etag.clear();
+        }
         let [file] = <[Seen; 1]>::try_from(self.as_indexed(spare, &paths, [Why::NotFound, Why::Changed])?)
             .or(Err(Why::InSeveralFolders))?;
         let stays = self.as_indexed(kept, &of_kept, [Why::KeptNotFound, Why::KeptChanged])?;
@@ -96,7 +102,7 @@ impl Checker {
         let (companions, bytes) = (own.own, files.iter().map(|one| one.state.bytes).sum());
         let going =
             Going { id: file_of(&spare.id).to_owned(), path: files[0].path.clone(), kept: real, companions, bytes };
-        Ok(Some(Checked { going, image: spare.clone(), files, kept }))
+        Ok(Some(Checked { going, image, files, kept }))
     }
 
     /// Those of `paths` that have the bytes of `image`; at least one. The errors are for none at all, and for other bytes.

@@ -60,6 +60,13 @@ impl Neighbourhood {
         let extensions = DESCRIPTIONS.iter().chain(FILMS.iter().filter(|_| is_photo));
         let extensions = extensions.flat_map(|one| [(*one).to_owned(), one.to_uppercase()]);
         let others = extensions.flat_map(|one| [picture.with_extension(&one), picture.with_added_extension(&one)]);
+        // Further versions of darktable.
+        let version = |number: u8| {
+            let mut name = picture.file_stem().unwrap_or_default().to_owned();
+            name.push(format!("_{number:02}.{}.xmp", picture.extension().unwrap_or_default().display()));
+            picture.with_file_name(name)
+        };
+        let others = others.chain((1..10).map(version));
         let is_companion =
             |path: &PathBuf| self.files.contains(path) && (of_name(path) != Kind::Film || is_live_film(path));
         let mut seen = HashSet::new();
@@ -87,8 +94,9 @@ impl Companions {
         sidecars::read(&self.all)
     }
 
-    /// Those of which [`Companions::facts`] says nothing.
+    /// Those of which [`Companions::facts`] says nothing, or not all.
     pub(super) fn unread(&self) -> impl Iterator<Item = &PathBuf> {
-        self.all.iter().filter(|path| sidecars::read(std::slice::from_ref(path)).is_empty())
+        let is_cut_off = |path: &Path| path.metadata().is_ok_and(|found| found.len() > sidecars::MAX_BYTES);
+        self.all.iter().filter(move |path| is_cut_off(path) || sidecars::read(std::slice::from_ref(path)).is_empty())
     }
 }

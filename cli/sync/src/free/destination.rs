@@ -1,6 +1,7 @@
 //! Chooses where files go: into a folder, or into the trash, as freedesktop.org specifies it and as macOS has it. Blocks.
 
 use std::collections::HashSet;
+use std::ffi::{OsStr, OsString};
 use std::fs::DirBuilder;
 use std::io::{Error, Result};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
@@ -8,12 +9,13 @@ use std::path::{Path, PathBuf};
 
 use super::check::Checked;
 use super::folders::stays_inside;
-use super::moves::Move;
+use super::moves::{Move, device};
 use crate::error::SyncError;
 
 const IS_MAC: bool = cfg!(target_os = "macos");
 /// Most files of one name in one place.
 const MAX_NAMESAKES: usize = 100_000;
+const MAX_NAME_BYTES: usize = 235;
 
 pub(super) struct Destination {
     /// `None`: the trash.
@@ -43,8 +45,8 @@ impl Destination {
         // A picture and its sidecars get the same number, so that they still belong together.
         let numbered = |number: usize| {
             Vec::from_iter(one.files.iter().map(|file| {
-                let mut name = std::ffi::OsString::from(if number == 1 { String::new() } else { format!("{number}-") });
-                name.push(file.path.file_name().unwrap_or_default());
+                let mut name = OsString::from(if number == 1 { String::new() } else { format!("{number}-") });
+                name.push(shortened(file.path.file_name().unwrap_or_default()));
                 let note = notes.as_ref().map(|notes| notes.join(&name).with_added_extension("trashinfo"));
                 Move::new(&file.path, folder.join(name), note, file.digest)
             }))
@@ -58,9 +60,18 @@ impl Destination {
     }
 }
 
+/// The end of a name that leaves no room for a number and the extension of the trash's note.
+fn shortened(name: &OsStr) -> OsString {
+    let text = name.to_string_lossy();
+    if name.len() <= MAX_NAME_BYTES {
+        name.to_owned()
+    } else {
+        text[text.ceil_char_boundary(text.len() - MAX_NAME_BYTES)..].into()
+    }
+}
+
 /// The trash on the disk of `file`: the user's own, or one at the top of that disk.
 fn trash_for(file: &Path) -> Result<PathBuf> {
-    let device = |path: &Path| path.ancestors().find_map(|path| path.metadata().ok()).map(|found| found.dev());
     let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let own = match IS_MAC {
         true => variable("HOME").map(|home| home.join(".Trash")),

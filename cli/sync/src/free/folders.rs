@@ -33,7 +33,15 @@ impl Folders {
         let real = |folder: &PathBuf| folder.canonicalize().map_err(SyncError::reading(folder));
         let (chosen, mut roots) =
             (chosen.iter().map(real).collect::<Result<Vec<_>, _>>()?, indexed_folders(collection));
-        roots.extend(chosen.iter().map(|folder| (String::new(), folder.clone())));
+        let recorded = roots.clone();
+        // A backup that was first indexed without its prefix has only shared the library's images under those ids.
+        roots.retain(|(prefix, folder)| {
+            let is_shared = recorded.iter().any(|(same, other)| same == prefix && other != folder);
+            !(is_shared && recorded.iter().any(|(longer, same)| same == folder && longer.len() > prefix.len()))
+        });
+        let is_unknown =
+            |folder: &&PathBuf| recorded.iter().all(|(_, root)| !folder.starts_with(root) && !root.starts_with(folder));
+        roots.extend(chosen.iter().filter(is_unknown).map(|folder| (String::new(), folder.clone())));
         roots.retain(|(_, folder)| folder.is_absolute() && folder.is_dir());
         roots.sort();
         roots.dedup();
@@ -59,6 +67,13 @@ impl Folders {
 
     pub(super) fn may_free(&self, path: &Path) -> bool {
         self.chosen.is_empty() || self.chosen.iter().any(|folder| path.starts_with(folder))
+    }
+
+    /// Whether `omma index` would find files in this folder.
+    pub(super) fn would_index(&self, folder: &Path) -> bool {
+        let real = real_parent(folder).join(folder.file_name().unwrap_or_default());
+        let is_hidden = |within: &Path| within.iter().any(|name| name.as_encoded_bytes().starts_with(b"."));
+        self.roots.iter().any(|root| real.strip_prefix(&root.path).is_ok_and(|within| !is_hidden(within)))
     }
 
     /// Whether a symbolic link in some indexed folder leads to this file.

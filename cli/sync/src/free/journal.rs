@@ -1,7 +1,7 @@
 //! Notes all moves of a run before the first one is made, so that it can be finished or undone. Blocks.
 
 use std::fs::File;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -89,6 +89,10 @@ impl Run {
         std::fs::read(&self.0)
             .and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))
             .map_err(SyncError::reading(&self.0))
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.0
     }
 
     pub(super) fn is_open(&self) -> bool {

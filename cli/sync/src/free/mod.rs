@@ -96,10 +96,15 @@ impl Plan {
         options: Options,
         progress: ProgressBar,
     ) -> Result<Self, SyncError> {
-        let (pairs, collection) = (images::of_pairs(omma, &collection.name, pairs).await?, collection.clone());
+        let ((pairs, mut left), collection) =
+            (images::of_pairs(omma, &collection.name, pairs).await?, collection.clone());
         let check = move || {
-            let mut checker = Checker::new(Folders::of(&collection, &options.folders)?, options.is_chosen_by_hand);
-            let (mut checked, mut left) = (Vec::new(), Vec::new());
+            let (folders, mut checked) = (Folders::of(&collection, &options.folders)?, Vec::new());
+            if let Some(to) = options.to.as_ref().filter(|to| folders.would_index(to)) {
+                let why = "is inside an indexed folder, so that the next `omma index` would store the files again: choose another";
+                return Err(SyncError::Usage(format!("{} {why}", to.display())));
+            }
+            let mut checker = Checker::new(folders, options.is_chosen_by_hand);
             for (mut spare, mut kept, is_even) in progress.wrap_iter(pairs.into_iter()) {
                 if is_even
                     && kept.attributes == spare.attributes
@@ -142,9 +147,16 @@ impl Plan {
     }
 }
 
-/// Deletes the images of files that a run has moved before it was killed.
+/// After a run that was killed: deletes the images of the files that it has moved, and lets their companions follow.
 pub async fn finish(omma: &Omma, collection: &Collection) -> Result<(), SyncError> {
-    images::delete_moved(omma, &collection.name, &Journal::open(collection)?).await
+    let journal = Journal::open(collection)?;
+    for run in journal.runs().iter().filter(|run| run.is_open()) {
+        let companions =
+            run.entries()?.into_iter().filter(Entry::has_gone).flat_map(|entry| entry.moves.into_iter().skip(1));
+        // One that stays behind does no harm.
+        companions.filter(|one| one.is_in_place()).for_each(|one| drop(moves::away(&[one])));
+    }
+    images::delete_moved(omma, &collection.name, &journal).await
 }
 
 fn move_all(

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::fs::{File, FileTimes};
 use std::io::{Error, ErrorKind, Result, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -23,6 +24,8 @@ pub(super) struct Move {
     /// The file that tells the trash where it came from.
     note: Option<OsString>,
     digest: [u8; 32],
+    /// The device that it goes to.
+    disk: Option<u64>,
 }
 
 /// Where a file is after [`Move::back`].
@@ -47,7 +50,7 @@ pub(super) fn away(moves: &[Move]) -> Result<()> {
 
 impl Move {
     pub(super) fn new(from: &Path, to: PathBuf, note: Option<PathBuf>, digest: blake3::Hash) -> Self {
-        Self { from: from.into(), to: to.into(), note: note.map(Into::into), digest: digest.into() }
+        Self { from: from.into(), disk: device(&to), to: to.into(), note: note.map(Into::into), digest: digest.into() }
     }
 
     pub(super) fn source(&self) -> &Path {
@@ -104,8 +107,8 @@ impl Move {
             (Err(_), true) => self.carry(to, from).map(|()| Back::Restored)?,
             (Ok(_), false) => Back::InPlace,
             // Its disk may not be there at the moment.
-            (Err(_), false) if !folder_of(to).exists() => {
-                return Err(Error::other(format!("{} is not there", folder_of(to).display())));
+            (Err(_), false) if !folder_of(to).exists() && device(to) != self.disk => {
+                return Err(Error::other(format!("the disk with {} is not there", folder_of(to).display())));
             }
             (Err(_), false) => Back::Gone,
         };
@@ -151,6 +154,11 @@ impl Move {
         new.sync_all()?;
         self.has_bytes(to).then_some(()).ok_or_else(|| Error::other("its copy has other bytes"))
     }
+}
+
+/// That of a file, or of the nearest folder above it that exists.
+pub(super) fn device(path: &Path) -> Option<u64> {
+    path.ancestors().find_map(|path| path.metadata().ok()).map(|found| found.dev())
 }
 
 fn folder_of(path: &Path) -> &Path {

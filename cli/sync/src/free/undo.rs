@@ -1,5 +1,7 @@
 //! Brings back the files of the latest run, and stores their images again. It may itself be killed, and run again.
 
+use std::collections::HashSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
@@ -11,11 +13,15 @@ use super::moves::Back;
 use crate::attributes::AttributesById;
 use crate::error::{SyncError, blocking};
 use crate::ids::{file_of, frame_of};
+use crate::record::index_record::IndexRecord;
+use crate::record::indexed_file::IndexedFile;
+use crate::record::record_folder::indexed_folders;
 use crate::send::store;
 use crate::sources::container::frame_attributes;
 use crate::sources::failure::Failure;
 use crate::sources::films::Ffmpeg;
 use crate::sources::picture_file::{FileSelection, Inputs, PictureFile, list_files};
+use crate::tally::Tally;
 
 const FILM_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
@@ -28,6 +34,8 @@ pub struct Undone {
     pub gone: Vec<String>,
     /// Files that could not be moved back or stored. The run is still the latest one, so that undoing can be tried again.
     pub failures: Vec<Failure>,
+    /// With failures: the run's file. Deleting it gives the run up.
+    pub unfinished: Option<PathBuf>,
 }
 
 /// `None` if there is no run. `progress` counts files.
@@ -38,13 +46,36 @@ pub async fn undo(omma: &Omma, collection: &Collection, progress: ProgressBar) -
     let (mut undone, inputs, given) = blocking("moving the files back", move || bring_back(&entries)).await?;
     let ffmpeg = if inputs.containers.is_empty() { None } else { Ffmpeg::find(FILM_TIMEOUT).await };
     progress.set_length(inputs.files.len() as u64);
-    undone
-        .failures
-        .extend(store(omma, collection, inputs, &given, ffmpeg.unwrap_or_default(), &progress).await?.failures);
-    if undone.failures.is_empty() {
-        run.remove()?;
+    let files = [&inputs.files[..], &inputs.containers].concat();
+    let tally = store(omma, collection, inputs, &given, ffmpeg.unwrap_or_default(), &progress).await?;
+    let (made, stored) = (collection.clone(), tally.indexed);
+    blocking("noting the files", move || record(&made, &files, &stored))
+        .await?
+        .map_err(SyncError::io("note the files as indexed"))?;
+    undone.failures.extend(tally.failures);
+    match undone.failures.is_empty() {
+        true => run.remove()?,
+        false => undone.unfinished = Some(run.path().to_owned()),
     }
     Ok(Some(undone))
+}
+
+/// Gives the images that were `stored` of these `files` back to their folders, which may have forgotten them meanwhile. Blocks.
+fn record(collection: &Collection, files: &[PictureFile], stored: &[(String, IndexedFile)]) -> std::io::Result<()> {
+    for (prefix, folder) in indexed_folders(collection) {
+        let is_own = |file: &&PictureFile| {
+            let path = file.id.strip_prefix(&prefix).and_then(|name| folder.join(name).canonicalize().ok());
+            path.is_some_and(|path| path == file.path)
+        };
+        let own = HashSet::<_>::from_iter(files.iter().filter(is_own).map(|file| file.id.as_str()));
+        let indexed = Vec::from_iter(stored.iter().filter(|(id, _)| own.contains(file_of(id))).cloned());
+        if !indexed.is_empty() {
+            let mut record = IndexRecord::open(collection, Some(&folder), &prefix);
+            record.take(&mut Tally { indexed, ..Tally::default() });
+            record.write(Vec::new())?;
+        }
+    }
+    Ok(())
 }
 
 /// Also returns the pictures that are in their places, and the attributes that they had. Blocks.

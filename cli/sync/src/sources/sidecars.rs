@@ -13,7 +13,7 @@ use crate::attributes::Attributes;
 use crate::kind::extension;
 
 /// Most bytes that are read of a sidecar.
-pub(super) const MAX_BYTES: u64 = 1 << 20;
+pub(crate) const MAX_BYTES: u64 = 1 << 20;
 /// Takeout cuts names to so many characters, before the number of a copy and the extension.
 const TAKEOUT_CHARACTERS: usize = 46;
 const SUPPLEMENT: &str = ".supplemental-metadata";
@@ -58,9 +58,11 @@ pub(crate) fn candidates(picture: &Path) -> Vec<PathBuf> {
             format!("{start}{number}.json")
         })
     });
-    let mut names: Vec<_> = takeout.collect();
-    names.extend([stem, &name].into_iter().flat_map(|start| [format!("{start}.XMP"), format!("{start}.xmp")]));
-    names.into_iter().map(|name| picture.with_file_name(name)).collect()
+    // These are exact also if the name is no UTF-8.
+    let whole = ["XMP", "xmp"].map(|end| picture.with_added_extension(end));
+    let xmp = ["XMP", "xmp"].map(|end| picture.with_extension(end)).into_iter().chain(whole);
+    let json = picture.to_str().is_none().then(|| picture.with_added_extension("json"));
+    takeout.map(|name| picture.with_file_name(name)).chain(json).chain(xmp).collect()
 }
 
 /// What the sidecars say. One that cannot be read says nothing. Blocks.

@@ -22,7 +22,7 @@ async fn start(name: &str) -> Result<Home> {
     Ok(home)
 }
 
-fn all(list: &Value, field: &str) -> Vec<Value> {
+pub(super) fn all(list: &Value, field: &str) -> Vec<Value> {
     list.as_array().into_iter().flatten().map(|item| item.pointer(field).cloned().unwrap_or_default()).collect()
 }
 

@@ -95,6 +95,9 @@ async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes(
     home.says("duplicates free --hidden --yes", "No file can go")?;
     home.says("duplicates free --hidden --even-if-different --to spare --yes", "Moved 1 file")?;
     ensure!(home.folder.join("spare/old/signed.jpg").exists());
+    std::fs::remove_dir_all(home.folder.join("spare"))?;
+    home.fails("duplicates free --undo", "has been deleted since")?;
+    home.says("duplicates free --undo", "nothing to undo")?;
     Ok(())
 }
 
@@ -132,4 +135,23 @@ async fn no_way_of_indexing_makes_the_only_file_spare() -> Result<()> {
         "of equal files, that in the named folder goes"
     );
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn freeing_a_backup_leaves_the_librarys_images_and_undoing_gives_it_its_own_back() -> Result<()> {
+    let home = Home::start("freeing-backup").await?;
+    for name in ["library/a.jpg", "library/a(1).jpg", "backup/a.jpg", "backup/a(1).jpg"] {
+        write(&home.folder.join(name), jpeg(&scene(1), 90)?)?;
+    }
+    write(&home.folder.join("backup/b.jpg"), jpeg(&scene(2), 90)?)?;
+    for words in ["index library", "index backup", "delete b.jpg", "index backup --prefix backup/", "duplicates"] {
+        home.says(words, "")?;
+    }
+    home.fails("duplicates free --to library/spare --yes", "inside an indexed folder")?;
+    home.says("duplicates free backup --yes", "Moved 2 files")?;
+    ensure!(super::commands::all(&home.json("list")?["images"], "/id") == ["a(1).jpg", "a.jpg", "backup/b.jpg"]);
+    home.says("index backup --prefix backup/", "1 unchanged")?;
+    home.says("duplicates free --undo", "2 files")?;
+    write(&home.folder.join("backup/a.jpg"), jpeg(&scene(3), 90)?)?;
+    home.says("index backup --prefix backup/", "1 replaced").map(drop)
 }

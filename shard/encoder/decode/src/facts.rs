@@ -52,7 +52,9 @@ pub(crate) fn read(file: &[u8], format: Format, (width, height): (u32, u32), exi
         .chain([listed(XMP).unwrap_or_default(), start, end].map(read_xmp))
         .chain(listed(IPTC).or_else(|| iptc::find(start)).map(iptc::read))
         .chain(of_exif().map(exif::words))
-        .chain((format == Format::Png).then(|| taken(None, png::creation_time(file))));
+        .chain((format == Format::Png).then(|| taken(None, png::creation_time(file))))
+        .chain((format == Format::Png).then(|| png::notes(file)))
+        .chain((format == Format::Tiff).then(|| exif::private_tags(file)));
     let mut facts = sources.fold(Facts::new(), filled);
     let name = if format == Format::Raw { "RAW" } else { format.name() };
     let basics =

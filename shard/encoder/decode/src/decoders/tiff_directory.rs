@@ -8,6 +8,7 @@ const MAX_DIRECTORIES: usize = 32;
 const ENTRY_BYTES: usize = 12;
 /// The type of values that are two signed numbers.
 const SIGNED_FRACTION: u16 = 10;
+const DOUBLE: u16 = 12;
 
 pub(crate) const BITS: u16 = 258;
 pub(crate) const COMPRESSION: u16 = 259;
@@ -92,6 +93,10 @@ impl<'a> Directory<'a> {
         (0..self.entries).map(|n| self.at + 2 + n * ENTRY_BYTES).find(|&at| self.file.short(at) == Some(tag))
     }
 
+    pub(crate) fn tags(&self) -> impl Iterator<Item = u16> {
+        (0..self.entries).filter_map(|n| self.file.short(self.at + 2 + n * ENTRY_BYTES))
+    }
+
     /// Offset of the value of `tag`, if it fits into the entry.
     pub(crate) fn value_offset(&self, tag: u16) -> Option<usize> {
         self.entry(tag).map(|at| at + 8)
@@ -104,7 +109,7 @@ impl<'a> Directory<'a> {
             1 | 2 | 6 | 7 => 1,
             3 | 8 => 2,
             4 | 9 | 13 => 4,
-            5 | SIGNED_FRACTION => 8,
+            5 | SIGNED_FRACTION | DOUBLE => 8,
             _ => return None,
         };
         let length = usize::try_from(self.file.long(at + 4)?).ok()?.checked_mul(size)?;
@@ -136,9 +141,12 @@ impl<'a> Directory<'a> {
 
     /// The fractions of `tag`; none if it is missing or has another type.
     pub(crate) fn fractions(&self, tag: u16) -> impl Iterator<Item = f64> + use<'a> {
-        let values = self.values(tag).filter(|(_, size)| *size == 8).map_or(&[][..], |(values, _)| values);
-        let file = Tiff { bytes: values, ..self.file };
-        let is_signed = self.entry(tag).and_then(|at| self.file.short(at + 2)) == Some(SIGNED_FRACTION);
+        let kind = self.entry(tag).and_then(|at| self.file.short(at + 2));
+        let values = self
+            .values(tag)
+            .filter(|(_, size)| *size == 8 && kind != Some(DOUBLE))
+            .map_or(&[][..], |(values, _)| values);
+        let (file, is_signed) = (Tiff { bytes: values, ..self.file }, kind == Some(SIGNED_FRACTION));
         let number = move |at| file.long(at).map(|n| if is_signed { f64::from(n as i32) } else { f64::from(n) });
         (0..values.len() / 8).filter_map(move |n| Some(number(8 * n)? / number(8 * n + 4)?))
     }

@@ -102,6 +102,18 @@ pub(super) fn words(file: &[u8]) -> Facts {
     facts
 }
 
+/// The private tags of a TIFF, such as the layers of Photoshop or the position of a map.
+pub(super) fn private_tags(tiff: &[u8]) -> Facts {
+    /// IPTC, the resources of Photoshop, the colour profile, and pointers.
+    const NO_NOTES: [u16; 5] = [33723, 34377, 34675, EXIF_DIRECTORY, GPS_DIRECTORY];
+    let (first, mut notes) = (directories(tiff)[0], Notes::default());
+    for tag in first.iter().flat_map(Directory::tags).filter(|tag| *tag >= 1 << 15 && !NO_NOTES.contains(tag)).take(32)
+    {
+        notes.add(&format!("TIFF tag {tag}"), first.and_then(|first| first.bytes(tag)).unwrap_or_default());
+    }
+    notes.into_facts()
+}
+
 fn text<'a>(directory: Option<Directory<'a>>, tag: u16) -> Option<&'a str> {
     str::from_utf8(directory?.bytes(tag)?.split(|byte| *byte == 0).next()?)
         .ok()
