@@ -17,6 +17,7 @@ pub(crate) mod list;
 pub(crate) mod model;
 mod model_test;
 mod nothing_found;
+mod reading;
 pub(crate) mod recommend;
 pub(crate) mod search;
 pub(crate) mod serve;

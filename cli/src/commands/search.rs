@@ -299,6 +299,7 @@ fn human(collection: &str, answer: &SearchResponse, found: String) -> String {
         let advice = SENTENCES_ADVICE.replace("COLLECTION", collection);
         out.push_str(&format!("\nUnknown words, ignored: {}.\n{advice}.\n", answer.unknown_words.join(", ")));
     }
+    out.extend(answer.reading.as_ref().map(super::reading::explained));
     out.push_str(&missing(&answer.missing_counts));
     if let Some(timings) = &answer.timings {
         out.push_str(&format!("\n{}\n", where_time_went(timings)));

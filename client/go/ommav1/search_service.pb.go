@@ -259,7 +259,7 @@ type Query_ImageId struct {
 
 type Query_Text struct {
 	// Words that describe the images, such as "a red bicycle": up to 1000 bytes. Fields whose models take no words
-	// are left out; FAILED_PRECONDITION if none is left.
+	// are left out; FAILED_PRECONDITION if none is left. In a search, a date among them becomes a filter: see Reading.
 	Text string `protobuf:"bytes,7,opt,name=text,proto3,oneof"`
 }
 
@@ -652,8 +652,10 @@ type SearchResponse struct {
 	// Attributes that have a value of the filter, but as a number instead of a string or the other way round, as with "price = '8'".
 	// Only set if no image satisfies the filter.
 	MistypedAttributes []string `protobuf:"bytes,10,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Absent if the words have neither a date nor a negation.
+	Reading       *Reading `protobuf:"bytes,11,opt,name=reading,proto3" json:"reading,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SearchResponse) Reset() {
@@ -756,6 +758,86 @@ func (x *SearchResponse) GetMistypedAttributes() []string {
 	return nil
 }
 
+func (x *SearchResponse) GetReading() *Reading {
+	if x != nil {
+		return x.Reading
+	}
+	return nil
+}
+
+// What the words of a query say beside what pictures show. Words in quotation marks are neither a date nor a negation.
+type Reading struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01".
+	Date string `protobuf:"bytes,1,opt,name=date,proto3" json:"date,omitempty"`
+	// The filter on the attribute taken that they have become, as a text. Empty if no image is of that time: they have stayed words.
+	Filter string `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
+	// With a filter: the words that are left. If the query has nothing else, all images of that time are hits, with the score 1.
+	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// What follows "without", "no", "not" or "except". Models find just that, so give it as a term with a negative weight instead.
+	Negated       string `protobuf:"bytes,4,opt,name=negated,proto3" json:"negated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reading) Reset() {
+	*x = Reading{}
+	mi := &file_omma_v1_search_service_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reading) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reading) ProtoMessage() {}
+
+func (x *Reading) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_search_service_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reading.ProtoReflect.Descriptor instead.
+func (*Reading) Descriptor() ([]byte, []int) {
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Reading) GetDate() string {
+	if x != nil {
+		return x.Date
+	}
+	return ""
+}
+
+func (x *Reading) GetFilter() string {
+	if x != nil {
+		return x.Filter
+	}
+	return ""
+}
+
+func (x *Reading) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Reading) GetNegated() string {
+	if x != nil {
+		return x.Negated
+	}
+	return ""
+}
+
 // One result of a search.
 type Hit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -790,7 +872,7 @@ type Hit struct {
 
 func (x *Hit) Reset() {
 	*x = Hit{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[6]
+	mi := &file_omma_v1_search_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +884,7 @@ func (x *Hit) String() string {
 func (*Hit) ProtoMessage() {}
 
 func (x *Hit) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[6]
+	mi := &file_omma_v1_search_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +897,7 @@ func (x *Hit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hit.ProtoReflect.Descriptor instead.
 func (*Hit) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Hit) GetId() string {
@@ -916,7 +998,7 @@ type SearchTimings struct {
 
 func (x *SearchTimings) Reset() {
 	*x = SearchTimings{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[7]
+	mi := &file_omma_v1_search_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -928,7 +1010,7 @@ func (x *SearchTimings) String() string {
 func (*SearchTimings) ProtoMessage() {}
 
 func (x *SearchTimings) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[7]
+	mi := &file_omma_v1_search_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -941,7 +1023,7 @@ func (x *SearchTimings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTimings.ProtoReflect.Descriptor instead.
 func (*SearchTimings) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{7}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SearchTimings) GetTotal() *durationpb.Duration {
@@ -1018,7 +1100,7 @@ type BatchSearchRequest struct {
 
 func (x *BatchSearchRequest) Reset() {
 	*x = BatchSearchRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[8]
+	mi := &file_omma_v1_search_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1030,7 +1112,7 @@ func (x *BatchSearchRequest) String() string {
 func (*BatchSearchRequest) ProtoMessage() {}
 
 func (x *BatchSearchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[8]
+	mi := &file_omma_v1_search_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1043,7 +1125,7 @@ func (x *BatchSearchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSearchRequest.ProtoReflect.Descriptor instead.
 func (*BatchSearchRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *BatchSearchRequest) GetCollection() string {
@@ -1112,7 +1194,7 @@ type BatchSearchResponse struct {
 
 func (x *BatchSearchResponse) Reset() {
 	*x = BatchSearchResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[9]
+	mi := &file_omma_v1_search_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1206,7 @@ func (x *BatchSearchResponse) String() string {
 func (*BatchSearchResponse) ProtoMessage() {}
 
 func (x *BatchSearchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[9]
+	mi := &file_omma_v1_search_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1219,7 @@ func (x *BatchSearchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSearchResponse.ProtoReflect.Descriptor instead.
 func (*BatchSearchResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{9}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BatchSearchResponse) GetResults() []*BatchSearchResult {
@@ -1158,7 +1240,7 @@ type BatchSearchResult struct {
 
 func (x *BatchSearchResult) Reset() {
 	*x = BatchSearchResult{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[10]
+	mi := &file_omma_v1_search_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1252,7 @@ func (x *BatchSearchResult) String() string {
 func (*BatchSearchResult) ProtoMessage() {}
 
 func (x *BatchSearchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[10]
+	mi := &file_omma_v1_search_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1265,7 @@ func (x *BatchSearchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSearchResult.ProtoReflect.Descriptor instead.
 func (*BatchSearchResult) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{10}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BatchSearchResult) GetResponse() *SearchResponse {
@@ -1230,7 +1312,7 @@ type RecommendRequest struct {
 
 func (x *RecommendRequest) Reset() {
 	*x = RecommendRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[11]
+	mi := &file_omma_v1_search_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1242,7 +1324,7 @@ func (x *RecommendRequest) String() string {
 func (*RecommendRequest) ProtoMessage() {}
 
 func (x *RecommendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[11]
+	mi := &file_omma_v1_search_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1255,7 +1337,7 @@ func (x *RecommendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecommendRequest.ProtoReflect.Descriptor instead.
 func (*RecommendRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{11}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RecommendRequest) GetCollection() string {
@@ -1380,7 +1462,7 @@ type RecommendResponse struct {
 
 func (x *RecommendResponse) Reset() {
 	*x = RecommendResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[12]
+	mi := &file_omma_v1_search_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1392,7 +1474,7 @@ func (x *RecommendResponse) String() string {
 func (*RecommendResponse) ProtoMessage() {}
 
 func (x *RecommendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[12]
+	mi := &file_omma_v1_search_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1405,7 +1487,7 @@ func (x *RecommendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecommendResponse.ProtoReflect.Descriptor instead.
 func (*RecommendResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{12}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RecommendResponse) GetHits() []*Hit {
@@ -1477,7 +1559,7 @@ type EmbedRequest struct {
 
 func (x *EmbedRequest) Reset() {
 	*x = EmbedRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[13]
+	mi := &file_omma_v1_search_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +1571,7 @@ func (x *EmbedRequest) String() string {
 func (*EmbedRequest) ProtoMessage() {}
 
 func (x *EmbedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[13]
+	mi := &file_omma_v1_search_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +1584,7 @@ func (x *EmbedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedRequest.ProtoReflect.Descriptor instead.
 func (*EmbedRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{13}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EmbedRequest) GetCollection() string {
@@ -1539,7 +1621,7 @@ type EmbedInput struct {
 
 func (x *EmbedInput) Reset() {
 	*x = EmbedInput{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[14]
+	mi := &file_omma_v1_search_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1551,7 +1633,7 @@ func (x *EmbedInput) String() string {
 func (*EmbedInput) ProtoMessage() {}
 
 func (x *EmbedInput) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[14]
+	mi := &file_omma_v1_search_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1564,7 +1646,7 @@ func (x *EmbedInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedInput.ProtoReflect.Descriptor instead.
 func (*EmbedInput) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{14}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EmbedInput) GetPicture() []byte {
@@ -1593,7 +1675,7 @@ type EmbedResponse struct {
 
 func (x *EmbedResponse) Reset() {
 	*x = EmbedResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[15]
+	mi := &file_omma_v1_search_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1605,7 +1687,7 @@ func (x *EmbedResponse) String() string {
 func (*EmbedResponse) ProtoMessage() {}
 
 func (x *EmbedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[15]
+	mi := &file_omma_v1_search_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1618,7 +1700,7 @@ func (x *EmbedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedResponse.ProtoReflect.Descriptor instead.
 func (*EmbedResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{15}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EmbedResponse) GetResults() []*EmbedResult {
@@ -1648,7 +1730,7 @@ type EmbedResult struct {
 
 func (x *EmbedResult) Reset() {
 	*x = EmbedResult{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[16]
+	mi := &file_omma_v1_search_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1742,7 @@ func (x *EmbedResult) String() string {
 func (*EmbedResult) ProtoMessage() {}
 
 func (x *EmbedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[16]
+	mi := &file_omma_v1_search_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1755,7 @@ func (x *EmbedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedResult.ProtoReflect.Descriptor instead.
 func (*EmbedResult) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{16}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EmbedResult) GetEmbedding() *Embedding {
@@ -1756,7 +1838,7 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x0fattribute_names\x18\a \x03(\tR\x0eattributeNames\x12+\n" +
 	"\x11include_thumbnail\x18\b \x01(\bR\x10includeThumbnail\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\t \x01(\tR\tpageToken\"\x8b\x04\n" +
+	"page_token\x18\t \x01(\tR\tpageToken\"\xb7\x04\n" +
 	"\x0eSearchResponse\x12 \n" +
 	"\x04hits\x18\x01 \x03(\v2\f.omma.v1.HitR\x04hits\x12-\n" +
 	"\bcoverage\x18\x02 \x01(\v2\x11.omma.v1.CoverageR\bcoverage\x120\n" +
@@ -1768,10 +1850,16 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\b \x01(\tR\rnextPageToken\x12\x1c\n" +
 	"\ttruncated\x18\t \x01(\bR\ttruncated\x12/\n" +
 	"\x13mistyped_attributes\x18\n" +
-	" \x03(\tR\x12mistypedAttributes\x1a@\n" +
+	" \x03(\tR\x12mistypedAttributes\x12*\n" +
+	"\areading\x18\v \x01(\v2\x10.omma.v1.ReadingR\areading\x1a@\n" +
 	"\x12MissingCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x87\x06\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"c\n" +
+	"\aReading\x12\x12\n" +
+	"\x04date\x18\x01 \x01(\tR\x04date\x12\x16\n" +
+	"\x06filter\x18\x02 \x01(\tR\x06filter\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x18\n" +
+	"\anegated\x18\x04 \x01(\tR\anegated\"\x87\x06\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\x02R\x05score\x12<\n" +
@@ -1895,7 +1983,7 @@ func file_omma_v1_search_service_proto_rawDescGZIP() []byte {
 	return file_omma_v1_search_service_proto_rawDescData
 }
 
-var file_omma_v1_search_service_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_omma_v1_search_service_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_omma_v1_search_service_proto_goTypes = []any{
 	(*Query)(nil),               // 0: omma.v1.Query
 	(*WeightedField)(nil),       // 1: omma.v1.WeightedField
@@ -1903,93 +1991,95 @@ var file_omma_v1_search_service_proto_goTypes = []any{
 	(*GroupBy)(nil),             // 3: omma.v1.GroupBy
 	(*SearchRequest)(nil),       // 4: omma.v1.SearchRequest
 	(*SearchResponse)(nil),      // 5: omma.v1.SearchResponse
-	(*Hit)(nil),                 // 6: omma.v1.Hit
-	(*SearchTimings)(nil),       // 7: omma.v1.SearchTimings
-	(*BatchSearchRequest)(nil),  // 8: omma.v1.BatchSearchRequest
-	(*BatchSearchResponse)(nil), // 9: omma.v1.BatchSearchResponse
-	(*BatchSearchResult)(nil),   // 10: omma.v1.BatchSearchResult
-	(*RecommendRequest)(nil),    // 11: omma.v1.RecommendRequest
-	(*RecommendResponse)(nil),   // 12: omma.v1.RecommendResponse
-	(*EmbedRequest)(nil),        // 13: omma.v1.EmbedRequest
-	(*EmbedInput)(nil),          // 14: omma.v1.EmbedInput
-	(*EmbedResponse)(nil),       // 15: omma.v1.EmbedResponse
-	(*EmbedResult)(nil),         // 16: omma.v1.EmbedResult
-	nil,                         // 17: omma.v1.SearchResponse.MissingCountsEntry
-	nil,                         // 18: omma.v1.Hit.AttributesEntry
-	nil,                         // 19: omma.v1.Hit.FileAttributesEntry
-	nil,                         // 20: omma.v1.Hit.FieldsEntry
-	nil,                         // 21: omma.v1.Hit.ScoresEntry
-	nil,                         // 22: omma.v1.RecommendResponse.MissingCountsEntry
-	(*Embedding)(nil),           // 23: omma.v1.Embedding
-	(*Filter)(nil),              // 24: omma.v1.Filter
-	(*BoundingBox)(nil),         // 25: omma.v1.BoundingBox
-	(Consistency)(0),            // 26: omma.v1.Consistency
-	(*SessionToken)(nil),        // 27: omma.v1.SessionToken
-	(*Coverage)(nil),            // 28: omma.v1.Coverage
-	(*durationpb.Duration)(nil), // 29: google.protobuf.Duration
-	(*Status)(nil),              // 30: omma.v1.Status
-	(*AttributeValue)(nil),      // 31: omma.v1.AttributeValue
+	(*Reading)(nil),             // 6: omma.v1.Reading
+	(*Hit)(nil),                 // 7: omma.v1.Hit
+	(*SearchTimings)(nil),       // 8: omma.v1.SearchTimings
+	(*BatchSearchRequest)(nil),  // 9: omma.v1.BatchSearchRequest
+	(*BatchSearchResponse)(nil), // 10: omma.v1.BatchSearchResponse
+	(*BatchSearchResult)(nil),   // 11: omma.v1.BatchSearchResult
+	(*RecommendRequest)(nil),    // 12: omma.v1.RecommendRequest
+	(*RecommendResponse)(nil),   // 13: omma.v1.RecommendResponse
+	(*EmbedRequest)(nil),        // 14: omma.v1.EmbedRequest
+	(*EmbedInput)(nil),          // 15: omma.v1.EmbedInput
+	(*EmbedResponse)(nil),       // 16: omma.v1.EmbedResponse
+	(*EmbedResult)(nil),         // 17: omma.v1.EmbedResult
+	nil,                         // 18: omma.v1.SearchResponse.MissingCountsEntry
+	nil,                         // 19: omma.v1.Hit.AttributesEntry
+	nil,                         // 20: omma.v1.Hit.FileAttributesEntry
+	nil,                         // 21: omma.v1.Hit.FieldsEntry
+	nil,                         // 22: omma.v1.Hit.ScoresEntry
+	nil,                         // 23: omma.v1.RecommendResponse.MissingCountsEntry
+	(*Embedding)(nil),           // 24: omma.v1.Embedding
+	(*Filter)(nil),              // 25: omma.v1.Filter
+	(*BoundingBox)(nil),         // 26: omma.v1.BoundingBox
+	(Consistency)(0),            // 27: omma.v1.Consistency
+	(*SessionToken)(nil),        // 28: omma.v1.SessionToken
+	(*Coverage)(nil),            // 29: omma.v1.Coverage
+	(*durationpb.Duration)(nil), // 30: google.protobuf.Duration
+	(*Status)(nil),              // 31: omma.v1.Status
+	(*AttributeValue)(nil),      // 32: omma.v1.AttributeValue
 }
 var file_omma_v1_search_service_proto_depIdxs = []int32{
-	23, // 0: omma.v1.Query.embedding:type_name -> omma.v1.Embedding
+	24, // 0: omma.v1.Query.embedding:type_name -> omma.v1.Embedding
 	2,  // 1: omma.v1.Query.terms:type_name -> omma.v1.Term
-	24, // 2: omma.v1.Query.filter:type_name -> omma.v1.Filter
+	25, // 2: omma.v1.Query.filter:type_name -> omma.v1.Filter
 	3,  // 3: omma.v1.Query.group_by:type_name -> omma.v1.GroupBy
 	1,  // 4: omma.v1.Query.fields:type_name -> omma.v1.WeightedField
-	25, // 5: omma.v1.Query.box:type_name -> omma.v1.BoundingBox
-	23, // 6: omma.v1.Term.embedding:type_name -> omma.v1.Embedding
-	25, // 7: omma.v1.Term.box:type_name -> omma.v1.BoundingBox
+	26, // 5: omma.v1.Query.box:type_name -> omma.v1.BoundingBox
+	24, // 6: omma.v1.Term.embedding:type_name -> omma.v1.Embedding
+	26, // 7: omma.v1.Term.box:type_name -> omma.v1.BoundingBox
 	0,  // 8: omma.v1.SearchRequest.query:type_name -> omma.v1.Query
-	26, // 9: omma.v1.SearchRequest.consistency:type_name -> omma.v1.Consistency
-	27, // 10: omma.v1.SearchRequest.session_tokens:type_name -> omma.v1.SessionToken
-	6,  // 11: omma.v1.SearchResponse.hits:type_name -> omma.v1.Hit
-	28, // 12: omma.v1.SearchResponse.coverage:type_name -> omma.v1.Coverage
-	7,  // 13: omma.v1.SearchResponse.timings:type_name -> omma.v1.SearchTimings
-	17, // 14: omma.v1.SearchResponse.missing_counts:type_name -> omma.v1.SearchResponse.MissingCountsEntry
-	18, // 15: omma.v1.Hit.attributes:type_name -> omma.v1.Hit.AttributesEntry
-	19, // 16: omma.v1.Hit.file_attributes:type_name -> omma.v1.Hit.FileAttributesEntry
-	20, // 17: omma.v1.Hit.fields:type_name -> omma.v1.Hit.FieldsEntry
-	25, // 18: omma.v1.Hit.box:type_name -> omma.v1.BoundingBox
-	21, // 19: omma.v1.Hit.scores:type_name -> omma.v1.Hit.ScoresEntry
-	29, // 20: omma.v1.SearchTimings.total:type_name -> google.protobuf.Duration
-	29, // 21: omma.v1.SearchTimings.encode:type_name -> google.protobuf.Duration
-	29, // 22: omma.v1.SearchTimings.decode:type_name -> google.protobuf.Duration
-	29, // 23: omma.v1.SearchTimings.encode_queue:type_name -> google.protobuf.Duration
-	29, // 24: omma.v1.SearchTimings.inference:type_name -> google.protobuf.Duration
-	29, // 25: omma.v1.SearchTimings.fan_out:type_name -> google.protobuf.Duration
-	29, // 26: omma.v1.SearchTimings.merge:type_name -> google.protobuf.Duration
-	29, // 27: omma.v1.SearchTimings.rerank:type_name -> google.protobuf.Duration
-	0,  // 28: omma.v1.BatchSearchRequest.queries:type_name -> omma.v1.Query
-	26, // 29: omma.v1.BatchSearchRequest.consistency:type_name -> omma.v1.Consistency
-	27, // 30: omma.v1.BatchSearchRequest.session_tokens:type_name -> omma.v1.SessionToken
-	10, // 31: omma.v1.BatchSearchResponse.results:type_name -> omma.v1.BatchSearchResult
-	5,  // 32: omma.v1.BatchSearchResult.response:type_name -> omma.v1.SearchResponse
-	30, // 33: omma.v1.BatchSearchResult.error:type_name -> omma.v1.Status
-	24, // 34: omma.v1.RecommendRequest.filter:type_name -> omma.v1.Filter
-	26, // 35: omma.v1.RecommendRequest.consistency:type_name -> omma.v1.Consistency
-	27, // 36: omma.v1.RecommendRequest.session_tokens:type_name -> omma.v1.SessionToken
-	6,  // 37: omma.v1.RecommendResponse.hits:type_name -> omma.v1.Hit
-	22, // 38: omma.v1.RecommendResponse.missing_counts:type_name -> omma.v1.RecommendResponse.MissingCountsEntry
-	14, // 39: omma.v1.EmbedRequest.inputs:type_name -> omma.v1.EmbedInput
-	16, // 40: omma.v1.EmbedResponse.results:type_name -> omma.v1.EmbedResult
-	23, // 41: omma.v1.EmbedResult.embedding:type_name -> omma.v1.Embedding
-	30, // 42: omma.v1.EmbedResult.error:type_name -> omma.v1.Status
-	31, // 43: omma.v1.Hit.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	31, // 44: omma.v1.Hit.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	31, // 45: omma.v1.Hit.FieldsEntry.value:type_name -> omma.v1.AttributeValue
-	4,  // 46: omma.v1.SearchService.Search:input_type -> omma.v1.SearchRequest
-	8,  // 47: omma.v1.SearchService.BatchSearch:input_type -> omma.v1.BatchSearchRequest
-	11, // 48: omma.v1.SearchService.Recommend:input_type -> omma.v1.RecommendRequest
-	13, // 49: omma.v1.SearchService.Embed:input_type -> omma.v1.EmbedRequest
-	5,  // 50: omma.v1.SearchService.Search:output_type -> omma.v1.SearchResponse
-	9,  // 51: omma.v1.SearchService.BatchSearch:output_type -> omma.v1.BatchSearchResponse
-	12, // 52: omma.v1.SearchService.Recommend:output_type -> omma.v1.RecommendResponse
-	15, // 53: omma.v1.SearchService.Embed:output_type -> omma.v1.EmbedResponse
-	50, // [50:54] is the sub-list for method output_type
-	46, // [46:50] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	27, // 9: omma.v1.SearchRequest.consistency:type_name -> omma.v1.Consistency
+	28, // 10: omma.v1.SearchRequest.session_tokens:type_name -> omma.v1.SessionToken
+	7,  // 11: omma.v1.SearchResponse.hits:type_name -> omma.v1.Hit
+	29, // 12: omma.v1.SearchResponse.coverage:type_name -> omma.v1.Coverage
+	8,  // 13: omma.v1.SearchResponse.timings:type_name -> omma.v1.SearchTimings
+	18, // 14: omma.v1.SearchResponse.missing_counts:type_name -> omma.v1.SearchResponse.MissingCountsEntry
+	6,  // 15: omma.v1.SearchResponse.reading:type_name -> omma.v1.Reading
+	19, // 16: omma.v1.Hit.attributes:type_name -> omma.v1.Hit.AttributesEntry
+	20, // 17: omma.v1.Hit.file_attributes:type_name -> omma.v1.Hit.FileAttributesEntry
+	21, // 18: omma.v1.Hit.fields:type_name -> omma.v1.Hit.FieldsEntry
+	26, // 19: omma.v1.Hit.box:type_name -> omma.v1.BoundingBox
+	22, // 20: omma.v1.Hit.scores:type_name -> omma.v1.Hit.ScoresEntry
+	30, // 21: omma.v1.SearchTimings.total:type_name -> google.protobuf.Duration
+	30, // 22: omma.v1.SearchTimings.encode:type_name -> google.protobuf.Duration
+	30, // 23: omma.v1.SearchTimings.decode:type_name -> google.protobuf.Duration
+	30, // 24: omma.v1.SearchTimings.encode_queue:type_name -> google.protobuf.Duration
+	30, // 25: omma.v1.SearchTimings.inference:type_name -> google.protobuf.Duration
+	30, // 26: omma.v1.SearchTimings.fan_out:type_name -> google.protobuf.Duration
+	30, // 27: omma.v1.SearchTimings.merge:type_name -> google.protobuf.Duration
+	30, // 28: omma.v1.SearchTimings.rerank:type_name -> google.protobuf.Duration
+	0,  // 29: omma.v1.BatchSearchRequest.queries:type_name -> omma.v1.Query
+	27, // 30: omma.v1.BatchSearchRequest.consistency:type_name -> omma.v1.Consistency
+	28, // 31: omma.v1.BatchSearchRequest.session_tokens:type_name -> omma.v1.SessionToken
+	11, // 32: omma.v1.BatchSearchResponse.results:type_name -> omma.v1.BatchSearchResult
+	5,  // 33: omma.v1.BatchSearchResult.response:type_name -> omma.v1.SearchResponse
+	31, // 34: omma.v1.BatchSearchResult.error:type_name -> omma.v1.Status
+	25, // 35: omma.v1.RecommendRequest.filter:type_name -> omma.v1.Filter
+	27, // 36: omma.v1.RecommendRequest.consistency:type_name -> omma.v1.Consistency
+	28, // 37: omma.v1.RecommendRequest.session_tokens:type_name -> omma.v1.SessionToken
+	7,  // 38: omma.v1.RecommendResponse.hits:type_name -> omma.v1.Hit
+	23, // 39: omma.v1.RecommendResponse.missing_counts:type_name -> omma.v1.RecommendResponse.MissingCountsEntry
+	15, // 40: omma.v1.EmbedRequest.inputs:type_name -> omma.v1.EmbedInput
+	17, // 41: omma.v1.EmbedResponse.results:type_name -> omma.v1.EmbedResult
+	24, // 42: omma.v1.EmbedResult.embedding:type_name -> omma.v1.Embedding
+	31, // 43: omma.v1.EmbedResult.error:type_name -> omma.v1.Status
+	32, // 44: omma.v1.Hit.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	32, // 45: omma.v1.Hit.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	32, // 46: omma.v1.Hit.FieldsEntry.value:type_name -> omma.v1.AttributeValue
+	4,  // 47: omma.v1.SearchService.Search:input_type -> omma.v1.SearchRequest
+	9,  // 48: omma.v1.SearchService.BatchSearch:input_type -> omma.v1.BatchSearchRequest
+	12, // 49: omma.v1.SearchService.Recommend:input_type -> omma.v1.RecommendRequest
+	14, // 50: omma.v1.SearchService.Embed:input_type -> omma.v1.EmbedRequest
+	5,  // 51: omma.v1.SearchService.Search:output_type -> omma.v1.SearchResponse
+	10, // 52: omma.v1.SearchService.BatchSearch:output_type -> omma.v1.BatchSearchResponse
+	13, // 53: omma.v1.SearchService.Recommend:output_type -> omma.v1.RecommendResponse
+	16, // 54: omma.v1.SearchService.Embed:output_type -> omma.v1.EmbedResponse
+	51, // [51:55] is the sub-list for method output_type
+	47, // [47:51] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_search_service_proto_init() }
@@ -2012,15 +2102,15 @@ func file_omma_v1_search_service_proto_init() {
 		(*Term_ImageId)(nil),
 		(*Term_Text)(nil),
 	}
-	file_omma_v1_search_service_proto_msgTypes[6].OneofWrappers = []any{}
-	file_omma_v1_search_service_proto_msgTypes[11].OneofWrappers = []any{}
+	file_omma_v1_search_service_proto_msgTypes[7].OneofWrappers = []any{}
+	file_omma_v1_search_service_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_search_service_proto_rawDesc), len(file_omma_v1_search_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

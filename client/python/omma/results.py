@@ -331,6 +331,10 @@ class Hits(Gallery[Hit]):
 
     unknown_words: tuple[str, ...] = ()
     """Words of the query that the model does not know. They were ignored."""
+    date_filter: str = ""
+    """The filter that a date among the words has become, as in `text="dog 2019"`. In quotation marks, a date stays words."""
+    negated: str = ""
+    """What follows "without" or "no" among the words. Models find just that, so give it a negative weight instead."""
     complete: bool = True
     """Whether all shard groups answered. Always True unless the search accepted partial answers."""
     seconds: float = 0.0
@@ -346,12 +350,15 @@ class Hits(Gallery[Hit]):
     def _notes(self) -> list[str]:
         unknown = [unknown_words_message(self.unknown_words)] if self.unknown_words else []
         unseen = [f"{name} has not seen {count:,} of the images yet" for name, count in sorted(self.missing_counts.items())]
-        return unknown + unseen + ([] if self.complete else ["some shard groups did not answer: images may be missing"])
+        read = [f"the date among the words is the filter {self.date_filter}"] if self.date_filter else []
+        read += [f"models ignore negations: give {self.negated!r} a negative weight instead"] if self.negated else []
+        return unknown + read + unseen + ([] if self.complete else ["some shard groups did not answer: images may be missing"])
 
     @staticmethod
     def _from_proto(response: pb.SearchResponse, thumbnails: Thumbnails) -> Hits:
         hits = Hits(map(Hit._from_proto, response.hits), thumbnails)
         hits.unknown_words, hits.next_page = tuple(response.unknown_words), response.next_page_token
+        hits.date_filter, hits.negated = response.reading.filter, response.reading.negated
         hits.fields, hits.missing_counts = tuple(response.fields), dict(response.missing_counts)
         hits.complete = response.coverage.groups_asked == response.coverage.groups_answered
         hits.seconds = response.timings.total.seconds + response.timings.total.nanos / 1e9

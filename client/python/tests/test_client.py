@@ -233,6 +233,14 @@ def test_misspelled_attributes_are_said(photos: omma.Collection) -> None:
     assert photos.count("colour = 'blue'") == 0
 
 
+def test_a_date_among_the_words_is_a_filter(photos: omma.Collection) -> None:
+    for year in (2019, 2020):
+        photos.put(str(year), draw(year), taken=datetime(year, 7, 1, tzinfo=UTC))
+    hits = photos.search(text="July 2019")
+    assert ([hit.id for hit in hits], hits.date_filter) == (["2019"], "taken >= 2019-07-01 and taken <= 2019-07-31")
+    assert "the filter taken" in hits._repr_html_()
+
+
 def test_unknown_words_are_said(db: omma.Client, photos: omma.Collection) -> None:
     photos.put("a", draw(1))
     with pytest.warns(UserWarning, match=r"ignored them: zzqx\. `omma model get siglip2`") as warned:

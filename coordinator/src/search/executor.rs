@@ -248,6 +248,7 @@ fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, opti
         coverage: Some(coverage(report.asked, &report.failures)),
         timings: Some(timings),
         unknown_words: plan.unknown_words.clone(),
+        reading: plan.reading.clone(),
         fields: plan.compared().filter_map(|(_, knn)| Some(schema.get(knn.field_id)?.name.clone())).collect(),
         missing_counts: used
             .iter()

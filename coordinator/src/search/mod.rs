@@ -1,6 +1,6 @@
 //! A search is a [`Plan`]: retrievers, one filter and a fusion, which each shard group evaluates, and then stages.
 //!
-//! `planner` makes the plan of a query: it has `choose` pick the fields, `encode` embed the terms for each, and `retrievers` put
+//! `planner` makes the plan of a query: it has `reading` find a date in its words, `choose` pick the fields, `encode` embed the terms for each, and `retrievers` put
 //! them together. `executor` runs plans: it asks the groups, has `merge` join their hits, and runs the `stages`.
 //! `page` makes the answer of what it has found, with the `token` of the next one.
 
@@ -12,6 +12,7 @@ mod merge;
 mod page;
 mod plan;
 mod planner;
+mod reading;
 mod recommend;
 mod relevance;
 mod retrievers;
@@ -22,7 +23,7 @@ mod token;
 pub(crate) use self::embed::embed;
 pub(crate) use self::executor::{Options, execute};
 pub(crate) use self::plan::Plan;
-pub(crate) use self::planner::plan;
+pub(crate) use self::planner::{plan, plan_literally};
 pub(crate) use self::recommend::recommend;
 pub(crate) use self::relevance::relevance;
 pub(crate) use self::stages::Threshold;

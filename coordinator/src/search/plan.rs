@@ -6,7 +6,7 @@ use std::time::Duration;
 use omma_common::error::ApiError;
 use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{GroupHit, GroupQuery, Knn, ScoreScale, Signal};
-use omma_proto::v1::{Filter, SearchTimings};
+use omma_proto::v1::{Filter, Reading, SearchTimings};
 
 use crate::router::GroupReader;
 
@@ -23,6 +23,7 @@ pub(crate) struct Plan {
     /// What its scores mean, if that is known.
     pub(crate) scale: Option<ScoreScale>,
     pub(crate) unknown_words: Vec<String>,
+    pub(super) reading: Option<Reading>,
     /// Those of the term that took longest to encode.
     pub(super) timings: SearchTimings,
 }

@@ -1,10 +1,11 @@
 //! Turns a query into its plan.
 
 use futures::future::join_all;
-use omma_common::duplicates;
 use omma_common::error::{ApiError, Reason};
+use omma_common::filter::all_of;
 use omma_common::schema::FieldView;
-use omma_proto::internal::v1::{Collapse, GroupQuery};
+use omma_common::{duplicates, plan};
+use omma_proto::internal::v1::{Collapse, GroupQuery, ScoreScale};
 use omma_proto::v1 as pb;
 use omma_proto::v1::term::Target;
 use prost::Message;
@@ -13,12 +14,33 @@ use super::choose::choose;
 use super::encode::{Encoded, TermEncoder};
 use super::plan::Stage;
 use super::stages::{Diversify, Verify};
-use super::{Plan, Threshold, retrievers};
+use super::{Plan, Threshold, reading, retrievers};
 use crate::router::GroupReader;
 use crate::validate::{self, QueryTerm, filter};
 
+/// The scale on which the score 1, which all images of a period have, is certain.
+const ALL_MATCH: ScoreScale = ScoreScale { unrelated: 0.0, alike: 0.1 };
+
 /// Checks a query and encodes its terms. `path` is its place in the request.
 pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
+    let mut terms = validate::terms(path, query, &reader.context.coordinator.limits)?;
+    let (reading, period) = Box::pin(reading::read(reader, &mut terms)).await;
+    Ok(Plan { reading, ..of_terms(reader, path, query, terms, period).await? })
+}
+
+/// As [`plan`], but a date stays words. What a query means must not depend on the images of the moment if it is stored.
+pub(crate) async fn plan_literally(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
+    of_terms(reader, path, query, validate::terms(path, query, &reader.context.coordinator.limits)?, None).await
+}
+
+/// `period`: the filter that some of its words have become. Without it, there are `terms`.
+async fn of_terms(
+    reader: GroupReader<'_>,
+    path: &str,
+    query: &pb::Query,
+    terms: Vec<QueryTerm>,
+    period: Option<pb::Filter>,
+) -> Result<Plan, ApiError> {
     let (limits, at) = (&reader.context.coordinator.limits, |name: &str| format!("{path}.{name}"));
     let filter = filter::read(&at("filter"), query.filter.as_ref())?;
     if let Some(filter) = &filter {
@@ -33,15 +55,18 @@ pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query)
     let min_relevance = validate::min_relevance(&at("min_relevance"), query.min_relevance)?;
     let accuracy = validate::accuracy(&at("accuracy"), query.accuracy)?;
     let diversity = validate::diversity(&at("diversity"), query.diversity)?;
-    let collapse =
-        match (query.collapse_duplicates, validate::group_by(&at("group_by"), query.group_by.clone(), limits)?) {
-            (true, Some(_)) => {
-                return Err(ApiError::field(at("collapse_duplicates"), "cannot be combined with group_by"));
-            }
-            (true, None) => Some(one_of_each_group()),
-            (false, by) => by.map(|pb::GroupBy { attribute, max_hits }| Collapse { attribute, max_hits }),
-        };
-    let terms = validate::terms(path, query, limits)?;
+    let collapse = collapse(reader, path, query)?;
+    if let ([], Some(period)) = (&terms[..], &period) {
+        let all = GroupQuery { filter, collapse, ..plan::single(plan::condition(period.clone()), 0) };
+        return Ok(Plan {
+            query: all,
+            k,
+            scale: Some(ALL_MATCH),
+            include_hidden: query.include_hidden,
+            ..Plan::default()
+        });
+    }
+    let filter = [filter, period].into_iter().flatten().reduce(|own, period| all_of([own, period]));
     // Words find no more with regions, and their calibration is that of whole pictures.
     let with_regions =
         !query.without_regions && terms.iter().any(|term| term.weight > 0.0 && !matches!(term.target, Target::Text(_)));
@@ -72,6 +97,18 @@ pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query)
     let diversify = Diversify::new(encoded[0].field, k, diversity);
     let stages = [verify.map(boxed), Some(boxed(threshold)), diversify.map(boxed)];
     Ok(Plan { k, stages: stages.into_iter().flatten().collect(), include_hidden: query.include_hidden, ..plan })
+}
+
+fn collapse(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<Collapse>, ApiError> {
+    let by =
+        validate::group_by(&format!("{path}.group_by"), query.group_by.clone(), &reader.context.coordinator.limits)?;
+    match (query.collapse_duplicates, by) {
+        (true, Some(_)) => {
+            Err(ApiError::field(format!("{path}.collapse_duplicates"), "cannot be combined with group_by"))
+        }
+        (true, None) => Ok(Some(one_of_each_group())),
+        (false, by) => Ok(by.map(|pb::GroupBy { attribute, max_hits }| Collapse { attribute, max_hits })),
+    }
 }
 
 /// See `Query.collapse_duplicates`.

@@ -16,6 +16,7 @@ mod clients;
 mod collections;
 mod conditional_puts;
 mod damage;
+mod dates_in_words;
 mod deadlines;
 mod disk_faults;
 mod duplicates;

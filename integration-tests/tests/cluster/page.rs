@@ -47,6 +47,7 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
     by_keyboard(&mut browser).await?;
     type_without_focus(&mut browser).await?;
     unknown_words(&mut browser, port).await?;
+    dates_and_negations(&mut browser, port).await?;
     browser.evaluate("location.hash = '#/cluster'").await?;
     browser.wait("document.querySelector('#cluster h1').textContent === 'All is well'").await?;
     browser.wait("document.querySelector('#cluster').innerText.includes('half within')").await?;
@@ -163,6 +164,26 @@ async fn type_without_focus(browser: &mut Browser) -> Result<()> {
     browser.wait("document.querySelector('#panel.query')").await?;
     let after_picture = browser.evaluate(written).await?;
     ensure!(after_picture == "vase on a table", "{after_picture}");
+    Ok(())
+}
+
+/// Checks that a date among the words is shown and can be removed, and that a negation is named.
+async fn dates_and_negations(browser: &mut Browser, port: u16) -> Result<()> {
+    const STORE: &str = "fetch('v1/collections/dated', { method: 'PUT' }).then(() => Promise.all(['2019', '2020'].map(async (year) => {
+        const canvas = new OffscreenCanvas(64, 64);
+        canvas.getContext('2d').fillText(year, 9, 30);
+        const picture = (await canvas.convertToBlob().then((blob) => blob.bytes())).reduce((all, byte) => all + String.fromCharCode(byte), '');
+        const body = JSON.stringify({ picture: btoa(picture), attributes: { taken: { time: `${year}-07-01T00:00:00Z` } } });
+        await fetch(`v1/collections/dated/images/${year}`, { method: 'PUT', body, headers: { 'content-type': 'application/json' } });
+    })))";
+    browser.evaluate(STORE).await?;
+    browser.open(&format!("http://127.0.0.1:{port}/?collection=dated&text=dog+without+a+hat+2019")).await?;
+    browser
+        .wait(&format!("{SHOWN} === '2019' && document.querySelector('#notice').textContent.includes('“a hat”')"))
+        .await?;
+    browser.evaluate("document.querySelector('[aria-label=\"Remove the date\"]').click()").await?;
+    browser.wait(&format!("{SHOWN}.length === 9 && !document.querySelector('.chip')")).await?;
+    browser.evaluate("fetch('v1/collections/dated', { method: 'DELETE' })").await?;
     Ok(())
 }
 

@@ -11751,7 +11751,7 @@ pub mod query {
         #[prost(string, tag = "3")]
         ImageId(::prost::alloc::string::String),
         /// Words that describe the images, such as "a red bicycle": up to 1000 bytes. Fields whose models take no words
-        /// are left out; FAILED_PRECONDITION if none is left.
+        /// are left out; FAILED_PRECONDITION if none is left. In a search, a date among them becomes a filter: see Reading.
         #[prost(string, tag = "7")]
         Text(::prost::alloc::string::String),
     }
@@ -11930,6 +11930,10 @@ pub struct SearchResponse {
     #[prost(string, repeated, tag = "10")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Absent if the words have neither a date nor a negation.
+    #[prost(message, optional, tag = "11")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reading: ::core::option::Option<Reading>,
 }
 impl ::prost::Name for SearchResponse {
     const NAME: &'static str = "SearchResponse";
@@ -11939,6 +11943,34 @@ impl ::prost::Name for SearchResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.SearchResponse".into()
+    }
+}
+/// What the words of a query say beside what pictures show. Words in quotation marks are neither a date nor a negation.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Reading {
+    /// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01".
+    #[prost(string, tag = "1")]
+    pub date: ::prost::alloc::string::String,
+    /// The filter on the attribute taken that they have become, as a text. Empty if no image is of that time: they have stayed words.
+    #[prost(string, tag = "2")]
+    pub filter: ::prost::alloc::string::String,
+    /// With a filter: the words that are left. If the query has nothing else, all images of that time are hits, with the score 1.
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
+    /// What follows "without", "no", "not" or "except". Models find just that, so give it as a term with a negative weight instead.
+    #[prost(string, tag = "4")]
+    pub negated: ::prost::alloc::string::String,
+}
+impl ::prost::Name for Reading {
+    const NAME: &'static str = "Reading";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Reading".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Reading".into()
     }
 }
 /// One result of a search.

@@ -1436,7 +1436,7 @@ class SearchRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., allow_partial: bool = ..., include_attributes: bool = ..., attribute_names: _Optional[_Iterable[str]] = ..., include_thumbnail: bool = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class SearchResponse(_message.Message):
-    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "fields", "missing_counts", "next_page_token", "truncated", "mistyped_attributes")
+    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "fields", "missing_counts", "next_page_token", "truncated", "mistyped_attributes", "reading")
     class MissingCountsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1454,6 +1454,7 @@ class SearchResponse(_message.Message):
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     TRUNCATED_FIELD_NUMBER: _ClassVar[int]
     MISTYPED_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    READING_FIELD_NUMBER: _ClassVar[int]
     hits: _containers.RepeatedCompositeFieldContainer[Hit]
     coverage: Coverage
     timings: SearchTimings
@@ -1464,7 +1465,20 @@ class SearchResponse(_message.Message):
     next_page_token: str
     truncated: bool
     mistyped_attributes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., fields: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., next_page_token: _Optional[str] = ..., truncated: bool = ..., mistyped_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
+    reading: Reading
+    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., fields: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., next_page_token: _Optional[str] = ..., truncated: bool = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., reading: _Optional[_Union[Reading, _Mapping]] = ...) -> None: ...
+
+class Reading(_message.Message):
+    __slots__ = ("date", "filter", "text", "negated")
+    DATE_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    NEGATED_FIELD_NUMBER: _ClassVar[int]
+    date: str
+    filter: str
+    text: str
+    negated: str
+    def __init__(self, date: _Optional[str] = ..., filter: _Optional[str] = ..., text: _Optional[str] = ..., negated: _Optional[str] = ...) -> None: ...
 
 class Hit(_message.Message):
     __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "fields", "box", "verified", "seed_id", "scores", "thumbnail")

@@ -62,7 +62,7 @@ class Tools:
     def search_images(
         self,
         collection: str,
-        text: Annotated[str, Field(description="What the pictures show, in plain English words: a red bicycle")] = "",
+        text: Annotated[str, Field(description="What the pictures show, in English, and when: a red bicycle 2019")] = "",
         image_id: Annotated[str, Field(description="A stored image that the hits should look like")] = "",
         picture_path: Annotated[str, Field(description="A file of the user that the hits should look like")] = "",
         filter: _Filter = "",

@@ -118,7 +118,8 @@ async fn entry(
 
 /// Those parts of an entry that say how images are compared with the target of a query.
 async fn compared(reader: GroupReader<'_>, query: &pb::Query) -> Result<SubscriptionEntry, ApiError> {
-    let (collection, plan) = (reader.collection, search::plan(reader, QUERY, query).await.map_err(of_request)?);
+    let (collection, plan) =
+        (reader.collection, search::plan_literally(reader, QUERY, query).await.map_err(of_request)?);
     if let Some(word) = plan.unknown_words.first() {
         return Err(ApiError::field("text", format!("has a word that the model does not know: {word:.40?}")));
     }

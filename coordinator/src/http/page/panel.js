@@ -127,6 +127,8 @@ export function showQuery(panel, state, info, { changed, refine, clear }) {
   const [picture, part] = query ? framed(panel, query, state, changed) : [];
   const chips = marks.map((mark) => chip(mark.way === 'more' ? '+' : '−', thumb(sure(collection), mark.id), `${mark.way} of ${mark.id}`, () => refine({ marks: marks.filter((one) => one !== mark) })));
   if (text && (query || marks.length)) chips.unshift(chip('', el('span', {}, text), text, () => refine({ text: '' })));
+  const { reading } = answer;
+  if (reading?.filter) chips.push(chip('', el('span', {}, `Taken: ${reading.date}`), 'the date', () => refine({ text: reading.text })));
   panel.replaceChildren(...present([
     picture,
     el('p', { className: 'sum' }, el('strong', { id: 'sum' }), ' ', el('span', { id: 'among' })),
@@ -168,7 +170,10 @@ export function showSum(state, shown, end, info = {}) {
   $('#among').textContent = about.join('');
   const missing = leftOut(state);
   Object.assign($('#left-out'), { textContent: missing, hidden: !missing });
-  if (unknown?.length) {
+  const { date, filter: period, negated } = answer.reading ?? {};
+  if (date && !period) tellError(`No picture is dated “${date}”.`);
+  else if (negated) tellError(`Words cannot leave out “${negated}”. Choose − on such a picture.`);
+  else if (unknown?.length) {
     const words = inWords(unknown.map((word) => `“${word}”`));
     tellError(`Nothing is known of ${words}${shown ? '; searched for the rest' : ''}. ${sentencesAdvice(info)}`);
   }

@@ -29,6 +29,7 @@ declare namespace Rest {
     hits: Hit[];
     fields: string[];
     unknown_words: string[];
+    reading?: { date: string; filter: string; text: string; negated: string };
     missing_counts?: Record<string, number>;
     coverage?: { groups_asked: number; groups_answered: number };
     timings?: { total?: number; rerank?: number };

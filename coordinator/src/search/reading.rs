@@ -1,0 +1,123 @@
+//! Reads what the words of a query say beside what pictures show: a `period`, and a negation. Models ignore both.
+
+mod period;
+
+use omma_common::filter::parse;
+use omma_proto::v1::term::Target;
+use omma_proto::v1::{Filter, Reading};
+
+use self::period::Period;
+use crate::reads::unknown_attributes::has_any;
+use crate::router::GroupReader;
+use crate::validate::QueryTerm;
+
+const NEGATIONS: [&str; 4] = ["without", "no", "not", "except"];
+/// Words at which what is negated ends.
+const JOINTS: [&str; 8] = ["and", "but", "with", "in", "on", "at", "from", "near"];
+const QUOTES: [char; 6] = ['"', '“', '”', '„', '«', '»'];
+
+/// A word as it was typed.
+#[derive(Debug, Clone, Copy)]
+struct Word<'a> {
+    text: &'a str,
+    is_quoted: bool,
+}
+
+impl Word<'_> {
+    /// In lower case, and without the signs after it; empty if it is quoted.
+    fn plain(self) -> String {
+        if self.is_quoted {
+            String::new()
+        } else {
+            self.text.trim_end_matches([',', '.', ';', '!', '?']).to_lowercase()
+        }
+    }
+}
+
+/// Takes a date out of the first of the `terms` that says anything, and returns its filter. A term without further words goes.
+pub(super) async fn read(reader: GroupReader<'_>, terms: &mut Vec<QueryTerm>) -> (Option<Reading>, Option<Filter>) {
+    let of = |(at, term): (usize, &QueryTerm)| match &term.target {
+        Target::Text(text) if term.weight > 0.0 => {
+            Some((at, of_text(text))).filter(|(_, found)| *found != Reading::default())
+        }
+        _ => None,
+    };
+    let Some((at, reading)) = terms.iter().enumerate().find_map(of) else { return (None, None) };
+    let Some(filter) = parse(&reading.filter).ok().filter(|_| !reading.filter.is_empty()) else {
+        return (Some(reading), None);
+    };
+    // A year may also be that of a car or a wine.
+    if has_any(reader, filter.clone()).await == Some(false) {
+        return (Some(Reading { filter: String::new(), text: String::new(), ..reading }), None);
+    }
+    match reading.text.as_str() {
+        "" => drop(terms.remove(at)),
+        rest => terms[at].target = Target::Text(rest.to_owned()),
+    }
+    (Some(reading), Some(filter))
+}
+
+/// Pure.
+fn of_text(text: &str) -> Reading {
+    let mut words = words(text);
+    let period = Period::among(&Vec::from_iter(words.iter().map(|word| word.plain())));
+    let Some(Period { place, filter }) = period else {
+        return Reading { negated: negated(&words), ..Reading::default() };
+    };
+    let date = joined(&Vec::from_iter(words.drain(place)));
+    Reading { date, filter, text: joined(&words), negated: negated(&words) }
+}
+
+fn words(text: &str) -> Vec<Word<'_>> {
+    let mut is_open = false;
+    let word = |text| {
+        let quotes = str::matches(text, QUOTES).count();
+        let is_quoted = is_open || quotes > 0;
+        is_open ^= !quotes.is_multiple_of(2);
+        Word { text, is_quoted }
+    };
+    text.split_whitespace().map(word).collect()
+}
+
+fn joined(words: &[Word<'_>]) -> String {
+    Vec::from_iter(words.iter().map(|word| word.text)).join(" ").trim_matches([',', ';', ' ']).to_owned()
+}
+
+fn negated(words: &[Word<'_>]) -> String {
+    let start = words.iter().position(|word| NEGATIONS.contains(&word.plain().as_str()));
+    let rest = start.map_or(&[][..], |at| &words[at + 1..]);
+    let ends_before =
+        |at: &usize| JOINTS.contains(&rest[*at].plain().as_str()) || rest[at - 1].text.ends_with([',', ';']);
+    joined(&rest[..(1..rest.len()).find(ends_before).unwrap_or(rest.len())])
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn a_date_leaves_the_other_words() {
+        for (text, expected) in [
+            ("dog 2019", ["2019", "dog", ""]),
+            ("Snow in March 2022, at night", ["in March 2022", "Snow at night", ""]),
+            ("a \"1967 Mustang\" since 2020", ["since 2020", "a \"1967 Mustang\"", ""]),
+            ("a man without a hat on a bench 2021", ["2021", "a man without a hat on a bench", "a hat"]),
+            ("no people, sunny", ["", "", "people"]),
+            ("a “no smoking 2019” sign", ["", "", ""]),
+            ("say no", ["", "", ""]),
+        ] {
+            let Reading { date, text: rest, negated, .. } = of_text(text);
+            assert_eq!([date, rest, negated], expected, "{text}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn every_filter_can_be_parsed(text in "((in|before|to|may|no|-|é|\"|[0-9]{1,2}|(19|20)[0-9]{2}(-[0-9]{2}){0,2})[ ,]? ?){0,6}") {
+            let Reading { date, filter, .. } = of_text(&text);
+            prop_assert!(date.is_empty() == filter.is_empty() && (filter.is_empty() || parse(&filter).is_ok()), "{filter}");
+        }
+    }
+}
