@@ -352,7 +352,8 @@ class Hits(Gallery[Hit]):
         unseen = [f"{name} has not seen {count:,} of the images yet" for name, count in sorted(self.missing_counts.items())]
         read = [f"the date among the words is the filter {self.date_filter}"] if self.date_filter else []
         read += [f"models ignore negations: give {self.negated!r} a negative weight instead"] if self.negated else []
-        return unknown + read + unseen + ([] if self.complete else ["some shard groups did not answer: images may be missing"])
+        partial = [] if self.complete else ["some shard groups did not answer: images may be missing"]
+        return unknown + read + unseen + partial
 
     @staticmethod
     def _from_proto(response: pb.SearchResponse, thumbnails: Thumbnails) -> Hits:

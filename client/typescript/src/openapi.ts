@@ -1143,6 +1143,8 @@ export interface components {
              *     takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
              */
             next_page_token?: string;
+            /** @description Absent if the words have neither a date nor a negation. */
+            reading?: components["schemas"]["Reading"];
             timings?: components["schemas"]["SearchTimings"];
             /** @description The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest. */
             truncated?: boolean;
@@ -1241,6 +1243,8 @@ export interface components {
         };
         ClusterStatus: {
             cluster_id: string;
+            /** @description Those that are connected to a shard node that answered. */
+            encoder_nodes: components["schemas"]["EncoderNodeStatus"][];
             /**
              * Format: uint64
              * @description Increases with each change of the cluster map.
@@ -1560,6 +1564,17 @@ export interface components {
          * @enum {string}
          */
         Difference: "unspecified" | "turned" | "mirrored" | "brightness" | "colours" | "content" | "grey" | "sharpness" | "overlay";
+        /**
+         * @description Why a copy is not spare.
+         *     - "edited": One of the two is cropped, turned or otherwise changed, or has been through an editor.
+         *     - "has_more": See DuplicateImage.extras.
+         *     - "even": The evidence does not say which of the two is the original.
+         *     - "fine_detail": It is a page of text or a medical picture, whose small differences thumbnails do not show.
+         *     - "same_file": It is a link, or one of several names of one file.
+         *     - "only_one_left": The files of the better copies are missing or damaged, or their images are hidden.
+         * @enum {string}
+         */
+        Doubt: "unspecified" | "edited" | "has_more" | "even" | "fine_detail" | "same_file" | "only_one_left";
         DrainNodeResponse: {
             node_id: string;
         };
@@ -1672,7 +1687,11 @@ export interface components {
         /** @description An image of a group. */
         DuplicateImage: {
             decision: components["schemas"]["Decision"];
-            /** @description Those of width, height, bytes, format, pages, taken, camera and folder that its file knows. */
+            /** @description With LOOK: why it is not spare. */
+            doubt: components["schemas"]["Doubt"];
+            /** @description With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, animation, taken, keywords, or an attribute's name. */
+            extras: string[];
+            /** @description Those of width, height, bytes, format, page, pages, taken, camera, folder and missing that its file knows. */
             file_attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
@@ -1682,15 +1701,17 @@ export interface components {
              *     and only its transform concerns the representative.
              */
             identical_to: string;
-            /**
-             * @description Whether to keep it: by the decisions, or else as Omma proposes. Other shots, pictures that contain the representative, and
-             *     pages or frames of larger files are kept unless they are hidden.
-             */
+            /** @description False if it is spare, or if somebody has hidden it. */
             keep: boolean;
-            /** @description For an image that is not kept: why the kept one is preferred. */
+            /** @description The image that the verdict compares it with, which stays. Empty with KEEP. */
+            kept_id: string;
+            /** @description Why the image kept_id is preferred, if the evidence says so. */
             reason: components["schemas"]["KeepReason"];
             /** @description How it relates to the representative. Absent for the representative. */
             relation?: components["schemas"]["Relation"];
+            /** @description If it is hidden: the image that stands in for it. */
+            stand_in_id: string;
+            verdict: components["schemas"]["Verdict"];
         };
         /**
          * @description What two pictures are to each other.
@@ -1752,6 +1773,16 @@ export interface components {
             error?: components["schemas"]["Failure"];
             /** @description See SearchResponse.unknown_words. */
             unknown_words: string[];
+        };
+        /** @description A node that only runs models. It has no data and no vote. */
+        EncoderNodeStatus: {
+            /** @description The cluster's models on this node, ordered by name. */
+            models: components["schemas"]["ModelStatus"][];
+            /** @description As its operator has named it. */
+            name: string;
+            /** @description It gets a new one with each start. */
+            node_id: string;
+            version: string;
         };
         /** @description A node's encoder. */
         EncoderStatus: {
@@ -2098,9 +2129,10 @@ export interface components {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
-             * @description What its file knows, as far as it does: taken, year, camera, width, height, format, bytes, keywords, rating, page and
-             *     pages; of DICOM modality, body_part and series; place.latitude and place.longitude with Collection.keep_gps; and
-             *     folder and boxes, if the sender has named them. Filters, counts and orders use each one that attributes does not have.
+             * @description What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
+             *     quality, traits, title, caption, keywords, rating, has_place, page and pages; of DICOM modality, body_part and series;
+             *     place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if the sender has
+             *     named them. Filters, counts and orders use each one that attributes does not have.
              */
             file_attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
@@ -2278,9 +2310,10 @@ export interface components {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
-             * @description What its file knows, as far as it does: taken, year, camera, width, height, format, bytes, keywords, rating, page and
-             *     pages; of DICOM modality, body_part and series; place.latitude and place.longitude with Collection.keep_gps; and
-             *     folder and boxes, if the sender has named them. Filters, counts and orders use each one that attributes does not have.
+             * @description What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
+             *     quality, traits, title, caption, keywords, rating, has_place, page and pages; of DICOM modality, body_part and series;
+             *     place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if the sender has
+             *     named them. Filters, counts and orders use each one that attributes does not have.
              */
             file_attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
@@ -2387,14 +2420,18 @@ export interface components {
          */
         JobState: "unspecified" | "running" | "paused" | "done" | "waiting" | "cancelled" | "failed";
         /**
-         * @description Why one image is preferred to another: the first of these that tells them apart.
+         * @description Why one image is preferred to another.
          *     - "decided": Somebody has decided so.
          *     - "not_edited": See Relation.is_edited.
-         *     - "has_date": Its file knows when it was taken.
+         *     - "has_date": Its file knows when it was taken, or with which camera.
          *     - "first_id": They are equally good, and its id is shorter or comes first.
+         *     - "not_enlarged": The other one has more pixels, but less detail.
+         *     - "not_saved_again": The other one has the traces of its compression.
+         *     - "not_missing": The other one's file is missing.
+         *     - "more_described": It has keywords, a caption, a rating or a place that the other one lacks.
          * @enum {string}
          */
-        KeepReason: "unspecified" | "not_cropped" | "more_pixels" | "less_compressed" | "decided" | "not_edited" | "has_date" | "first_id";
+        KeepReason: "unspecified" | "not_cropped" | "more_pixels" | "less_compressed" | "not_damaged" | "decided" | "not_edited" | "has_date" | "first_id" | "not_enlarged" | "not_saved_again" | "not_missing" | "more_described";
         /** @description The number of requests that took at most some time. */
         LatencyBucket: {
             /** Format: uint64 */
@@ -2575,6 +2612,8 @@ export interface components {
         };
         /** @description A model on one node. */
         ModelStatus: {
+            /** @description What runs it: "cpu", or a GPU such as "cuda:0". Empty unless it is loaded. */
+            device: string;
             /**
              * Format: uint64
              * @description Pictures that this node has run through it since it was loaded, for requests and for jobs.
@@ -2584,6 +2623,11 @@ export interface components {
             loaded: boolean;
             /** @description See Model.name. */
             name: string;
+            /**
+             * Format: double
+             * @description The highest rate that it has kept up on this node, without decoding.
+             */
+            pictures_per_second: number;
             /** @description Why it is not loaded yet. */
             problem: string;
         };
@@ -2961,6 +3005,17 @@ export interface components {
             /** @description Empty after the last page. */
             next_page_token: string;
         };
+        /** @description What the words of a query say beside what pictures show. Words in quotation marks are neither a date nor a negation. */
+        Reading: {
+            /** @description The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". */
+            date: string;
+            /** @description The filter on the attribute taken that they have become, as a text. Empty if no image is of that time: they have stayed words. */
+            filter: string;
+            /** @description What follows "without", "no", "not" or "except". Models find just that, so give it as a term with a negative weight instead. */
+            negated: string;
+            /** @description With a filter: the words that are left. If the query has nothing else, all images of that time are hits, with the score 1. */
+            text: string;
+        };
         /**
          * @description The values of `reason` in a `Failure`. Later versions may add more.
          * @enum {string}
@@ -3236,6 +3291,8 @@ export interface components {
              *     takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
              */
             next_page_token: string;
+            /** @description Absent if the words have neither a date nor a negation. */
+            reading?: components["schemas"]["Reading"];
             timings?: components["schemas"]["SearchTimings"];
             /** @description The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest. */
             truncated: boolean;
@@ -3509,6 +3566,14 @@ export interface components {
              */
             id?: string;
         };
+        /**
+         * @description What Omma says of an image's file.
+         *     - "keep": It is the best of its copies, it is no copy, or somebody has decided to keep it.
+         *     - "spare": Nothing is lost with it: the kept image has all that it has.
+         *     - "look": Look for yourself. It is a copy, but something may be lost with it.
+         * @enum {string}
+         */
+        Verdict: "unspecified" | "keep" | "spare" | "look";
         /** @description A field in a query. */
         WeightedField: {
             name: string;
@@ -4463,6 +4528,7 @@ export interface operations {
     ListDuplicates: {
         parameters: {
             query?: {
+                include_parts?: boolean;
                 kind?: components["schemas"]["DuplicateKind"];
                 page_size?: number;
                 page_token?: string;
@@ -4544,7 +4610,8 @@ export interface operations {
                 "application/json": {
                     /**
                      * @description Leave these out of searches; they are still listed and counted. They must be in groups, and another image of each group
-                     *     must be left to stand in for them. An image is only hidden while that one can be found.
+                     *     must be left to stand in for them. An image is only hidden while that one can be found. A search by folder, keywords,
+                     *     rating, title or caption finds a hidden image if that one does not satisfy the filter.
                      * @default []
                      */
                     hide?: string[];

@@ -120,10 +120,11 @@ fn without_types(line: &str) -> String {
     around.map_or_else(|| line.to_owned(), |(before, after)| format!("{before}{}", without_types(after)))
 }
 
-/// Also leaves out the spaces around `=` and after commas, in lines that can have neither a quoted text nor a pattern.
+/// Also leaves out the spaces around `=` and after commas, up to where a line may begin a quoted text or a pattern.
 fn compact_script(source: &str) -> String {
     let line = |line: &str| {
-        if line.contains(['\'', '"', '`', '/']) { line.to_owned() } else { line.replace(" = ", "=").replace(", ", ",") }
+        let (code, rest) = line.split_at(line.find(['\'', '"', '`', '/']).unwrap_or(line.len()));
+        code.replace(" = ", "=").replace(", ", ",") + rest
     };
     compact(source).split_inclusive('\n').map(line).collect()
 }
@@ -291,7 +292,7 @@ mod tests {
         assert_eq!(compact(source), "d('//e'); // f\n* { h }\n");
         let typed = "/** @param {A} a */\n  /** @type {B} */ b = /** @type {C} */ (c);\n";
         assert_eq!(compact(typed), "b = (c);\n");
-        assert_eq!(compact_script("a = b === c;\nd = 'e = f';\n"), "a=b === c;\nd = 'e = f';\n");
+        assert_eq!(compact_script("a = b === c;\nd = 'e = f';\n"), "a=b === c;\nd='e = f';\n");
         assert_eq!(compact_style("a :is(b, c) { d: 1 - 2; e: f; }"), "a :is(b,c){d:1 - 2;e:f}\n");
     }
 

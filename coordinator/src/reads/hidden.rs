@@ -3,12 +3,15 @@
 use std::sync::Arc;
 
 use omma_common::duplicates::stand_ins::{Vacancies, asks_for_hidden, conditions_on_hidden};
+use omma_common::duplicates::state::HIDDEN;
 use omma_common::error::ApiError;
+use omma_common::filter::exists;
 use omma_common::limits::MAX_JOB_FILTER_BYTES;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1::Filter;
 use prost::Message;
 
+use super::list;
 use crate::router::GroupReader;
 use crate::scatter::vacancies::KnownVacancies;
 use crate::validate::filter::attributes;
@@ -54,6 +57,11 @@ pub(crate) async fn within(
 pub(crate) async fn resolve(reader: GroupReader<'_>, filter: Option<Filter>) -> Result<Option<Filter>, ApiError> {
     match filter {
         Some(filter) if asks_for_hidden(&filter) => {
+            // The page's wall always asks, and most collections hide nothing.
+            let any = node::ListGroupRequest { filter: Some(exists(HIDDEN)), count: 1, ..Default::default() };
+            if Box::pin(list::read(reader, &any)).await?.0.is_empty() {
+                return Ok(Some(filter));
+            }
             let known = Box::pin(refresh(reader, false)).await?;
             reader.context.memory.reserve(known.vacancies.bytes() * conditions_on_hidden(&filter))?;
             Ok(Some(known.vacancies.resolve(filter)))

@@ -183,6 +183,8 @@ async fn dates_and_negations(browser: &mut Browser, port: u16) -> Result<()> {
         .await?;
     browser.evaluate("document.querySelector('[aria-label=\"Remove the date\"]').click()").await?;
     browser.wait(&format!("{SHOWN}.length === 9 && !document.querySelector('.chip')")).await?;
+    // An open page would go on asking for the collection.
+    browser.open(&format!("http://127.0.0.1:{port}/?collection=pictures")).await?;
     browser.evaluate("fetch('v1/collections/dated', { method: 'DELETE' })").await?;
     Ok(())
 }

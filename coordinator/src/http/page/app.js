@@ -162,7 +162,7 @@ function showHits(state, scroll = null) {
   // Without a query or a calibration, it is not known which pictures match.
   const end = hits[0]?.relevance == null ? undefined : hits.filter(({ relevance = 0 }) => relevance >= ALIKE).length;
   if ($('#sum')) showSum(state, hits.length, end, info());
-  wall.show(hits, { collection: sure(collection), under, source: answer, total: answer.more && !filter ? Number(info()?.image_count ?? 0) - (answer.hidden ?? 0) : 0, end, scroll });
+  wall.show(hits, { collection: sure(collection), under, source: answer, total: answer.more && !filter ? Number(info()?.image_count ?? 0) : 0, end, scroll });
 }
 
 const searchFramed = latestSearch(async () => {

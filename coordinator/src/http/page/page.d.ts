@@ -47,8 +47,6 @@ type Act = Mark['way'] | 'like';
 type Hit = Partial<Rest.Hit> & { id: string };
 /** `more()` loads the next pictures of a list into `hits`; null at the end. The wall is `busy` with that. */
 interface Answer extends Partial<Omit<Rest.Search, 'hits'>> {
-  /** Duplicates of the whole collection that it leaves out. */
-  hidden?: number;
   hits: Hit[];
   more?: ((stop?: AbortSignal) => Promise<void>) | null;
   busy?: boolean;

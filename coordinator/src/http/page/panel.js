@@ -172,7 +172,7 @@ export function showSum(state, shown, end, info = {}) {
   Object.assign($('#left-out'), { textContent: missing, hidden: !missing });
   const { date, filter: period, negated } = answer.reading ?? {};
   if (date && !period) tellError(`No picture is dated “${date}”.`);
-  else if (negated) tellError(`Words cannot leave out “${negated}”. Choose − on such a picture.`);
+  else if (negated) tellError(`To avoid “${negated}”, choose − on such a picture.`);
   else if (unknown?.length) {
     const words = inWords(unknown.map((word) => `“${word}”`));
     tellError(`Nothing is known of ${words}${shown ? '; searched for the rest' : ''}. ${sentencesAdvice(info)}`);

@@ -1,5 +1,5 @@
 // Turns a state of the page into a search.
-import { list, recommend, search, valuesOf } from './api.js';
+import { list, recommend, search } from './api.js';
 import { cutOut } from './crop.js';
 import { thumbnail } from './thumbnails.js';
 import { present, sure } from './ui.js';
@@ -58,12 +58,13 @@ async function all(collection, options, signal) {
 
 /** All pictures but the hidden duplicates, which a list would have, unless the filter asks for them.
  * @param {string} collection @param {Maybe<string>} filter @param {AbortSignal} [signal] */
-async function allShown(collection, filter, signal) {
-  // This also finds the mistakes in the filter as the user has typed it.
-  const [answer, counted] = await Promise.all([all(collection, filter ? { filter } : {}, signal), valuesOf(collection, [HIDDEN], 1).catch(() => null)]);
-  const hidden = counted?.[HIDDEN]?.values[0]?.image_count;
-  if (!hidden || filter?.includes(HIDDEN)) return answer;
-  return Object.assign(await all(collection, { filter: `not (${HIDDEN} = true)${filter ? ` and (${filter})` : ''}` }, signal), { hidden });
+function allShown(collection, filter, signal) {
+  /** @param {string} filter */
+  const by = (filter) => all(collection, { filter }, signal);
+  if (filter?.includes(HIDDEN)) return by(filter);
+  const shown = `not ${HIDDEN} = true`;
+  // An error must quote the filter as the user has typed it.
+  return filter ? by(`${shown} and (${filter})`).catch(() => by(filter)) : by(shown);
 }
 
 /** The query's picture as a part of a search. With a box, the server verifies the hits, which finds the thing exactly.
