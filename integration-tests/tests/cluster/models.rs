@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
 use omma_client::Omma;
 use omma_common::error::Reason;
 use omma_integration_tests::client::channel;
@@ -90,8 +91,15 @@ async fn every_node_gets_a_model_and_frees_its_disk_afterwards() -> Result<()> {
     for node in 0..=later {
         wait_for(&cluster, node, &model, |status| status.loaded).await?;
         wait_for(&cluster, node, &other, |status| status.loaded).await?;
-        ensure!(encode(&cluster, node, &model, true).await? == expected, "node {node}");
-        wait_for(&cluster, node, &model, |status| status.images_encoded > 0).await?;
+        // A node hands a single picture to whoever is fastest. Of many at once it takes a share.
+        let has_encoded = async |cluster: &Cluster, status: GetClusterStatusResponse| {
+            let embeddings = try_join_all((0..32).map(|_| encode(cluster, node, &model, true))).await?;
+            assert!(embeddings.iter().all(|embedding| *embedding == expected), "node {node}");
+            let models = node_status(cluster, &status, node)?.models;
+            ensure!(models.iter().any(|own| own.name == model.name && own.images_encoded > 0), "{models:?}");
+            Ok(())
+        };
+        cluster.wait_until(&format!("node {node} has run the model"), PATIENCE, has_encoded).await?;
     }
 
     omma.delete_model("clip").await?;
