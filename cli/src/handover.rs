@@ -15,7 +15,7 @@ use crate::output::note;
 use crate::progress;
 
 /// Help for arguments that [`model`] takes.
-pub(crate) const MODEL_HELP: &str = "A name that `omma model list` shows, such as siglip2; a repository of the hub, such \
+pub(crate) const MODEL_HELP: &str = "A name that `omma model list` shows, such as siglip2 or ocr; a repository of the hub, such \
     as facebook/dinov2-base; or a model's folder";
 
 /// The cluster's model for what the user has `named`; it is fetched and handed over if need be. `spare_name` is for a
@@ -59,7 +59,12 @@ pub(crate) async fn if_at_hand(omma: &Omma, name: &str, spare_name: &str) -> Res
 fn fetched(name: &str) -> Option<PathBuf> {
     let inside = |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     let cache = omma_common::cache::folder()?.join("models");
-    inside(cache).flat_map(inside).find(|folder| name_of_folder(folder) == name)
+    inside(cache).flat_map(inside).find(|folder| name_of_folder(folder) == name && is_whole(folder))
+}
+
+/// A model of two repositories may have been fetched in part.
+fn is_whole(folder: &Path) -> bool {
+    !folder.ends_with(crate::hub::ocr::NAME) || omma_ocr::Files::find(folder).is_some()
 }
 
 fn is_built_in(name: &str) -> bool {
@@ -150,6 +155,9 @@ fn own_files(folder: &Path) -> Result<Vec<String>, CliError> {
         let parts = path.strip_prefix(folder).into_iter().flat_map(Path::components);
         Ok(parts.map(|part| part.as_os_str().to_string_lossy()).collect::<Vec<_>>().join("/"))
     };
+    if let Some(files) = omma_ocr::Files::find(folder) {
+        return files.all().map(Path::to_owned).map(within).collect();
+    }
     let files = omma_encoder::model_files(folder).map_err(|error| CliError::Failed(error.to_string()))?;
     files.into_iter().map(within).collect()
 }

@@ -154,7 +154,11 @@ fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> Stri
         0 => format!("{model} has seen every image in {name} ({}).", thousands(field.image_count())),
         _ => format!("{model} has seen {} of {all} in {name}.", thousands(field.image_count())),
     }];
-    if job.skipped_count > 0 {
+    if job.skipped_count > 0 && field.is_text() {
+        let skipped = count(job.skipped_count, "image needs its picture", "images need their pictures");
+        lines
+            .push(format!("{skipped}: text is too small in thumbnails. The next `omma index` sends just those again."));
+    } else if job.skipped_count > 0 {
         let skipped = count(job.skipped_count, "image has", "images have");
         lines.push(format!("{skipped} no thumbnail. The next `omma index` sends just those pictures again."));
         lines.push(format!("`omma jobs skipped {}` lists them, also those whose thumbnail is unusable.", job.job_id));
@@ -168,6 +172,7 @@ fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> Stri
         lines.push(format!("It has no regions yet: `omma collection update {name} --regions on` adds them."));
     }
     lines.push(match others.as_slice() {
+        _ if field.is_text() => format!("Searches find the words that it reads, and filters know them by the name {model}."),
         _ if field.is_scalar() => format!("Filters and orders know it now by the name {model}."),
         _ if field.is_regions() => "Searches by a picture now also find things inside the images, and say where.".to_owned(),
         _ if default != model && field.state() == FieldState::Backfilling => format!(

@@ -31,6 +31,8 @@ pub struct CollectionOptions {
     pub expiry_attribute: String,
     /// The tenant that is charged with it; empty for the usual one. See `CreateCollectionRequest.tenant`.
     pub tenant: String,
+    /// Further attributes in which searches look for their words: up to 8.
+    pub text_attributes: Vec<String>,
 }
 
 /// Settings of a collection to change. Absent ones stay as they are.
@@ -46,6 +48,8 @@ pub struct CollectionChanges {
     pub default_field: Option<String>,
     /// Hands it to another tenant, which only an admin of all collections may do.
     pub tenant: Option<String>,
+    /// Replaces [`CollectionOptions::text_attributes`].
+    pub text_attributes: Option<Vec<String>>,
 }
 
 impl Omma {
@@ -75,6 +79,7 @@ impl Omma {
             picture_url: options.picture_url,
             expiry_attribute: options.expiry_attribute,
             tenant: options.tenant,
+            text_attributes: options.text_attributes,
         };
         let send = |request| async move { self.collections().create_collection(request).await };
         let response = self.call("CreateCollection", request, send).await?;
@@ -106,7 +111,8 @@ impl Omma {
 
     /// Changes settings of a collection.
     pub async fn update_collection(&self, name: &str, changes: CollectionChanges) -> Result<Collection, ClientError> {
-        let CollectionChanges { expiry_attribute, picture_url, keep_gps, default_field, tenant } = changes;
+        let CollectionChanges { expiry_attribute, picture_url, keep_gps, default_field, tenant, text_attributes } =
+            changes;
         let request = UpdateCollectionRequest {
             collection: name.to_owned(),
             expiry_attribute,
@@ -114,6 +120,8 @@ impl Omma {
             keep_gps,
             default_field,
             tenant,
+            clear_text_attributes: text_attributes.is_some(),
+            text_attributes: text_attributes.unwrap_or_default(),
             request_id: new_request_id(),
         };
         let send = |request| async move { self.collections().update_collection(request).await };

@@ -20,7 +20,7 @@ fn is_integer(x: f64) -> bool {
     x.fract() == 0.0 && (-TOO_LARGE..TOO_LARGE).contains(&x)
 }
 
-/// Replaces a string in the attribute index: filters only test strings for equality, and the record has the string itself.
+/// Stands for a string where only equality matters.
 pub type StringDigest = [u8; 16];
 
 /// The digest of a string.

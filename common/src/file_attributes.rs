@@ -15,15 +15,17 @@ use serde_json::{Map, Value};
 pub(crate) use self::dates::differ_by_zone;
 pub use self::dates::{CREATED, GUESSED, SOURCE, UTC};
 use crate::boxes;
-use crate::limits::MAX_BOXES;
+use crate::limits::{MAX_BOXES, MAX_INDEXED_TEXT_BYTES};
 
 /// Values by their names.
 pub type Attributes = BTreeMap<String, AttributeValue>;
 
 /// All that pass [`check`] have fewer bytes together.
-pub const MAX_BYTES: usize = 16 << 10;
+pub const MAX_BYTES: usize = 32 << 10;
 /// When the picture was taken.
 pub const TAKEN: &str = "taken";
+/// What a PDF or an SVG has as text rather than as pixels.
+pub const TEXT: &str = "text";
 const YEAR: &str = "year";
 /// The things in the picture, of which its regions are made.
 pub const BOXES: &str = "boxes";
@@ -47,6 +49,8 @@ enum Type {
     Flag,
     Text,
     LongText,
+    /// What a page says.
+    Page,
     Texts,
     Integer,
     Float,
@@ -54,7 +58,7 @@ enum Type {
     Boxes,
 }
 
-const KNOWN: [(&str, Type); 42] = [
+const KNOWN: [(&str, Type); 43] = [
     ("body_part", Type::Text),
     (BOXES, Type::Boxes),
     ("bytes", Type::Integer),
@@ -93,6 +97,7 @@ const KNOWN: [(&str, Type); 42] = [
     ("software", Type::Text),
     (TAKEN, Type::Time),
     (SOURCE, Type::Text),
+    (TEXT, Type::Page),
     ("title", Type::Text),
     ("traits", Type::Texts),
     ("width", Type::Integer),
@@ -133,6 +138,10 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
             matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_LONG_TEXT_BYTES),
             "a text of at most 1,024 bytes",
         ),
+        (Type::Page, kind) => (
+            matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_INDEXED_TEXT_BYTES),
+            "a text of at most 8 KiB",
+        ),
         (Type::Flag, kind) => (matches!(kind, Some(Kind::BoolValue(_))), "true or false"),
         (Type::Texts, kind) => (
             matches!(kind, Some(Kind::StringListValue(list))
@@ -159,7 +168,7 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
 pub fn from_json(values: &Map<String, Value>) -> Attributes {
     let convert = |kind, value: &Value| match kind {
         Type::Flag => value.as_bool().map(boolean),
-        Type::Text => value.as_str().map(string),
+        Type::Text | Type::Page => value.as_str().map(string),
         Type::LongText => value.as_str().map(|text| string(&text[..text.floor_char_boundary(MAX_LONG_TEXT_BYTES)])),
         Type::Integer => value.as_i64().map(integer),
         Type::Float => value.as_f64().map(float),

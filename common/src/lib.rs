@@ -48,3 +48,4 @@ pub mod tenant;
 pub mod tls;
 pub mod topk;
 pub mod vector;
+pub mod words;

@@ -73,6 +73,16 @@ pub const MAX_SEPARATIONS: usize = 256;
 pub const MAX_QUERIES: usize = 64;
 /// Most terms of one query.
 pub const MAX_TERMS: usize = 16;
+/// Most words of a query that are looked for in texts, and most of a condition.
+pub const MAX_WORDS: usize = 32;
+/// So many bytes of the strings of an attribute are split into words.
+pub const MAX_INDEXED_TEXT_BYTES: usize = 8 << 10;
+/// Most lines of text that are kept of a picture.
+pub const MAX_TEXT_LINES: usize = 512;
+/// Longest text that a filter can compare with the beginning of an attribute, in bytes.
+pub const MAX_PREFIX_BYTES: usize = 128;
+/// Most further attributes in which the searches of a collection look for words, and the most bytes of each name.
+pub const MAX_TEXT_ATTRIBUTES: (usize, usize) = (8, 64);
 /// Deepest nesting of a filter.
 pub const MAX_FILTER_DEPTH: usize = 8;
 /// Most conditions of a filter, including those that join others.

@@ -130,6 +130,19 @@ pub fn has_views(id: &str) -> bool {
     id.starts_with("omma-enc-") && id.ends_with(WHOLE_SUFFIX)
 }
 
+/// Begins the id that a model which reads text has in place of a vector space.
+const READER_PREFIX: &str = "omma-text-";
+
+/// What stands for the vector space of a model that reads text, from the digest of its files.
+pub fn reader_space(digest: &str) -> VectorSpace {
+    VectorSpace { id: format!("{READER_PREFIX}{digest:.16}"), dimension: 1 }
+}
+
+/// Whether a model reads the text in pictures, and makes no embeddings.
+pub fn reads_text(model: &Model) -> bool {
+    model.vector_space.as_ref().is_some_and(|space| space.id.starts_with(READER_PREFIX))
+}
+
 /// Whether `model` computes the embeddings of `space`.
 pub fn computes(model: &Model, space: &VectorSpace) -> bool {
     model.vector_space.as_ref().is_some_and(|own| own.id == own_space_id(&space.id) && own.dimension == space.dimension)

@@ -67,7 +67,7 @@ def quality(images: omma.Collection, classes: dict[str, str], captions: list[dic
     """Shares of hits that are of the query's class."""
     search = functools.partial(images.search, filter="not written = true")
     alike = [[classes[hit.id] == right for hit in search(image_id=id, k=5)] for id, right in classes.items()]
-    told = [[classes[hit.id] == row["class"] for hit in search(text=row["text"], k=10)] for row in captions]
+    told = [[classes[hit.id] == row["class"] for hit in search(text=row["text"], k=10, text_weight=0)] for row in captions]
     first = np.mean([hits[0] for hits in alike])
     return {"by picture, first": first, "by picture, of 5": np.mean(alike), "by sentence, of 10": np.mean(told)}
 

@@ -16,6 +16,9 @@ from quality import fresh, store
 SAMPLE = {"clothing": 22, "grocery": 4}
 NAMES = {"longsleeve": "long sleeve shirt", "outwear": "jacket"}
 
+# The ids name the classes.
+SEEN = {"text_weight": 0}
+
 
 def classes(data: pathlib.Path) -> dict[tuple[str, str], list[str]]:
     """Some photos of each class, by data set and name."""
@@ -53,8 +56,8 @@ def main() -> None:
         images = fresh(db, "relevance")
         store(images, ((path, data / path, {"dataset": dataset}) for path, dataset in datasets.items()))
         print("| queries | right hits that are kept | queries that keep one | nothing found where it is missing |")
-        measure(images, "descriptions", [({"text": text}, "grocery", [path]) for path, text in captions.items()])
-        measure(images, "names", [({"text": name}, dataset, paths) for (dataset, name), paths in photos.items()])
+        measure(images, "descriptions", [({"text": text, **SEEN}, "grocery", [path]) for path, text in captions.items()])
+        measure(images, "names", [({"text": name, **SEEN}, dataset, paths) for (dataset, name), paths in photos.items()])
         others = [(path, key[0], [p for p in paths if p != path]) for key, paths in photos.items() for path in paths]
         measure(images, "photos", [({"image_id": path}, dataset, right) for path, dataset, right in others])
 

@@ -1,11 +1,12 @@
 """Measures how well a running cluster finds the 81 product pictures by their descriptions, also in other languages.
 
 Usage: sentences.py HOST:PORT DATA_FOLDER, with client/python on PYTHONPATH. `translations.csv` has twenty descriptions: the
-shortest of each kind of product.
+shortest of each kind of product. The pictures have misleading names: numbers, and words of another one's description.
 """
 
 import csv
 import pathlib
+import random
 import sys
 
 import omma
@@ -24,13 +25,22 @@ def main() -> None:
     sets = {"all in English": english, "twenty in English": {row["class"]: english[row["class"]] for row in translations}}
     for language in list(translations[0])[1:]:
         sets[f"twenty in {language}"] = {row["class"]: row[language] for row in translations}
+    names, dice = {}, random.Random(1)
+    for n, own in enumerate(english):
+        words = english[dice.choice([other for other in english if other != own])].split()
+        names[own] = f"{dice.randrange(1990, 2030)}/{'_'.join(dice.sample(words, min(3, len(words))))}_{n}.jpg"
     with omma.connect(address) as db:
         images = fresh(db, "sentences")
-        store(images, ((row["class"], data / row["path"]) for row in captions))
-        print("| descriptions | the right picture first | among 5 | among 10 |")
+        store(images, ((names[row["class"]], data / row["path"]) for row in captions))
+        print("| descriptions | the right picture first | among 5 | among 10 | the same three without looking at names |")
         for name, texts in sets.items():
-            found = {right: [hit.id for hit in images.search(text=text, k=10)] for right, text in texts.items()}
-            shares = (sum(right in ids[:k] for right, ids in found.items()) / len(found) for k in (1, 5, 10))
+            shares = []
+            for weight in (None, 0):
+                found = {
+                    names[right]: [hit.id for hit in images.search(text=text, k=10, text_weight=weight)]
+                    for right, text in texts.items()
+                }
+                shares += [sum(right in ids[:k] for right, ids in found.items()) / len(found) for k in (1, 5, 10)]
             print(f"| {name} | {' | '.join(f'{share:.2f}' for share in shares)} |")
 
 

@@ -8,7 +8,8 @@ use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
 use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto::internal::v1::{
-    GetImagesRequest, GetMetadataRequest, GroupRequestHeader, Metadata, ObserveNodeRequest, ObserveNodeResponse,
+    GetImagesRequest, GetMetadataRequest, GroupHits, GroupQuery, GroupRequestHeader, Metadata, ObserveNodeRequest,
+    ObserveNodeResponse, SearchGroupRequest,
 };
 use omma_proto::v1::{Consistency, GetClusterStatusResponse, NodeState, NodeStatus};
 
@@ -73,6 +74,22 @@ pub async fn missing(cluster: &Cluster, collection: &str, ids: &[String]) -> Res
         }
     }
     Ok(lost)
+}
+
+/// What the replica of each shard group on `node` answers to a query.
+///
+/// # Errors
+/// If the node does not have all groups, or the collection does not exist.
+pub async fn answers(cluster: &Cluster, node: usize, collection: &str, query: &GroupQuery) -> Result<Vec<GroupHits>> {
+    let (metadata, mut all) = (metadata_of(cluster, node).await?, Vec::new());
+    let mut client = ShardServiceClient::new(channel(cluster.shard_address(node)?)?);
+    for group in metadata.groups.iter().filter(|group| group.group_id != 0) {
+        let (header, queries) = (Some(header(&metadata, collection, group.group_id)?), vec![query.clone()]);
+        let request =
+            SearchGroupRequest { header, queries, consistency: Consistency::Any.into(), ..Default::default() };
+        all.extend(client.search_group(request).await?.into_inner().hits);
+    }
+    Ok(all)
 }
 
 fn grouped<'i>(metadata: &Metadata, ids: &'i [String]) -> Result<BTreeMap<u32, Vec<&'i String>>> {

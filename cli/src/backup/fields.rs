@@ -2,7 +2,7 @@
 
 use omma_client::Omma;
 use omma_client::proto::{BackupMetadata, Collection, Field, FieldState, Model};
-use omma_common::models::{computes, own_space_id, recommended};
+use omma_common::models::{computes, own_space_id, reads_text, recommended};
 use omma_common::schema::{Schema, source};
 
 use super::manifest::collection_of;
@@ -21,6 +21,10 @@ pub(super) async fn with_models(
     let saved = collection_of(Some(&metadata)).clone();
     for (was, field) in Schema::from(&saved).added().zip(metadata.collection.iter_mut().flat_map(|own| &mut own.fields))
     {
+        if was.is_text() {
+            field.model = reader(omma, &was.model, &mut known, without_models).await?;
+            continue;
+        }
         let is_its = |model: &Model| was.vector_space.iter().all(|space| computes(model, space));
         if was.has_model() && !without_models && !known.iter().any(is_its) {
             known.push(hand_over(omma, &was, &known).await?);
@@ -41,6 +45,21 @@ pub(super) async fn with_models(
         }
     }
     Ok(metadata)
+}
+
+/// The name in this cluster for a model that reads text. Any other one will do, since it only reads further pictures.
+async fn reader(omma: &Omma, name: &str, known: &mut Vec<Model>, without_models: bool) -> Result<String, CliError> {
+    if !name.is_empty() && !without_models && !known.iter().any(reads_text) {
+        known.extend(handover::if_at_hand(omma, name, name).await?);
+    }
+    match known.iter().filter(|model| reads_text(model)).max_by_key(|model| model.name == name) {
+        Some(model) if !name.is_empty() => Ok(model.name.clone()),
+        None if !name.is_empty() && !without_models => Err(CliError::Failed(format!(
+            "the backup needs a model that reads text, like {name}. Nothing was restored. Run `omma model add ocr` first, or \
+             restore with --without-models"
+        ))),
+        _ => Ok(String::new()),
+    }
 }
 
 async fn hand_over(omma: &Omma, field: &Field, known: &[Model]) -> Result<Model, CliError> {
@@ -67,7 +86,12 @@ async fn hand_over(omma: &Omma, field: &Field, known: &[Model]) -> Result<Model,
 /// Says which fields of the `saved` collection have no model in the `restored` one.
 pub(super) fn tell_of_lost_models(saved: &Collection, restored: &Collection) {
     for (was, is) in Schema::from(saved).added().zip(Schema::from(restored).added()) {
-        if was.is_vector() && was.has_model() && !is.has_model() {
+        if was.is_text() && was.is_computed() && !is.is_computed() {
+            note(format!(
+                "omma: the cluster has no model for the field {}, so the text in further pictures is not read",
+                is.name
+            ));
+        } else if was.is_vector() && was.has_model() && !is.has_model() {
             note(format!(
                 "omma: the cluster has no model for the field {} of {}, so that takes only embeddings, and neither \
                  pictures nor words. To get the model back, restore again without --without-models",

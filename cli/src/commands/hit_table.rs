@@ -1,6 +1,6 @@
 //! Prints hits as a table.
 
-use omma_client::proto::Hit;
+use omma_client::proto::{Hit, TextMatch};
 use omma_common::boxes;
 use serde_json::json;
 
@@ -14,6 +14,8 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
     columns.extend(has_likes.then_some("because of"));
     let has_boxes = hits.iter().any(|hit| hit.r#box.is_some());
     columns.extend(has_boxes.then_some("where"));
+    let has_matches = hits.iter().any(|hit| !hit.matches.is_empty());
+    columns.extend(has_matches.then_some("matched"));
     columns.extend(hits.iter().any(|hit| !hit.attributes.is_empty()).then_some("attributes"));
     let mut table = Table::new(&columns);
     for (i, hit) in hits.iter().enumerate() {
@@ -25,6 +27,7 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
                 Some(hit.id.clone()),
                 has_likes.then(|| hit.seed_id.clone()),
                 has_boxes.then(|| place(hit)),
+                has_matches.then(|| matched(hit)),
                 Some(attributes),
             ]
             .into_iter()
@@ -33,6 +36,11 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
         table.row(cells);
     }
     table.render()
+}
+
+fn matched(hit: &Hit) -> String {
+    let shown = |one: &TextMatch| format!("{}: {}", one.attribute, one.words.join(" "));
+    Vec::from_iter(hit.matches.iter().map(shown)).join("; ").replace(char::is_control, " ")
 }
 
 /// The box of a hit, as `--box` takes it.

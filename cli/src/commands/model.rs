@@ -11,7 +11,7 @@ use serde_json::json;
 use super::Context;
 use crate::exit::{CliError, blocking};
 use crate::handover::{self, MODEL_HELP};
-use crate::hub::{self, Record, Repository};
+use crate::hub::{self, Record, Repository, ocr};
 use crate::output::note;
 use crate::table::Table;
 use crate::text::thousands;
@@ -98,7 +98,20 @@ pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
 /// Does what `omma model get NAME` does. Returns the model's folder.
 pub(crate) async fn fetch_named(name: &str) -> Result<PathBuf, CliError> {
     let hub = std::env::var(hub::URL_VARIABLE).unwrap_or_else(|_| hub::DEFAULT_URL.to_owned());
-    Ok(fetch(&GetArgs { name: name.to_owned(), to: None, revision: None, hub }).await?.0)
+    let args = GetArgs { name: name.to_owned(), to: None, revision: None, hub };
+    if name == ocr::NAME { fetch_ocr(&args).await } else { Ok(fetch(&args).await?.0) }
+}
+
+fn no_cache() -> CliError {
+    CliError::Usage("there is no cache folder for the model: set OMMA_CACHE".into())
+}
+
+async fn fetch_ocr(args: &GetArgs) -> Result<PathBuf, CliError> {
+    if args.revision.is_some() {
+        return Err(CliError::Usage("--revision does not fit this model, which is in two repositories".into()));
+    }
+    let folder = args.to.clone().or_else(ocr::folder).ok_or_else(no_cache)?;
+    ocr::fetch(&args.hub, hub::cache_folder().as_deref(), &folder).await.map(|()| folder)
 }
 
 /// Fetches the model, or checks its files if it is there. Returns its folder.
@@ -108,7 +121,6 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
         let names = RECOMMENDED.map(|model| model.name).join(", ");
         CliError::Usage(format!("there is no model {name:?}; `omma model list` shows {names} and more. {OTHER_MODELS}"))
     })?;
-    let no_cache = || CliError::Usage("there is no cache folder for the model: set OMMA_CACHE".into());
     let folder = args.to.clone().or_else(|| models::folder(name)).ok_or_else(no_cache)?;
     let hub = || Repository::new(&args.hub, repository, hub::cache_folder().as_deref());
     if let Some(side) = models::recommended(name).and_then(|model| model.side).filter(|_| !folder.exists()) {
@@ -147,6 +159,13 @@ fn existing(record: Option<Record>, repository: &str, revision: Option<&str>) ->
 }
 
 async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
+    if args.name == ocr::NAME {
+        let folder = fetch_ocr(&args).await?;
+        let human = || format!("PP-OCR is in {}.\nLicence: Apache-2.0.", folder.display());
+        return context
+            .output
+            .result(|| json!({ "name": ocr::NAME, "folder": folder, "licence": "Apache-2.0" }), human);
+    }
     let (folder, Record { repository, revision, .. }) = fetch(&args).await?;
     let (name, licence) = (&args.name, models::recommended(&args.name).map(|model| model.licence));
     let json = || json!({ "name": name, "folder": folder, "repository": repository, "revision": revision, "licence": licence });
@@ -190,7 +209,8 @@ async fn list(context: &Context) -> Result<(), CliError> {
             table.row(cells.map(str::to_owned));
         }
         let built_in = "The built-in efficientnet-lite0 needs no download; it finds things by their English names, not scenes.\n\
-                        efficientnet-lite0-512 is the same with embeddings that take less than half of the memory.";
+                        efficientnet-lite0-512 is the same with embeddings that take less than half of the memory.\n\
+                        ocr (PP-OCR, 31 MB, Apache-2.0) reads the text in pictures, so that searches find its words.";
         let of_cluster = match &cluster {
             Some(Ok((models, collections))) => format!("\n\nIn the cluster:\n{}", cluster_table(models, collections)),
             Some(Err(error)) if !omma_sync::is_unavailable(error) => format!("\n\nThe cluster's are unknown: {error}"),

@@ -42,6 +42,10 @@ pub(crate) struct SearchArgs {
     /// Compare only whole images, even if the collection has regions.
     #[arg(long)]
     without_regions: bool,
+    /// How much it counts that an image's name, keywords or other texts have the words, 0 to 100; 1 if left out. With 0, only
+    /// what the pictures show counts.
+    #[arg(long, value_name = "WEIGHT", value_parser = number(0.0, 100.0), requires = "text")]
+    text_weight: Option<f32>,
     /// Number of hits.
     #[arg(short, long, alias = "limit", default_value_t = DEFAULT_K, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K)))]
     k: u32,
@@ -113,7 +117,7 @@ struct TargetArgs {
     /// A picture file: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC, or a camera's raw file.
     #[arg(group = "target")]
     picture: Vec<PathBuf>,
-    /// Find images that show this, such as "a ship on the sea".
+    /// Find images that show this, have it written in them or are called so, such as "a ship on the sea" or "IMG_0417".
     #[arg(long, short, group = "target", value_name = "WORDS")]
     text: Vec<String>,
     /// Find images similar to this stored image.
@@ -170,6 +174,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         min_relevance: args.min_relevance.or(args.only_alike.then_some(query::ALIKE)),
         accuracy: args.accuracy,
         diversity: args.diverse,
+        text_weight: args.text_weight,
         filter: args.filter,
         fields: args.fields,
         group_by: args.group_by.map(|attribute| GroupBy { attribute, max_hits: args.group_size }),
@@ -196,7 +201,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     if answer.hits.is_empty() {
         let why = match (token.is_empty(), answer.fields.is_empty() && !answer.unknown_words.is_empty()) {
             (false, _) => "There are no more hits.".to_owned(),
-            (true, true) => "The model knows nothing that these words name.".to_owned(),
+            (true, true) => "The model knows nothing that these words name, and no image is called so.".to_owned(),
             (true, false) => nothing_found::reason(&omma, collection, &query, &options).await,
         };
         let for_programs = || {

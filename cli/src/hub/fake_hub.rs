@@ -76,6 +76,10 @@ fn answer(mut stream: TcpStream, files: &Files, faults: &mut Faults, requests: &
     let range = lines.iter().find_map(|line| line.to_lowercase().strip_prefix("range: bytes=").map(str::to_owned));
     let begin: usize = range.as_deref().and_then(|range| range.strip_suffix('-')?.parse().ok()).unwrap_or(0);
     requests.lock().push(format!("{path} {begin}"));
+    // Those of OCR are other names of the same repository.
+    let as_own =
+        |path: String, (_, name, commit): &(&str, &str, &str)| path.replace(name, REPOSITORY).replace(commit, COMMIT);
+    let path = &omma_ocr::PUBLISHED.iter().fold(path.to_owned(), as_own);
     let api = path.strip_prefix(&format!("/api/models/{REPOSITORY}/"));
     let file = |prefix: &str| files.iter().find(|(name, _)| path.strip_prefix(prefix) == Some(name));
     let (file, weights) = (file(&format!("/{REPOSITORY}/resolve/{COMMIT}/")), file("/elsewhere/"));

@@ -6,6 +6,7 @@
 mod cache;
 mod download;
 mod listing;
+pub(crate) mod ocr;
 mod record;
 mod request;
 mod resized;
@@ -41,6 +42,8 @@ pub(crate) struct Repository<'a> {
     hub: &'a str,
     name: &'a str,
     cached: Option<CachedRepository>,
+    /// Its files, unless they follow from its configuration.
+    paths: &'a [&'a str],
 }
 
 impl<'a> Repository<'a> {
@@ -48,7 +51,12 @@ impl<'a> Repository<'a> {
     pub(crate) fn new(hub: &'a str, name: &'a str, cache: Option<&Path>) -> Result<Self, CliError> {
         let client = HttpClient::new(Settings::default()).map_err(|error| CliError::Failed(error.to_string()))?;
         let cached = cache.and_then(|cache| CachedRepository::open(cache, name));
-        Ok(Self { client, hub: hub.trim_end_matches('/'), name, cached })
+        Ok(Self { client, hub: hub.trim_end_matches('/'), name, cached, paths: &[] })
+    }
+
+    /// The same, for just these files.
+    pub(crate) fn with_files(self, paths: &'a [&'a str]) -> Self {
+        Self { paths, ..self }
     }
 
     /// Fetches the model into `folder`, which appears when all files are there. `revision` is a branch, tag or commit.
@@ -91,6 +99,9 @@ impl<'a> Repository<'a> {
     /// The model's files among those of `listing`.
     async fn select(&self, commit: &str, listing: &[HubFile]) -> Result<Vec<HubFile>, CliError> {
         let unusable = |why| CliError::Failed(format!("{} cannot be used: {why}", self.name));
+        if !self.paths.is_empty() {
+            return self.paths.iter().map(|path| selection::find(listing, path).cloned().map_err(unusable)).collect();
+        }
         let config = self.read(commit, selection::find(listing, selection::CONFIG).map_err(unusable)?).await?;
         let index = match selection::index(listing) {
             Some(index) => Some(self.read(commit, index).await?),

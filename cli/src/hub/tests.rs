@@ -225,3 +225,16 @@ async fn the_real_hub_answers_as_expected() {
     assert!(record.files[WEIGHTS].starts_with("sha256:"), "{record:?}");
     assert!(home.path().join("x").join(WEIGHTS).metadata().unwrap().len() > 80 << 20);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_two_repositories_of_ocr_become_one_model_that_is_checked_when_it_is_used_again() {
+    let files = ["inference.onnx", "inference.yml", "README.md"].map(|path| (path, path.into()));
+    let (hub, home) = (FakeHub::start(files.into(), Faults::default()), tempdir().unwrap());
+    for _ in 0..2 {
+        ocr::fetch(&hub.url, None, home.path()).await.unwrap();
+    }
+    assert_eq!(hub.requests_of("/resolve/").len(), 4);
+    assert_eq!(omma_ocr::Files::find(home.path()).unwrap().all().count(), 3);
+    std::fs::write(home.path().join("rec/inference.onnx"), "damaged").unwrap();
+    ocr::fetch(&hub.url, None, home.path()).await.unwrap_err();
+}

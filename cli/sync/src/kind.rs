@@ -22,7 +22,7 @@ pub(crate) enum Kind {
 /// opening files is slow on a NAS.
 const EXTENSIONS: &[(Kind, &[&str])] = &[
     (Kind::Picture, &["jpg", "jpeg", "jpe", "jfif", "png", "gif", "webp", "bmp", "tif", "tiff", "heic", "heif", "hif"]),
-    (Kind::Picture, &["avif", "avifs", "jxl", "dcm", "dicom"]),
+    (Kind::Picture, &["avif", "avifs", "jxl", "dcm", "dicom", "pdf", "svg"]),
     (Kind::Archive, &["zip", "cbz", "tar", "tgz", "tar.gz"]),
     // Raw formats of cameras. Each such file also contains the photo as a JPEG.
     (
@@ -45,8 +45,8 @@ const EXTENSIONS: &[(Kind, &[&str])] = &[
         Kind::Other,
         &[
             "json", "jsonl", "xmp", "aae", "txt", "md", "csv", "tsv", "xml", "html", "htm", "css", "js", "ini", "db",
-            "log", "pdf", "doc", "docx", "xls", "xlsx", "ods", "odt", "ppt", "pptx", "gz", "rar", "7z", "mp3", "m4a",
-            "wav", "flac", "ogg", "aac", "srt", "gpx", "pp3", "dop", "cos", "lrcat", "exe", "dll", "py", "rs",
+            "log", "doc", "docx", "xls", "xlsx", "ods", "odt", "ppt", "pptx", "gz", "rar", "7z", "mp3", "m4a", "wav",
+            "flac", "ogg", "aac", "srt", "gpx", "pp3", "dop", "cos", "lrcat", "exe", "dll", "py", "rs",
         ],
     ),
     // Downloads that are not complete.
@@ -54,7 +54,7 @@ const EXTENSIONS: &[(Kind, &[&str])] = &[
     (Kind::Unreadable("JPEG 2000"), &["jp2", "j2k", "jpf", "jpx"]),
     (Kind::Unreadable("Photoshop"), &["psd", "psb"]),
     (Kind::Unreadable("GIMP"), &["xcf"]),
-    (Kind::Unreadable("SVG"), &["svg", "svgz"]),
+    (Kind::Unreadable("compressed SVG"), &["svgz"]),
     (Kind::Unreadable("TGA"), &["tga"]),
     (Kind::Unreadable("OpenEXR"), &["exr"]),
     (Kind::Unreadable("icon"), &["ico"]),
@@ -78,10 +78,10 @@ pub(crate) fn is_other_archive(name: &Path) -> bool {
     ["7z", "bz2", "cbr", "rar", "xz", "zst"].contains(&extension(name).as_str())
 }
 
-/// Whether a picture of this name may be a TIFF or a DICOM file. Most of the latter have no extension.
+/// Whether a picture of this name may be a TIFF, a PDF or a DICOM file. Most of the latter have no extension.
 pub(crate) fn may_have_pages(name: &Path) -> bool {
     let extension = extension(name);
-    ["tif", "tiff", "dcm", "dicom"].contains(&extension.as_str()) || of_extension(&extension).is_none()
+    ["tif", "tiff", "pdf", "dcm", "dicom"].contains(&extension.as_str()) || of_extension(&extension).is_none()
 }
 
 fn of_extension(extension: &str) -> Option<Kind> {
@@ -154,7 +154,7 @@ mod tests {
             ("", b"\0\0\0\x18ftypcrx \0\0\0\0", Kind::Picture),
             ("ts", b"\x47\x40\0\x10\0\0", Kind::Film),
             ("ts", b"Good.morning()", Kind::Other),
-            ("svg", b"<?xml version", Kind::Unreadable("SVG")),
+            ("svgz", b"\x1F\x8B", Kind::Unreadable("compressed SVG")),
             ("txt", b"BMW and others", Kind::Other),
             ("", b"BM\x46\0\0\0\0\0\0\0\x36", Kind::Picture),
             ("txt", b"text", Kind::Other),

@@ -88,7 +88,7 @@ fn details() -> String {
         "Ids:\n  A path that is longer than 256 bytes (with the prefix) or not valid text is replaced by ~DIGEST/ and its end.\
          \n\nFilms:\n  Need ffmpeg on this machine. A frame every two seconds and one at each cut become images with ids like \
          film.mp4#t=12.0, and with the attributes \"film\" and \"second\". Frames like the one before are left out.\
-         \n\nPages and archives:\n  Further pages of a TIFF and frames of a DICOM file get ids like scan.tif#page=2. The pictures in \
+         \n\nPages and archives:\n  Further pages of a PDF or TIFF and frames of a DICOM file get ids like scan.tif#page=2. The pictures in \
          ZIP and tar files get ids like photos.zip#2024/cat.jpg, and attributes from the .json, .txt and .cls files of their names \
          (WebDataset).\n\nWhat files know:\n  Filters can use taken, year, camera, folder, keywords, rating, width, height, format and \
          bytes. Sidecars (XMP, Google Takeout) win over a picture's own data, and your attributes over both.\

@@ -173,9 +173,11 @@ type Collection struct {
 	EmbeddingField string `protobuf:"bytes,16,opt,name=embedding_field,json=embeddingField,proto3" json:"embedding_field,omitempty"`
 	// The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
 	// the limits of the whole cluster apply.
-	Tenant        string `protobuf:"bytes,17,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Tenant string `protobuf:"bytes,17,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches.
+	TextAttributes []string `protobuf:"bytes,18,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Collection) Reset() {
@@ -327,6 +329,13 @@ func (x *Collection) GetTenant() string {
 	return ""
 }
 
+func (x *Collection) GetTextAttributes() []string {
+	if x != nil {
+		return x.TextAttributes
+	}
+	return nil
+}
+
 type CreateCollectionRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -352,9 +361,11 @@ type CreateCollectionRequest struct {
 	KeepGps bool `protobuf:"varint,9,opt,name=keep_gps,json=keepGps,proto3" json:"keep_gps,omitempty"`
 	// See Collection.tenant; a name like that of a collection. Only an admin of all collections may choose it. The default is the
 	// tenant of the credentials, or else the first collection that they name, or else this one's name.
-	Tenant        string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Tenant string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// See Collection.text_attributes.
+	TextAttributes []string `protobuf:"bytes,11,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CreateCollectionRequest) Reset() {
@@ -455,6 +466,13 @@ func (x *CreateCollectionRequest) GetTenant() string {
 		return x.Tenant
 	}
 	return ""
+}
+
+func (x *CreateCollectionRequest) GetTextAttributes() []string {
+	if x != nil {
+		return x.TextAttributes
+	}
+	return nil
 }
 
 type CreateCollectionResponse struct {
@@ -798,9 +816,13 @@ type UpdateCollectionRequest struct {
 	// Turns Collection.keep_gps on, for good. Stored images get their places when they are put with NewImage.reencode.
 	KeepGps bool `protobuf:"varint,6,opt,name=keep_gps,json=keepGps,proto3" json:"keep_gps,omitempty"`
 	// Hands the collection to another tenant, which only an admin of all collections may do. Absent: unchanged.
-	Tenant        *string `protobuf:"bytes,7,opt,name=tenant,proto3,oneof" json:"tenant,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Tenant *string `protobuf:"bytes,7,opt,name=tenant,proto3,oneof" json:"tenant,omitempty"`
+	// Replaces Collection.text_attributes; that holds for all images at once. Empty: unchanged.
+	TextAttributes []string `protobuf:"bytes,8,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
+	// Empties Collection.text_attributes first.
+	ClearTextAttributes bool `protobuf:"varint,9,opt,name=clear_text_attributes,json=clearTextAttributes,proto3" json:"clear_text_attributes,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *UpdateCollectionRequest) Reset() {
@@ -880,6 +902,20 @@ func (x *UpdateCollectionRequest) GetTenant() string {
 		return *x.Tenant
 	}
 	return ""
+}
+
+func (x *UpdateCollectionRequest) GetTextAttributes() []string {
+	if x != nil {
+		return x.TextAttributes
+	}
+	return nil
+}
+
+func (x *UpdateCollectionRequest) GetClearTextAttributes() bool {
+	if x != nil {
+		return x.ClearTextAttributes
+	}
+	return false
 }
 
 type UpdateCollectionResponse struct {
@@ -2026,7 +2062,7 @@ var File_omma_v1_collection_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\n" +
-	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xd0\x05\n" +
+	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xf9\x05\n" +
 	"\n" +
 	"Collection\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -2049,10 +2085,11 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\bkeep_gps\x18\x0e \x01(\bR\akeepGps\x12&\n" +
 	"\fmemory_bytes\x18\x0f \x01(\x04H\x02R\vmemoryBytes\x88\x01\x01\x12'\n" +
 	"\x0fembedding_field\x18\x10 \x01(\tR\x0eembeddingField\x12\x16\n" +
-	"\x06tenant\x18\x11 \x01(\tR\x06tenantB\x0e\n" +
+	"\x06tenant\x18\x11 \x01(\tR\x06tenant\x12'\n" +
+	"\x0ftext_attributes\x18\x12 \x03(\tR\x0etextAttributesB\x0e\n" +
 	"\f_image_countB\x12\n" +
 	"\x10_thumbnail_bytesB\x0f\n" +
-	"\r_memory_bytes\"\xa2\x03\n" +
+	"\r_memory_bytes\"\xcb\x03\n" +
 	"\x17CreateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2068,7 +2105,8 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x06fields\x18\b \x03(\v2\x0e.omma.v1.FieldR\x06fields\x12\x19\n" +
 	"\bkeep_gps\x18\t \x01(\bR\akeepGps\x12\x16\n" +
 	"\x06tenant\x18\n" +
-	" \x01(\tR\x06tenant\"O\n" +
+	" \x01(\tR\x06tenant\x12'\n" +
+	"\x0ftext_attributes\x18\v \x03(\tR\x0etextAttributes\"O\n" +
 	"\x18CreateCollectionResponse\x123\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\v2\x13.omma.v1.CollectionR\n" +
@@ -2094,7 +2132,7 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"collection\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\"\x1a\n" +
-	"\x18DeleteCollectionResponse\"\xd2\x02\n" +
+	"\x18DeleteCollectionResponse\"\xaf\x03\n" +
 	"\x17UpdateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2106,7 +2144,9 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12(\n" +
 	"\rdefault_field\x18\x05 \x01(\tH\x02R\fdefaultField\x88\x01\x01\x12\x19\n" +
 	"\bkeep_gps\x18\x06 \x01(\bR\akeepGps\x12\x1b\n" +
-	"\x06tenant\x18\a \x01(\tH\x03R\x06tenant\x88\x01\x01B\x13\n" +
+	"\x06tenant\x18\a \x01(\tH\x03R\x06tenant\x88\x01\x01\x12'\n" +
+	"\x0ftext_attributes\x18\b \x03(\tR\x0etextAttributes\x122\n" +
+	"\x15clear_text_attributes\x18\t \x01(\bR\x13clearTextAttributesB\x13\n" +
 	"\x11_expiry_attributeB\x0e\n" +
 	"\f_picture_urlB\x10\n" +
 	"\x0e_default_fieldB\t\n" +

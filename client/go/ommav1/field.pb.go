@@ -38,6 +38,8 @@ const (
 	FieldKind_FIELD_KIND_ATTRIBUTES FieldKind = 5
 	// Bytes without an index.
 	FieldKind_FIELD_KIND_BYTES FieldKind = 6
+	// Lines of text with their places. Filters know them as one string, by the field's name, and searches look for their words there.
+	FieldKind_FIELD_KIND_TEXT FieldKind = 7
 )
 
 // Enum value maps for FieldKind.
@@ -50,6 +52,7 @@ var (
 		4: "FIELD_KIND_KEYWORDS",
 		5: "FIELD_KIND_ATTRIBUTES",
 		6: "FIELD_KIND_BYTES",
+		7: "FIELD_KIND_TEXT",
 	}
 	FieldKind_value = map[string]int32{
 		"FIELD_KIND_UNSPECIFIED":  0,
@@ -59,6 +62,7 @@ var (
 		"FIELD_KIND_KEYWORDS":     4,
 		"FIELD_KIND_ATTRIBUTES":   5,
 		"FIELD_KIND_BYTES":        6,
+		"FIELD_KIND_TEXT":         7,
 	}
 )
 
@@ -159,6 +163,8 @@ type Field struct {
 	//   - "regions": the model of the input embeds parts of the picture. Searches by the input also compare these, and the best
 	//     one counts. They cannot be named in a query, and are dropped with their input.
 	//   - "projection": it maps the embeddings of the input. Queries are those of the input, also embeddings, and pass through it.
+	//   - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_picture. A collection
+	//     has at most one such field.
 	//   - Another source of the shard nodes, which needs no further settings. The error for an unknown one lists them.
 	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
 	// Name of the field that this one belongs to: a ready VECTOR that is no projection. Empty in a request for regions: the
@@ -176,7 +182,9 @@ type Field struct {
 	// Output only.
 	State FieldState `protobuf:"varint,10,opt,name=state,proto3,enum=omma.v1.FieldState" json:"state,omitempty"`
 	// Output only: the number of images that have a value. Present with Collection.image_count.
-	ImageCount    *uint64 `protobuf:"varint,11,opt,name=image_count,json=imageCount,proto3,oneof" json:"image_count,omitempty"`
+	ImageCount *uint64 `protobuf:"varint,11,opt,name=image_count,json=imageCount,proto3,oneof" json:"image_count,omitempty"`
+	// For text that a model reads: pictures in whose thumbnail it sees none are not read. That is much quicker, and misses small text.
+	Gated         bool `protobuf:"varint,12,opt,name=gated,proto3" json:"gated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -286,6 +294,13 @@ func (x *Field) GetImageCount() uint64 {
 		return *x.ImageCount
 	}
 	return 0
+}
+
+func (x *Field) GetGated() bool {
+	if x != nil {
+		return x.Gated
+	}
+	return false
 }
 
 // What makes embeddings comparable: model, preprocessing and dimension.
@@ -596,11 +611,66 @@ func (x *AttributesValue) GetPayload() []byte {
 	return nil
 }
 
+// A value of the kind TEXT, as it is stored. It can be read as an AttributeValue.
+type TextValue struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The lines, with line feeds between them: up to 8 KiB. Never absent.
+	Text *string `protobuf:"bytes,1,opt,name=text,proto3,oneof" json:"text,omitempty"`
+	// One for each line.
+	Boxes         []*BoundingBox `protobuf:"bytes,16,rep,name=boxes,proto3" json:"boxes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TextValue) Reset() {
+	*x = TextValue{}
+	mi := &file_omma_v1_field_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TextValue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TextValue) ProtoMessage() {}
+
+func (x *TextValue) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_field_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TextValue.ProtoReflect.Descriptor instead.
+func (*TextValue) Descriptor() ([]byte, []int) {
+	return file_omma_v1_field_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *TextValue) GetText() string {
+	if x != nil && x.Text != nil {
+		return *x.Text
+	}
+	return ""
+}
+
+func (x *TextValue) GetBoxes() []*BoundingBox {
+	if x != nil {
+		return x.Boxes
+	}
+	return nil
+}
+
 var File_omma_v1_field_proto protoreflect.FileDescriptor
 
 const file_omma_v1_field_proto_rawDesc = "" +
 	"\n" +
-	"\x13omma/v1/field.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\x86\x03\n" +
+	"\x13omma/v1/field.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\x9c\x03\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\rR\x02id\x12&\n" +
@@ -618,7 +688,8 @@ const file_omma_v1_field_proto_rawDesc = "" +
 	"\x05state\x18\n" +
 	" \x01(\x0e2\x13.omma.v1.FieldStateR\x05state\x12$\n" +
 	"\vimage_count\x18\v \x01(\x04H\x00R\n" +
-	"imageCount\x88\x01\x01B\x0e\n" +
+	"imageCount\x88\x01\x01\x12\x14\n" +
+	"\x05gated\x18\f \x01(\bR\x05gatedB\x0e\n" +
 	"\f_image_count\";\n" +
 	"\vVectorSpace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
@@ -646,7 +717,11 @@ const file_omma_v1_field_proto_rawDesc = "" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
-	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01*\xbc\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"Y\n" +
+	"\tTextValue\x12\x17\n" +
+	"\x04text\x18\x01 \x01(\tH\x00R\x04text\x88\x01\x01\x12*\n" +
+	"\x05boxes\x18\x10 \x03(\v2\x14.omma.v1.BoundingBoxR\x05boxesB\a\n" +
+	"\x05_text*\xd1\x01\n" +
 	"\tFieldKind\x12\x1a\n" +
 	"\x16FIELD_KIND_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FIELD_KIND_VECTOR\x10\x01\x12\x1b\n" +
@@ -654,7 +729,8 @@ const file_omma_v1_field_proto_rawDesc = "" +
 	"\x11FIELD_KIND_NUMBER\x10\x03\x12\x17\n" +
 	"\x13FIELD_KIND_KEYWORDS\x10\x04\x12\x19\n" +
 	"\x15FIELD_KIND_ATTRIBUTES\x10\x05\x12\x14\n" +
-	"\x10FIELD_KIND_BYTES\x10\x06*]\n" +
+	"\x10FIELD_KIND_BYTES\x10\x06\x12\x13\n" +
+	"\x0fFIELD_KIND_TEXT\x10\a*]\n" +
 	"\n" +
 	"FieldState\x12\x1b\n" +
 	"\x17FIELD_STATE_UNSPECIFIED\x10\x00\x12\x1b\n" +
@@ -674,7 +750,7 @@ func file_omma_v1_field_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_field_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_omma_v1_field_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_omma_v1_field_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_omma_v1_field_proto_goTypes = []any{
 	(FieldKind)(0),          // 0: omma.v1.FieldKind
 	(FieldState)(0),         // 1: omma.v1.FieldState
@@ -684,9 +760,10 @@ var file_omma_v1_field_proto_goTypes = []any{
 	(*EmbeddingsValue)(nil), // 5: omma.v1.EmbeddingsValue
 	(*PartEmbedding)(nil),   // 6: omma.v1.PartEmbedding
 	(*AttributesValue)(nil), // 7: omma.v1.AttributesValue
-	nil,                     // 8: omma.v1.AttributesValue.AttributesEntry
-	(*BoundingBox)(nil),     // 9: omma.v1.BoundingBox
-	(*AttributeValue)(nil),  // 10: omma.v1.AttributeValue
+	(*TextValue)(nil),       // 8: omma.v1.TextValue
+	nil,                     // 9: omma.v1.AttributesValue.AttributesEntry
+	(*BoundingBox)(nil),     // 10: omma.v1.BoundingBox
+	(*AttributeValue)(nil),  // 11: omma.v1.AttributeValue
 }
 var file_omma_v1_field_proto_depIdxs = []int32{
 	0,  // 0: omma.v1.Field.kind:type_name -> omma.v1.FieldKind
@@ -694,14 +771,15 @@ var file_omma_v1_field_proto_depIdxs = []int32{
 	4,  // 2: omma.v1.Field.projection:type_name -> omma.v1.Projection
 	1,  // 3: omma.v1.Field.state:type_name -> omma.v1.FieldState
 	6,  // 4: omma.v1.EmbeddingsValue.parts:type_name -> omma.v1.PartEmbedding
-	9,  // 5: omma.v1.PartEmbedding.box:type_name -> omma.v1.BoundingBox
-	8,  // 6: omma.v1.AttributesValue.attributes:type_name -> omma.v1.AttributesValue.AttributesEntry
-	10, // 7: omma.v1.AttributesValue.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	8,  // [8:8] is the sub-list for method output_type
-	8,  // [8:8] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	10, // 5: omma.v1.PartEmbedding.box:type_name -> omma.v1.BoundingBox
+	9,  // 6: omma.v1.AttributesValue.attributes:type_name -> omma.v1.AttributesValue.AttributesEntry
+	10, // 7: omma.v1.TextValue.boxes:type_name -> omma.v1.BoundingBox
+	11, // 8: omma.v1.AttributesValue.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	9,  // [9:9] is the sub-list for method output_type
+	9,  // [9:9] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_field_proto_init() }
@@ -711,13 +789,14 @@ func file_omma_v1_field_proto_init() {
 	}
 	file_omma_v1_types_proto_init()
 	file_omma_v1_field_proto_msgTypes[0].OneofWrappers = []any{}
+	file_omma_v1_field_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_field_proto_rawDesc), len(file_omma_v1_field_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -42,6 +42,8 @@ type Filter struct {
 	//	*Filter_Text
 	//	*Filter_Within
 	//	*Filter_Ids
+	//	*Filter_Contains
+	//	*Filter_BeginsWith
 	Condition isFilter_Condition `protobuf_oneof:"condition"`
 	// The value of each $name in this message's own text, without the "$": ASCII letters, digits and "_".
 	// A value is never read as a filter, so it needs no quotes.
@@ -179,6 +181,24 @@ func (x *Filter) GetIds() *IdCondition {
 	return nil
 }
 
+func (x *Filter) GetContains() *TextCondition {
+	if x != nil {
+		if x, ok := x.Condition.(*Filter_Contains); ok {
+			return x.Contains
+		}
+	}
+	return nil
+}
+
+func (x *Filter) GetBeginsWith() *TextCondition {
+	if x != nil {
+		if x, ok := x.Condition.(*Filter_BeginsWith); ok {
+			return x.BeginsWith
+		}
+	}
+	return nil
+}
+
 func (x *Filter) GetParameters() map[string]*AttributeValue {
 	if x != nil {
 		return x.Parameters
@@ -230,7 +250,7 @@ type Filter_Not struct {
 
 type Filter_Text struct {
 	// A filter as text, such as "colour = 'red' and price < $most". It has =, !=, <, <=, >, >=, between, in (…), in $list,
-	// exists(…), within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
+	// exists(…), contains, begins with, within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
 	// it cannot change what the other parts mean. An empty text is no filter: it may stand alone, or in all_of.
 	Text string `protobuf:"bytes,8,opt,name=text,proto3,oneof"`
 }
@@ -241,6 +261,17 @@ type Filter_Within struct {
 
 type Filter_Ids struct {
 	Ids *IdCondition `protobuf:"bytes,10,opt,name=ids,proto3,oneof"`
+}
+
+type Filter_Contains struct {
+	// A string, or the strings of a list together, have all words of the text, in any order. Case and accents do not matter, and
+	// words end at signs and where letters meet digits. The first 8 KiB of an attribute count. The text has 1 to 32 words.
+	Contains *TextCondition `protobuf:"bytes,13,opt,name=contains,proto3,oneof"`
+}
+
+type Filter_BeginsWith struct {
+	// A string, or one of a list, begins with exactly these bytes: 1 to 128, or for ids up to 256.
+	BeginsWith *TextCondition `protobuf:"bytes,14,opt,name=begins_with,json=beginsWith,proto3,oneof"`
 }
 
 func (*Filter_Equals) isFilter_Condition() {}
@@ -262,6 +293,10 @@ func (*Filter_Text) isFilter_Condition() {}
 func (*Filter_Within) isFilter_Condition() {}
 
 func (*Filter_Ids) isFilter_Condition() {}
+
+func (*Filter_Contains) isFilter_Condition() {}
+
+func (*Filter_BeginsWith) isFilter_Condition() {}
 
 // Values of any type except lists of strings. It may be empty.
 type ValueList struct {
@@ -353,6 +388,60 @@ func (x *IdCondition) GetIds() []string {
 	return nil
 }
 
+// Compares strings with a text.
+type TextCondition struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty: the image's id.
+	Attribute     string `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
+	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TextCondition) Reset() {
+	*x = TextCondition{}
+	mi := &file_omma_v1_filter_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TextCondition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TextCondition) ProtoMessage() {}
+
+func (x *TextCondition) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_filter_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TextCondition.ProtoReflect.Descriptor instead.
+func (*TextCondition) Descriptor() ([]byte, []int) {
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *TextCondition) GetAttribute() string {
+	if x != nil {
+		return x.Attribute
+	}
+	return ""
+}
+
+func (x *TextCondition) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // 1 to 64 filters.
 type FilterList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -363,7 +452,7 @@ type FilterList struct {
 
 func (x *FilterList) Reset() {
 	*x = FilterList{}
-	mi := &file_omma_v1_filter_proto_msgTypes[3]
+	mi := &file_omma_v1_filter_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -375,7 +464,7 @@ func (x *FilterList) String() string {
 func (*FilterList) ProtoMessage() {}
 
 func (x *FilterList) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_filter_proto_msgTypes[3]
+	mi := &file_omma_v1_filter_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -388,7 +477,7 @@ func (x *FilterList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilterList.ProtoReflect.Descriptor instead.
 func (*FilterList) Descriptor() ([]byte, []int) {
-	return file_omma_v1_filter_proto_rawDescGZIP(), []int{3}
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FilterList) GetFilters() []*Filter {
@@ -410,7 +499,7 @@ type EqualsCondition struct {
 
 func (x *EqualsCondition) Reset() {
 	*x = EqualsCondition{}
-	mi := &file_omma_v1_filter_proto_msgTypes[4]
+	mi := &file_omma_v1_filter_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -422,7 +511,7 @@ func (x *EqualsCondition) String() string {
 func (*EqualsCondition) ProtoMessage() {}
 
 func (x *EqualsCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_filter_proto_msgTypes[4]
+	mi := &file_omma_v1_filter_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -435,7 +524,7 @@ func (x *EqualsCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EqualsCondition.ProtoReflect.Descriptor instead.
 func (*EqualsCondition) Descriptor() ([]byte, []int) {
-	return file_omma_v1_filter_proto_rawDescGZIP(), []int{4}
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *EqualsCondition) GetAttribute() string {
@@ -464,7 +553,7 @@ type InCondition struct {
 
 func (x *InCondition) Reset() {
 	*x = InCondition{}
-	mi := &file_omma_v1_filter_proto_msgTypes[5]
+	mi := &file_omma_v1_filter_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -476,7 +565,7 @@ func (x *InCondition) String() string {
 func (*InCondition) ProtoMessage() {}
 
 func (x *InCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_filter_proto_msgTypes[5]
+	mi := &file_omma_v1_filter_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -489,7 +578,7 @@ func (x *InCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InCondition.ProtoReflect.Descriptor instead.
 func (*InCondition) Descriptor() ([]byte, []int) {
-	return file_omma_v1_filter_proto_rawDescGZIP(), []int{5}
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *InCondition) GetAttribute() string {
@@ -530,7 +619,7 @@ type RangeCondition struct {
 
 func (x *RangeCondition) Reset() {
 	*x = RangeCondition{}
-	mi := &file_omma_v1_filter_proto_msgTypes[6]
+	mi := &file_omma_v1_filter_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -542,7 +631,7 @@ func (x *RangeCondition) String() string {
 func (*RangeCondition) ProtoMessage() {}
 
 func (x *RangeCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_filter_proto_msgTypes[6]
+	mi := &file_omma_v1_filter_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -555,7 +644,7 @@ func (x *RangeCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeCondition.ProtoReflect.Descriptor instead.
 func (*RangeCondition) Descriptor() ([]byte, []int) {
-	return file_omma_v1_filter_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RangeCondition) GetAttribute() string {
@@ -657,7 +746,7 @@ type ExistsCondition struct {
 
 func (x *ExistsCondition) Reset() {
 	*x = ExistsCondition{}
-	mi := &file_omma_v1_filter_proto_msgTypes[7]
+	mi := &file_omma_v1_filter_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -669,7 +758,7 @@ func (x *ExistsCondition) String() string {
 func (*ExistsCondition) ProtoMessage() {}
 
 func (x *ExistsCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_filter_proto_msgTypes[7]
+	mi := &file_omma_v1_filter_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -682,7 +771,7 @@ func (x *ExistsCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExistsCondition.ProtoReflect.Descriptor instead.
 func (*ExistsCondition) Descriptor() ([]byte, []int) {
-	return file_omma_v1_filter_proto_rawDescGZIP(), []int{7}
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ExistsCondition) GetAttribute() string {
@@ -709,7 +798,7 @@ type WithinCondition struct {
 
 func (x *WithinCondition) Reset() {
 	*x = WithinCondition{}
-	mi := &file_omma_v1_filter_proto_msgTypes[8]
+	mi := &file_omma_v1_filter_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -721,7 +810,7 @@ func (x *WithinCondition) String() string {
 func (*WithinCondition) ProtoMessage() {}
 
 func (x *WithinCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_filter_proto_msgTypes[8]
+	mi := &file_omma_v1_filter_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -734,7 +823,7 @@ func (x *WithinCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithinCondition.ProtoReflect.Descriptor instead.
 func (*WithinCondition) Descriptor() ([]byte, []int) {
-	return file_omma_v1_filter_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WithinCondition) GetAttribute() string {
@@ -769,7 +858,7 @@ var File_omma_v1_filter_proto protoreflect.FileDescriptor
 
 const file_omma_v1_filter_proto_rawDesc = "" +
 	"\n" +
-	"\x14omma/v1/filter.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\x89\x06\n" +
+	"\x14omma/v1/filter.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\xfa\x06\n" +
 	"\x06Filter\x122\n" +
 	"\x06equals\x18\x01 \x01(\v2\x18.omma.v1.EqualsConditionH\x00R\x06equals\x12&\n" +
 	"\x02in\x18\x02 \x01(\v2\x14.omma.v1.InConditionH\x00R\x02in\x12/\n" +
@@ -781,7 +870,10 @@ const file_omma_v1_filter_proto_rawDesc = "" +
 	"\x04text\x18\b \x01(\tH\x00R\x04text\x122\n" +
 	"\x06within\x18\t \x01(\v2\x18.omma.v1.WithinConditionH\x00R\x06within\x12(\n" +
 	"\x03ids\x18\n" +
-	" \x01(\v2\x14.omma.v1.IdConditionH\x00R\x03ids\x12?\n" +
+	" \x01(\v2\x14.omma.v1.IdConditionH\x00R\x03ids\x124\n" +
+	"\bcontains\x18\r \x01(\v2\x16.omma.v1.TextConditionH\x00R\bcontains\x129\n" +
+	"\vbegins_with\x18\x0e \x01(\v2\x16.omma.v1.TextConditionH\x00R\n" +
+	"beginsWith\x12?\n" +
 	"\n" +
 	"parameters\x18\v \x03(\v2\x1f.omma.v1.Filter.ParametersEntryR\n" +
 	"parameters\x12L\n" +
@@ -796,7 +888,10 @@ const file_omma_v1_filter_proto_rawDesc = "" +
 	"\tValueList\x12/\n" +
 	"\x06values\x18\x01 \x03(\v2\x17.omma.v1.AttributeValueR\x06values\"\x1f\n" +
 	"\vIdCondition\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\tR\x03ids\"7\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"A\n" +
+	"\rTextCondition\x12\x1c\n" +
+	"\tattribute\x18\x01 \x01(\tR\tattribute\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"7\n" +
 	"\n" +
 	"FilterList\x12)\n" +
 	"\afilters\x18\x01 \x03(\v2\x0f.omma.v1.FilterR\afilters\"^\n" +
@@ -834,48 +929,51 @@ func file_omma_v1_filter_proto_rawDescGZIP() []byte {
 	return file_omma_v1_filter_proto_rawDescData
 }
 
-var file_omma_v1_filter_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_omma_v1_filter_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_omma_v1_filter_proto_goTypes = []any{
 	(*Filter)(nil),          // 0: omma.v1.Filter
 	(*ValueList)(nil),       // 1: omma.v1.ValueList
 	(*IdCondition)(nil),     // 2: omma.v1.IdCondition
-	(*FilterList)(nil),      // 3: omma.v1.FilterList
-	(*EqualsCondition)(nil), // 4: omma.v1.EqualsCondition
-	(*InCondition)(nil),     // 5: omma.v1.InCondition
-	(*RangeCondition)(nil),  // 6: omma.v1.RangeCondition
-	(*ExistsCondition)(nil), // 7: omma.v1.ExistsCondition
-	(*WithinCondition)(nil), // 8: omma.v1.WithinCondition
-	nil,                     // 9: omma.v1.Filter.ParametersEntry
-	nil,                     // 10: omma.v1.Filter.ListParametersEntry
-	(*AttributeValue)(nil),  // 11: omma.v1.AttributeValue
+	(*TextCondition)(nil),   // 3: omma.v1.TextCondition
+	(*FilterList)(nil),      // 4: omma.v1.FilterList
+	(*EqualsCondition)(nil), // 5: omma.v1.EqualsCondition
+	(*InCondition)(nil),     // 6: omma.v1.InCondition
+	(*RangeCondition)(nil),  // 7: omma.v1.RangeCondition
+	(*ExistsCondition)(nil), // 8: omma.v1.ExistsCondition
+	(*WithinCondition)(nil), // 9: omma.v1.WithinCondition
+	nil,                     // 10: omma.v1.Filter.ParametersEntry
+	nil,                     // 11: omma.v1.Filter.ListParametersEntry
+	(*AttributeValue)(nil),  // 12: omma.v1.AttributeValue
 }
 var file_omma_v1_filter_proto_depIdxs = []int32{
-	4,  // 0: omma.v1.Filter.equals:type_name -> omma.v1.EqualsCondition
-	5,  // 1: omma.v1.Filter.in:type_name -> omma.v1.InCondition
-	6,  // 2: omma.v1.Filter.range:type_name -> omma.v1.RangeCondition
-	7,  // 3: omma.v1.Filter.exists:type_name -> omma.v1.ExistsCondition
-	3,  // 4: omma.v1.Filter.all_of:type_name -> omma.v1.FilterList
-	3,  // 5: omma.v1.Filter.any_of:type_name -> omma.v1.FilterList
+	5,  // 0: omma.v1.Filter.equals:type_name -> omma.v1.EqualsCondition
+	6,  // 1: omma.v1.Filter.in:type_name -> omma.v1.InCondition
+	7,  // 2: omma.v1.Filter.range:type_name -> omma.v1.RangeCondition
+	8,  // 3: omma.v1.Filter.exists:type_name -> omma.v1.ExistsCondition
+	4,  // 4: omma.v1.Filter.all_of:type_name -> omma.v1.FilterList
+	4,  // 5: omma.v1.Filter.any_of:type_name -> omma.v1.FilterList
 	0,  // 6: omma.v1.Filter.not:type_name -> omma.v1.Filter
-	8,  // 7: omma.v1.Filter.within:type_name -> omma.v1.WithinCondition
+	9,  // 7: omma.v1.Filter.within:type_name -> omma.v1.WithinCondition
 	2,  // 8: omma.v1.Filter.ids:type_name -> omma.v1.IdCondition
-	9,  // 9: omma.v1.Filter.parameters:type_name -> omma.v1.Filter.ParametersEntry
-	10, // 10: omma.v1.Filter.list_parameters:type_name -> omma.v1.Filter.ListParametersEntry
-	11, // 11: omma.v1.ValueList.values:type_name -> omma.v1.AttributeValue
-	0,  // 12: omma.v1.FilterList.filters:type_name -> omma.v1.Filter
-	11, // 13: omma.v1.EqualsCondition.value:type_name -> omma.v1.AttributeValue
-	11, // 14: omma.v1.InCondition.values:type_name -> omma.v1.AttributeValue
-	11, // 15: omma.v1.RangeCondition.greater_than:type_name -> omma.v1.AttributeValue
-	11, // 16: omma.v1.RangeCondition.at_least:type_name -> omma.v1.AttributeValue
-	11, // 17: omma.v1.RangeCondition.less_than:type_name -> omma.v1.AttributeValue
-	11, // 18: omma.v1.RangeCondition.at_most:type_name -> omma.v1.AttributeValue
-	11, // 19: omma.v1.Filter.ParametersEntry.value:type_name -> omma.v1.AttributeValue
-	1,  // 20: omma.v1.Filter.ListParametersEntry.value:type_name -> omma.v1.ValueList
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	3,  // 9: omma.v1.Filter.contains:type_name -> omma.v1.TextCondition
+	3,  // 10: omma.v1.Filter.begins_with:type_name -> omma.v1.TextCondition
+	10, // 11: omma.v1.Filter.parameters:type_name -> omma.v1.Filter.ParametersEntry
+	11, // 12: omma.v1.Filter.list_parameters:type_name -> omma.v1.Filter.ListParametersEntry
+	12, // 13: omma.v1.ValueList.values:type_name -> omma.v1.AttributeValue
+	0,  // 14: omma.v1.FilterList.filters:type_name -> omma.v1.Filter
+	12, // 15: omma.v1.EqualsCondition.value:type_name -> omma.v1.AttributeValue
+	12, // 16: omma.v1.InCondition.values:type_name -> omma.v1.AttributeValue
+	12, // 17: omma.v1.RangeCondition.greater_than:type_name -> omma.v1.AttributeValue
+	12, // 18: omma.v1.RangeCondition.at_least:type_name -> omma.v1.AttributeValue
+	12, // 19: omma.v1.RangeCondition.less_than:type_name -> omma.v1.AttributeValue
+	12, // 20: omma.v1.RangeCondition.at_most:type_name -> omma.v1.AttributeValue
+	12, // 21: omma.v1.Filter.ParametersEntry.value:type_name -> omma.v1.AttributeValue
+	1,  // 22: omma.v1.Filter.ListParametersEntry.value:type_name -> omma.v1.ValueList
+	23, // [23:23] is the sub-list for method output_type
+	23, // [23:23] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_filter_proto_init() }
@@ -895,8 +993,10 @@ func file_omma_v1_filter_proto_init() {
 		(*Filter_Text)(nil),
 		(*Filter_Within)(nil),
 		(*Filter_Ids)(nil),
+		(*Filter_Contains)(nil),
+		(*Filter_BeginsWith)(nil),
 	}
-	file_omma_v1_filter_proto_msgTypes[6].OneofWrappers = []any{
+	file_omma_v1_filter_proto_msgTypes[7].OneofWrappers = []any{
 		(*RangeCondition_GreaterThan)(nil),
 		(*RangeCondition_AtLeast)(nil),
 		(*RangeCondition_LessThan)(nil),
@@ -908,7 +1008,7 @@ func file_omma_v1_filter_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_filter_proto_rawDesc), len(file_omma_v1_filter_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

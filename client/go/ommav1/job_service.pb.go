@@ -161,6 +161,8 @@ const (
 	SkipReason_SKIP_REASON_NO_EMBEDDING SkipReason = 2
 	// The field cannot be computed from what is stored. For duplicates: its thumbnail and that of a candidate cannot be compared.
 	SkipReason_SKIP_REASON_UNUSABLE SkipReason = 3
+	// The field needs more than a thumbnail: put its picture again.
+	SkipReason_SKIP_REASON_NEEDS_PICTURE SkipReason = 4
 )
 
 // Enum value maps for SkipReason.
@@ -170,12 +172,14 @@ var (
 		1: "SKIP_REASON_NO_THUMBNAIL",
 		2: "SKIP_REASON_NO_EMBEDDING",
 		3: "SKIP_REASON_UNUSABLE",
+		4: "SKIP_REASON_NEEDS_PICTURE",
 	}
 	SkipReason_value = map[string]int32{
-		"SKIP_REASON_UNSPECIFIED":  0,
-		"SKIP_REASON_NO_THUMBNAIL": 1,
-		"SKIP_REASON_NO_EMBEDDING": 2,
-		"SKIP_REASON_UNUSABLE":     3,
+		"SKIP_REASON_UNSPECIFIED":   0,
+		"SKIP_REASON_NO_THUMBNAIL":  1,
+		"SKIP_REASON_NO_EMBEDDING":  2,
+		"SKIP_REASON_UNUSABLE":      3,
+		"SKIP_REASON_NEEDS_PICTURE": 4,
 	}
 )
 
@@ -1081,13 +1085,14 @@ const file_omma_v1_job_service_proto_rawDesc = "" +
 	"\x11JOB_STATE_WAITING\x10\x03\x12\x12\n" +
 	"\x0eJOB_STATE_DONE\x10\x04\x12\x17\n" +
 	"\x13JOB_STATE_CANCELLED\x10\x05\x12\x14\n" +
-	"\x10JOB_STATE_FAILED\x10\x06*\x7f\n" +
+	"\x10JOB_STATE_FAILED\x10\x06*\x9e\x01\n" +
 	"\n" +
 	"SkipReason\x12\x1b\n" +
 	"\x17SKIP_REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18SKIP_REASON_NO_THUMBNAIL\x10\x01\x12\x1c\n" +
 	"\x18SKIP_REASON_NO_EMBEDDING\x10\x02\x12\x18\n" +
-	"\x14SKIP_REASON_UNUSABLE\x10\x032\xad\x03\n" +
+	"\x14SKIP_REASON_UNUSABLE\x10\x03\x12\x1d\n" +
+	"\x19SKIP_REASON_NEEDS_PICTURE\x10\x042\xad\x03\n" +
 	"\n" +
 	"JobService\x12?\n" +
 	"\bListJobs\x12\x18.omma.v1.ListJobsRequest\x1a\x19.omma.v1.ListJobsResponse\x129\n" +

@@ -21,11 +21,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// A model that turns pictures, and perhaps words, into embeddings.
+// A model that turns pictures, and perhaps words, into embeddings; or one that reads the text in pictures.
 type Model struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
-	Name        string       `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// For a model that reads text, only an id that begins with "omma-text-".
 	VectorSpace *VectorSpace `protobuf:"bytes,2,opt,name=vector_space,json=vectorSpace,proto3" json:"vector_space,omitempty"`
 	// Ordered by path. Empty for a built-in model, and for the one that the shard nodes were started with.
 	Files         []*ModelFile `protobuf:"bytes,3,rep,name=files,proto3" json:"files,omitempty"`

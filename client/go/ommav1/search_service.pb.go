@@ -22,6 +22,62 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// How well a word fits that of a query; the best comes first.
+type TextFit int32
+
+const (
+	TextFit_TEXT_FIT_UNSPECIFIED TextFit = 0
+	// They differ at most in case and accents. Words in quotation marks only match so.
+	TextFit_TEXT_FIT_EXACT TextFit = 1
+	// It begins with the query's word, or is its singular.
+	TextFit_TEXT_FIT_PREFIX TextFit = 2
+	// One letter is missing, added or wrong, or two are swapped.
+	TextFit_TEXT_FIT_TYPO TextFit = 3
+)
+
+// Enum value maps for TextFit.
+var (
+	TextFit_name = map[int32]string{
+		0: "TEXT_FIT_UNSPECIFIED",
+		1: "TEXT_FIT_EXACT",
+		2: "TEXT_FIT_PREFIX",
+		3: "TEXT_FIT_TYPO",
+	}
+	TextFit_value = map[string]int32{
+		"TEXT_FIT_UNSPECIFIED": 0,
+		"TEXT_FIT_EXACT":       1,
+		"TEXT_FIT_PREFIX":      2,
+		"TEXT_FIT_TYPO":        3,
+	}
+)
+
+func (x TextFit) Enum() *TextFit {
+	p := new(TextFit)
+	*p = x
+	return p
+}
+
+func (x TextFit) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TextFit) Descriptor() protoreflect.EnumDescriptor {
+	return file_omma_v1_search_service_proto_enumTypes[0].Descriptor()
+}
+
+func (TextFit) Type() protoreflect.EnumType {
+	return &file_omma_v1_search_service_proto_enumTypes[0]
+}
+
+func (x TextFit) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TextFit.Descriptor instead.
+func (TextFit) EnumDescriptor() ([]byte, []int) {
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{0}
+}
+
 // What to search for.
 type Query struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -69,7 +125,10 @@ type Query struct {
 	WithoutRegions bool `protobuf:"varint,16,opt,name=without_regions,json=withoutRegions,proto3" json:"without_regions,omitempty"`
 	// How much hits should differ from each other: 0 to 1. With 0.5, that counts as much as their scores (maximal marginal
 	// relevance). They are chosen among four times as many, and are in the order of that choice. Absent: 0.
-	Diversity     *float32 `protobuf:"fixed32,17,opt,name=diversity,proto3,oneof" json:"diversity,omitempty"`
+	Diversity *float32 `protobuf:"fixed32,17,opt,name=diversity,proto3,oneof" json:"diversity,omitempty"`
+	// How much it counts that the texts of an image have the query's words: 0 to 100. See Hit.matches. With 0, only what the
+	// pictures show counts. Absent: 1.
+	TextWeight    *float32 `protobuf:"fixed32,18,opt,name=text_weight,json=textWeight,proto3,oneof" json:"text_weight,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -238,6 +297,13 @@ func (x *Query) GetDiversity() float32 {
 	return 0
 }
 
+func (x *Query) GetTextWeight() float32 {
+	if x != nil && x.TextWeight != nil {
+		return *x.TextWeight
+	}
+	return 0
+}
+
 type isQuery_Target interface {
 	isQuery_Target()
 }
@@ -258,8 +324,9 @@ type Query_ImageId struct {
 }
 
 type Query_Text struct {
-	// Words that describe the images, such as "a red bicycle": up to 1000 bytes. Fields whose models take no words
-	// are left out; FAILED_PRECONDITION if none is left. In a search, a date among them becomes a filter: see Reading.
+	// What the images show, what is written in them or what they are called, such as "a red bicycle" or "IMG_0417": up to 1000
+	// bytes. Fields whose models take no words are left out; FAILED_PRECONDITION if none is left, and no text of an image matches.
+	// In a search, a date among the words becomes a filter: see Reading.
 	Text string `protobuf:"bytes,7,opt,name=text,proto3,oneof"`
 }
 
@@ -635,7 +702,7 @@ type SearchResponse struct {
 	Hits     []*Hit         `protobuf:"bytes,1,rep,name=hits,proto3" json:"hits,omitempty"`
 	Coverage *Coverage      `protobuf:"bytes,2,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	Timings  *SearchTimings `protobuf:"bytes,3,opt,name=timings,proto3" json:"timings,omitempty"`
-	// Words of the query that the model does not know. They were ignored. If nothing else is left to search for, there are no hits.
+	// Words of the query that the model does not know, and that the texts of no hit match.
 	UnknownWords []string `protobuf:"bytes,4,rep,name=unknown_words,json=unknownWords,proto3" json:"unknown_words,omitempty"`
 	// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
 	UnknownAttributes []string `protobuf:"bytes,5,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
@@ -844,7 +911,7 @@ type Hit struct {
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Cosine similarity to the query: -1 to 1. What is a good score depends on the model and on the kind of query. Where several
 	// scores are fused, a region counts a little less than its cosine, and so does an image without the colours that the words
-	// name. If they name nothing but colours, it is 1.
+	// name. If they name nothing but colours, it is 1. Matches raise it, also above 1.
 	Score      float32                    `protobuf:"fixed32,2,opt,name=score,proto3" json:"score,omitempty"`
 	Attributes map[string]*AttributeValue `protobuf:"bytes,3,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The score on a scale that is the same for all models and queries: 0 to 1. Images that match have 0.5 or more, unrelated
@@ -865,7 +932,10 @@ type Hit struct {
 	// The plain cosine by each field that has scored the image, also by regions. Empty if the search has used only one field.
 	Scores map[string]float32 `protobuf:"bytes,10,rep,name=scores,proto3" json:"scores,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed32,2,opt,name=value"`
 	// See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search.
-	Thumbnail     []byte `protobuf:"bytes,11,opt,name=thumbnail,proto3" json:"thumbnail,omitempty"`
+	Thumbnail []byte `protobuf:"bytes,11,opt,name=thumbnail,proto3" json:"thumbnail,omitempty"`
+	// Where its texts have words of the query, if that has raised its score. A search looks at the id, at the attributes folder,
+	// title, caption, keywords and text, at those of Collection.text_attributes, and at fields of the kind TEXT.
+	Matches       []*TextMatch `protobuf:"bytes,12,rep,name=matches,proto3" json:"matches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -977,6 +1047,77 @@ func (x *Hit) GetThumbnail() []byte {
 	return nil
 }
 
+func (x *Hit) GetMatches() []*TextMatch {
+	if x != nil {
+		return x.Matches
+	}
+	return nil
+}
+
+// The words of a query in one text of an image.
+type TextMatch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the attribute or field; "id" for the image's id.
+	Attribute string `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
+	// As they are written there, each up to the next space or slash: at most 8.
+	Words []string `protobuf:"bytes,2,rep,name=words,proto3" json:"words,omitempty"`
+	// That of the word that fits least.
+	Fit           TextFit `protobuf:"varint,3,opt,name=fit,proto3,enum=omma.v1.TextFit" json:"fit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TextMatch) Reset() {
+	*x = TextMatch{}
+	mi := &file_omma_v1_search_service_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TextMatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TextMatch) ProtoMessage() {}
+
+func (x *TextMatch) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_search_service_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TextMatch.ProtoReflect.Descriptor instead.
+func (*TextMatch) Descriptor() ([]byte, []int) {
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *TextMatch) GetAttribute() string {
+	if x != nil {
+		return x.Attribute
+	}
+	return ""
+}
+
+func (x *TextMatch) GetWords() []string {
+	if x != nil {
+		return x.Words
+	}
+	return nil
+}
+
+func (x *TextMatch) GetFit() TextFit {
+	if x != nil {
+		return x.Fit
+	}
+	return TextFit_TEXT_FIT_UNSPECIFIED
+}
+
 // Duration of each step, measured by the coordinator.
 type SearchTimings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -998,7 +1139,7 @@ type SearchTimings struct {
 
 func (x *SearchTimings) Reset() {
 	*x = SearchTimings{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[8]
+	mi := &file_omma_v1_search_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1010,7 +1151,7 @@ func (x *SearchTimings) String() string {
 func (*SearchTimings) ProtoMessage() {}
 
 func (x *SearchTimings) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[8]
+	mi := &file_omma_v1_search_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1023,7 +1164,7 @@ func (x *SearchTimings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTimings.ProtoReflect.Descriptor instead.
 func (*SearchTimings) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SearchTimings) GetTotal() *durationpb.Duration {
@@ -1100,7 +1241,7 @@ type BatchSearchRequest struct {
 
 func (x *BatchSearchRequest) Reset() {
 	*x = BatchSearchRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[9]
+	mi := &file_omma_v1_search_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1112,7 +1253,7 @@ func (x *BatchSearchRequest) String() string {
 func (*BatchSearchRequest) ProtoMessage() {}
 
 func (x *BatchSearchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[9]
+	mi := &file_omma_v1_search_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1125,7 +1266,7 @@ func (x *BatchSearchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSearchRequest.ProtoReflect.Descriptor instead.
 func (*BatchSearchRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{9}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BatchSearchRequest) GetCollection() string {
@@ -1194,7 +1335,7 @@ type BatchSearchResponse struct {
 
 func (x *BatchSearchResponse) Reset() {
 	*x = BatchSearchResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[10]
+	mi := &file_omma_v1_search_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1347,7 @@ func (x *BatchSearchResponse) String() string {
 func (*BatchSearchResponse) ProtoMessage() {}
 
 func (x *BatchSearchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[10]
+	mi := &file_omma_v1_search_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1360,7 @@ func (x *BatchSearchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSearchResponse.ProtoReflect.Descriptor instead.
 func (*BatchSearchResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{10}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BatchSearchResponse) GetResults() []*BatchSearchResult {
@@ -1240,7 +1381,7 @@ type BatchSearchResult struct {
 
 func (x *BatchSearchResult) Reset() {
 	*x = BatchSearchResult{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[11]
+	mi := &file_omma_v1_search_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1393,7 @@ func (x *BatchSearchResult) String() string {
 func (*BatchSearchResult) ProtoMessage() {}
 
 func (x *BatchSearchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[11]
+	mi := &file_omma_v1_search_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1406,7 @@ func (x *BatchSearchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSearchResult.ProtoReflect.Descriptor instead.
 func (*BatchSearchResult) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{11}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BatchSearchResult) GetResponse() *SearchResponse {
@@ -1312,7 +1453,7 @@ type RecommendRequest struct {
 
 func (x *RecommendRequest) Reset() {
 	*x = RecommendRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[12]
+	mi := &file_omma_v1_search_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1324,7 +1465,7 @@ func (x *RecommendRequest) String() string {
 func (*RecommendRequest) ProtoMessage() {}
 
 func (x *RecommendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[12]
+	mi := &file_omma_v1_search_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1337,7 +1478,7 @@ func (x *RecommendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecommendRequest.ProtoReflect.Descriptor instead.
 func (*RecommendRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{12}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RecommendRequest) GetCollection() string {
@@ -1462,7 +1603,7 @@ type RecommendResponse struct {
 
 func (x *RecommendResponse) Reset() {
 	*x = RecommendResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[13]
+	mi := &file_omma_v1_search_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1615,7 @@ func (x *RecommendResponse) String() string {
 func (*RecommendResponse) ProtoMessage() {}
 
 func (x *RecommendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[13]
+	mi := &file_omma_v1_search_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1628,7 @@ func (x *RecommendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecommendResponse.ProtoReflect.Descriptor instead.
 func (*RecommendResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{13}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RecommendResponse) GetHits() []*Hit {
@@ -1559,7 +1700,7 @@ type EmbedRequest struct {
 
 func (x *EmbedRequest) Reset() {
 	*x = EmbedRequest{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[14]
+	mi := &file_omma_v1_search_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1571,7 +1712,7 @@ func (x *EmbedRequest) String() string {
 func (*EmbedRequest) ProtoMessage() {}
 
 func (x *EmbedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[14]
+	mi := &file_omma_v1_search_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1584,7 +1725,7 @@ func (x *EmbedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedRequest.ProtoReflect.Descriptor instead.
 func (*EmbedRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{14}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EmbedRequest) GetCollection() string {
@@ -1621,7 +1762,7 @@ type EmbedInput struct {
 
 func (x *EmbedInput) Reset() {
 	*x = EmbedInput{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[15]
+	mi := &file_omma_v1_search_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1633,7 +1774,7 @@ func (x *EmbedInput) String() string {
 func (*EmbedInput) ProtoMessage() {}
 
 func (x *EmbedInput) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[15]
+	mi := &file_omma_v1_search_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1646,7 +1787,7 @@ func (x *EmbedInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedInput.ProtoReflect.Descriptor instead.
 func (*EmbedInput) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{15}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EmbedInput) GetPicture() []byte {
@@ -1675,7 +1816,7 @@ type EmbedResponse struct {
 
 func (x *EmbedResponse) Reset() {
 	*x = EmbedResponse{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[16]
+	mi := &file_omma_v1_search_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1687,7 +1828,7 @@ func (x *EmbedResponse) String() string {
 func (*EmbedResponse) ProtoMessage() {}
 
 func (x *EmbedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[16]
+	mi := &file_omma_v1_search_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1700,7 +1841,7 @@ func (x *EmbedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedResponse.ProtoReflect.Descriptor instead.
 func (*EmbedResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{16}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EmbedResponse) GetResults() []*EmbedResult {
@@ -1730,7 +1871,7 @@ type EmbedResult struct {
 
 func (x *EmbedResult) Reset() {
 	*x = EmbedResult{}
-	mi := &file_omma_v1_search_service_proto_msgTypes[17]
+	mi := &file_omma_v1_search_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +1883,7 @@ func (x *EmbedResult) String() string {
 func (*EmbedResult) ProtoMessage() {}
 
 func (x *EmbedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_search_service_proto_msgTypes[17]
+	mi := &file_omma_v1_search_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +1896,7 @@ func (x *EmbedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbedResult.ProtoReflect.Descriptor instead.
 func (*EmbedResult) Descriptor() ([]byte, []int) {
-	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{17}
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EmbedResult) GetEmbedding() *Embedding {
@@ -1783,7 +1924,7 @@ var File_omma_v1_search_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xc1\x05\n" +
+	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xf7\x05\n" +
 	"\x05Query\x12\x1a\n" +
 	"\apicture\x18\x01 \x01(\fH\x00R\apicture\x122\n" +
 	"\tembedding\x18\x02 \x01(\v2\x12.omma.v1.EmbeddingH\x00R\tembedding\x12\x1b\n" +
@@ -1802,14 +1943,17 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x0einclude_hidden\x18\x0e \x01(\bR\rincludeHidden\x12&\n" +
 	"\x03box\x18\x0f \x01(\v2\x14.omma.v1.BoundingBoxR\x03box\x12'\n" +
 	"\x0fwithout_regions\x18\x10 \x01(\bR\x0ewithoutRegions\x12!\n" +
-	"\tdiversity\x18\x11 \x01(\x02H\x04R\tdiversity\x88\x01\x01B\b\n" +
+	"\tdiversity\x18\x11 \x01(\x02H\x04R\tdiversity\x88\x01\x01\x12$\n" +
+	"\vtext_weight\x18\x12 \x01(\x02H\x05R\n" +
+	"textWeight\x88\x01\x01B\b\n" +
 	"\x06targetB\f\n" +
 	"\n" +
 	"_min_scoreB\v\n" +
 	"\t_accuracyB\x10\n" +
 	"\x0e_min_relevanceB\f\n" +
 	"\n" +
-	"_diversity\"K\n" +
+	"_diversityB\x0e\n" +
+	"\f_text_weight\"K\n" +
 	"\rWeightedField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\x06weight\x18\x02 \x01(\x02H\x00R\x06weight\x88\x01\x01B\t\n" +
@@ -1859,7 +2003,7 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x04date\x18\x01 \x01(\tR\x04date\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x18\n" +
-	"\anegated\x18\x04 \x01(\tR\anegated\"\x87\x06\n" +
+	"\anegated\x18\x04 \x01(\tR\anegated\"\xb5\x06\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\x02R\x05score\x12<\n" +
@@ -1874,7 +2018,8 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\aseed_id\x18\b \x01(\tR\x06seedId\x120\n" +
 	"\x06scores\x18\n" +
 	" \x03(\v2\x18.omma.v1.Hit.ScoresEntryR\x06scores\x12\x1c\n" +
-	"\tthumbnail\x18\v \x01(\fR\tthumbnail\x1aV\n" +
+	"\tthumbnail\x18\v \x01(\fR\tthumbnail\x12,\n" +
+	"\amatches\x18\f \x03(\v2\x12.omma.v1.TextMatchR\amatches\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aZ\n" +
@@ -1888,7 +2033,11 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x02R\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_relevance\"\xb5\x03\n" +
+	"_relevance\"c\n" +
+	"\tTextMatch\x12\x1c\n" +
+	"\tattribute\x18\x01 \x01(\tR\tattribute\x12\x14\n" +
+	"\x05words\x18\x02 \x03(\tR\x05words\x12\"\n" +
+	"\x03fit\x18\x03 \x01(\x0e2\x10.omma.v1.TextFitR\x03fit\"\xb5\x03\n" +
 	"\rSearchTimings\x12/\n" +
 	"\x05total\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05total\x121\n" +
 	"\x06encode\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06encode\x121\n" +
@@ -1964,7 +2113,12 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\vEmbedResult\x120\n" +
 	"\tembedding\x18\x01 \x01(\v2\x12.omma.v1.EmbeddingR\tembedding\x12#\n" +
 	"\runknown_words\x18\x02 \x03(\tR\funknownWords\x12%\n" +
-	"\x05error\x18\x03 \x01(\v2\x0f.omma.v1.StatusR\x05error2\x90\x02\n" +
+	"\x05error\x18\x03 \x01(\v2\x0f.omma.v1.StatusR\x05error*_\n" +
+	"\aTextFit\x12\x18\n" +
+	"\x14TEXT_FIT_UNSPECIFIED\x10\x00\x12\x12\n" +
+	"\x0eTEXT_FIT_EXACT\x10\x01\x12\x13\n" +
+	"\x0fTEXT_FIT_PREFIX\x10\x02\x12\x11\n" +
+	"\rTEXT_FIT_TYPO\x10\x032\x90\x02\n" +
 	"\rSearchService\x129\n" +
 	"\x06Search\x12\x16.omma.v1.SearchRequest\x1a\x17.omma.v1.SearchResponse\x12H\n" +
 	"\vBatchSearch\x12\x1b.omma.v1.BatchSearchRequest\x1a\x1c.omma.v1.BatchSearchResponse\x12B\n" +
@@ -1983,103 +2137,108 @@ func file_omma_v1_search_service_proto_rawDescGZIP() []byte {
 	return file_omma_v1_search_service_proto_rawDescData
 }
 
-var file_omma_v1_search_service_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_omma_v1_search_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_omma_v1_search_service_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_omma_v1_search_service_proto_goTypes = []any{
-	(*Query)(nil),               // 0: omma.v1.Query
-	(*WeightedField)(nil),       // 1: omma.v1.WeightedField
-	(*Term)(nil),                // 2: omma.v1.Term
-	(*GroupBy)(nil),             // 3: omma.v1.GroupBy
-	(*SearchRequest)(nil),       // 4: omma.v1.SearchRequest
-	(*SearchResponse)(nil),      // 5: omma.v1.SearchResponse
-	(*Reading)(nil),             // 6: omma.v1.Reading
-	(*Hit)(nil),                 // 7: omma.v1.Hit
-	(*SearchTimings)(nil),       // 8: omma.v1.SearchTimings
-	(*BatchSearchRequest)(nil),  // 9: omma.v1.BatchSearchRequest
-	(*BatchSearchResponse)(nil), // 10: omma.v1.BatchSearchResponse
-	(*BatchSearchResult)(nil),   // 11: omma.v1.BatchSearchResult
-	(*RecommendRequest)(nil),    // 12: omma.v1.RecommendRequest
-	(*RecommendResponse)(nil),   // 13: omma.v1.RecommendResponse
-	(*EmbedRequest)(nil),        // 14: omma.v1.EmbedRequest
-	(*EmbedInput)(nil),          // 15: omma.v1.EmbedInput
-	(*EmbedResponse)(nil),       // 16: omma.v1.EmbedResponse
-	(*EmbedResult)(nil),         // 17: omma.v1.EmbedResult
-	nil,                         // 18: omma.v1.SearchResponse.MissingCountsEntry
-	nil,                         // 19: omma.v1.Hit.AttributesEntry
-	nil,                         // 20: omma.v1.Hit.FileAttributesEntry
-	nil,                         // 21: omma.v1.Hit.FieldsEntry
-	nil,                         // 22: omma.v1.Hit.ScoresEntry
-	nil,                         // 23: omma.v1.RecommendResponse.MissingCountsEntry
-	(*Embedding)(nil),           // 24: omma.v1.Embedding
-	(*Filter)(nil),              // 25: omma.v1.Filter
-	(*BoundingBox)(nil),         // 26: omma.v1.BoundingBox
-	(Consistency)(0),            // 27: omma.v1.Consistency
-	(*SessionToken)(nil),        // 28: omma.v1.SessionToken
-	(*Coverage)(nil),            // 29: omma.v1.Coverage
-	(*durationpb.Duration)(nil), // 30: google.protobuf.Duration
-	(*Status)(nil),              // 31: omma.v1.Status
-	(*AttributeValue)(nil),      // 32: omma.v1.AttributeValue
+	(TextFit)(0),                // 0: omma.v1.TextFit
+	(*Query)(nil),               // 1: omma.v1.Query
+	(*WeightedField)(nil),       // 2: omma.v1.WeightedField
+	(*Term)(nil),                // 3: omma.v1.Term
+	(*GroupBy)(nil),             // 4: omma.v1.GroupBy
+	(*SearchRequest)(nil),       // 5: omma.v1.SearchRequest
+	(*SearchResponse)(nil),      // 6: omma.v1.SearchResponse
+	(*Reading)(nil),             // 7: omma.v1.Reading
+	(*Hit)(nil),                 // 8: omma.v1.Hit
+	(*TextMatch)(nil),           // 9: omma.v1.TextMatch
+	(*SearchTimings)(nil),       // 10: omma.v1.SearchTimings
+	(*BatchSearchRequest)(nil),  // 11: omma.v1.BatchSearchRequest
+	(*BatchSearchResponse)(nil), // 12: omma.v1.BatchSearchResponse
+	(*BatchSearchResult)(nil),   // 13: omma.v1.BatchSearchResult
+	(*RecommendRequest)(nil),    // 14: omma.v1.RecommendRequest
+	(*RecommendResponse)(nil),   // 15: omma.v1.RecommendResponse
+	(*EmbedRequest)(nil),        // 16: omma.v1.EmbedRequest
+	(*EmbedInput)(nil),          // 17: omma.v1.EmbedInput
+	(*EmbedResponse)(nil),       // 18: omma.v1.EmbedResponse
+	(*EmbedResult)(nil),         // 19: omma.v1.EmbedResult
+	nil,                         // 20: omma.v1.SearchResponse.MissingCountsEntry
+	nil,                         // 21: omma.v1.Hit.AttributesEntry
+	nil,                         // 22: omma.v1.Hit.FileAttributesEntry
+	nil,                         // 23: omma.v1.Hit.FieldsEntry
+	nil,                         // 24: omma.v1.Hit.ScoresEntry
+	nil,                         // 25: omma.v1.RecommendResponse.MissingCountsEntry
+	(*Embedding)(nil),           // 26: omma.v1.Embedding
+	(*Filter)(nil),              // 27: omma.v1.Filter
+	(*BoundingBox)(nil),         // 28: omma.v1.BoundingBox
+	(Consistency)(0),            // 29: omma.v1.Consistency
+	(*SessionToken)(nil),        // 30: omma.v1.SessionToken
+	(*Coverage)(nil),            // 31: omma.v1.Coverage
+	(*durationpb.Duration)(nil), // 32: google.protobuf.Duration
+	(*Status)(nil),              // 33: omma.v1.Status
+	(*AttributeValue)(nil),      // 34: omma.v1.AttributeValue
 }
 var file_omma_v1_search_service_proto_depIdxs = []int32{
-	24, // 0: omma.v1.Query.embedding:type_name -> omma.v1.Embedding
-	2,  // 1: omma.v1.Query.terms:type_name -> omma.v1.Term
-	25, // 2: omma.v1.Query.filter:type_name -> omma.v1.Filter
-	3,  // 3: omma.v1.Query.group_by:type_name -> omma.v1.GroupBy
-	1,  // 4: omma.v1.Query.fields:type_name -> omma.v1.WeightedField
-	26, // 5: omma.v1.Query.box:type_name -> omma.v1.BoundingBox
-	24, // 6: omma.v1.Term.embedding:type_name -> omma.v1.Embedding
-	26, // 7: omma.v1.Term.box:type_name -> omma.v1.BoundingBox
-	0,  // 8: omma.v1.SearchRequest.query:type_name -> omma.v1.Query
-	27, // 9: omma.v1.SearchRequest.consistency:type_name -> omma.v1.Consistency
-	28, // 10: omma.v1.SearchRequest.session_tokens:type_name -> omma.v1.SessionToken
-	7,  // 11: omma.v1.SearchResponse.hits:type_name -> omma.v1.Hit
-	29, // 12: omma.v1.SearchResponse.coverage:type_name -> omma.v1.Coverage
-	8,  // 13: omma.v1.SearchResponse.timings:type_name -> omma.v1.SearchTimings
-	18, // 14: omma.v1.SearchResponse.missing_counts:type_name -> omma.v1.SearchResponse.MissingCountsEntry
-	6,  // 15: omma.v1.SearchResponse.reading:type_name -> omma.v1.Reading
-	19, // 16: omma.v1.Hit.attributes:type_name -> omma.v1.Hit.AttributesEntry
-	20, // 17: omma.v1.Hit.file_attributes:type_name -> omma.v1.Hit.FileAttributesEntry
-	21, // 18: omma.v1.Hit.fields:type_name -> omma.v1.Hit.FieldsEntry
-	26, // 19: omma.v1.Hit.box:type_name -> omma.v1.BoundingBox
-	22, // 20: omma.v1.Hit.scores:type_name -> omma.v1.Hit.ScoresEntry
-	30, // 21: omma.v1.SearchTimings.total:type_name -> google.protobuf.Duration
-	30, // 22: omma.v1.SearchTimings.encode:type_name -> google.protobuf.Duration
-	30, // 23: omma.v1.SearchTimings.decode:type_name -> google.protobuf.Duration
-	30, // 24: omma.v1.SearchTimings.encode_queue:type_name -> google.protobuf.Duration
-	30, // 25: omma.v1.SearchTimings.inference:type_name -> google.protobuf.Duration
-	30, // 26: omma.v1.SearchTimings.fan_out:type_name -> google.protobuf.Duration
-	30, // 27: omma.v1.SearchTimings.merge:type_name -> google.protobuf.Duration
-	30, // 28: omma.v1.SearchTimings.rerank:type_name -> google.protobuf.Duration
-	0,  // 29: omma.v1.BatchSearchRequest.queries:type_name -> omma.v1.Query
-	27, // 30: omma.v1.BatchSearchRequest.consistency:type_name -> omma.v1.Consistency
-	28, // 31: omma.v1.BatchSearchRequest.session_tokens:type_name -> omma.v1.SessionToken
-	11, // 32: omma.v1.BatchSearchResponse.results:type_name -> omma.v1.BatchSearchResult
-	5,  // 33: omma.v1.BatchSearchResult.response:type_name -> omma.v1.SearchResponse
-	31, // 34: omma.v1.BatchSearchResult.error:type_name -> omma.v1.Status
-	25, // 35: omma.v1.RecommendRequest.filter:type_name -> omma.v1.Filter
-	27, // 36: omma.v1.RecommendRequest.consistency:type_name -> omma.v1.Consistency
-	28, // 37: omma.v1.RecommendRequest.session_tokens:type_name -> omma.v1.SessionToken
-	7,  // 38: omma.v1.RecommendResponse.hits:type_name -> omma.v1.Hit
-	23, // 39: omma.v1.RecommendResponse.missing_counts:type_name -> omma.v1.RecommendResponse.MissingCountsEntry
-	15, // 40: omma.v1.EmbedRequest.inputs:type_name -> omma.v1.EmbedInput
-	17, // 41: omma.v1.EmbedResponse.results:type_name -> omma.v1.EmbedResult
-	24, // 42: omma.v1.EmbedResult.embedding:type_name -> omma.v1.Embedding
-	31, // 43: omma.v1.EmbedResult.error:type_name -> omma.v1.Status
-	32, // 44: omma.v1.Hit.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	32, // 45: omma.v1.Hit.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	32, // 46: omma.v1.Hit.FieldsEntry.value:type_name -> omma.v1.AttributeValue
-	4,  // 47: omma.v1.SearchService.Search:input_type -> omma.v1.SearchRequest
-	9,  // 48: omma.v1.SearchService.BatchSearch:input_type -> omma.v1.BatchSearchRequest
-	12, // 49: omma.v1.SearchService.Recommend:input_type -> omma.v1.RecommendRequest
-	14, // 50: omma.v1.SearchService.Embed:input_type -> omma.v1.EmbedRequest
-	5,  // 51: omma.v1.SearchService.Search:output_type -> omma.v1.SearchResponse
-	10, // 52: omma.v1.SearchService.BatchSearch:output_type -> omma.v1.BatchSearchResponse
-	13, // 53: omma.v1.SearchService.Recommend:output_type -> omma.v1.RecommendResponse
-	16, // 54: omma.v1.SearchService.Embed:output_type -> omma.v1.EmbedResponse
-	51, // [51:55] is the sub-list for method output_type
-	47, // [47:51] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	26, // 0: omma.v1.Query.embedding:type_name -> omma.v1.Embedding
+	3,  // 1: omma.v1.Query.terms:type_name -> omma.v1.Term
+	27, // 2: omma.v1.Query.filter:type_name -> omma.v1.Filter
+	4,  // 3: omma.v1.Query.group_by:type_name -> omma.v1.GroupBy
+	2,  // 4: omma.v1.Query.fields:type_name -> omma.v1.WeightedField
+	28, // 5: omma.v1.Query.box:type_name -> omma.v1.BoundingBox
+	26, // 6: omma.v1.Term.embedding:type_name -> omma.v1.Embedding
+	28, // 7: omma.v1.Term.box:type_name -> omma.v1.BoundingBox
+	1,  // 8: omma.v1.SearchRequest.query:type_name -> omma.v1.Query
+	29, // 9: omma.v1.SearchRequest.consistency:type_name -> omma.v1.Consistency
+	30, // 10: omma.v1.SearchRequest.session_tokens:type_name -> omma.v1.SessionToken
+	8,  // 11: omma.v1.SearchResponse.hits:type_name -> omma.v1.Hit
+	31, // 12: omma.v1.SearchResponse.coverage:type_name -> omma.v1.Coverage
+	10, // 13: omma.v1.SearchResponse.timings:type_name -> omma.v1.SearchTimings
+	20, // 14: omma.v1.SearchResponse.missing_counts:type_name -> omma.v1.SearchResponse.MissingCountsEntry
+	7,  // 15: omma.v1.SearchResponse.reading:type_name -> omma.v1.Reading
+	21, // 16: omma.v1.Hit.attributes:type_name -> omma.v1.Hit.AttributesEntry
+	22, // 17: omma.v1.Hit.file_attributes:type_name -> omma.v1.Hit.FileAttributesEntry
+	23, // 18: omma.v1.Hit.fields:type_name -> omma.v1.Hit.FieldsEntry
+	28, // 19: omma.v1.Hit.box:type_name -> omma.v1.BoundingBox
+	24, // 20: omma.v1.Hit.scores:type_name -> omma.v1.Hit.ScoresEntry
+	9,  // 21: omma.v1.Hit.matches:type_name -> omma.v1.TextMatch
+	0,  // 22: omma.v1.TextMatch.fit:type_name -> omma.v1.TextFit
+	32, // 23: omma.v1.SearchTimings.total:type_name -> google.protobuf.Duration
+	32, // 24: omma.v1.SearchTimings.encode:type_name -> google.protobuf.Duration
+	32, // 25: omma.v1.SearchTimings.decode:type_name -> google.protobuf.Duration
+	32, // 26: omma.v1.SearchTimings.encode_queue:type_name -> google.protobuf.Duration
+	32, // 27: omma.v1.SearchTimings.inference:type_name -> google.protobuf.Duration
+	32, // 28: omma.v1.SearchTimings.fan_out:type_name -> google.protobuf.Duration
+	32, // 29: omma.v1.SearchTimings.merge:type_name -> google.protobuf.Duration
+	32, // 30: omma.v1.SearchTimings.rerank:type_name -> google.protobuf.Duration
+	1,  // 31: omma.v1.BatchSearchRequest.queries:type_name -> omma.v1.Query
+	29, // 32: omma.v1.BatchSearchRequest.consistency:type_name -> omma.v1.Consistency
+	30, // 33: omma.v1.BatchSearchRequest.session_tokens:type_name -> omma.v1.SessionToken
+	13, // 34: omma.v1.BatchSearchResponse.results:type_name -> omma.v1.BatchSearchResult
+	6,  // 35: omma.v1.BatchSearchResult.response:type_name -> omma.v1.SearchResponse
+	33, // 36: omma.v1.BatchSearchResult.error:type_name -> omma.v1.Status
+	27, // 37: omma.v1.RecommendRequest.filter:type_name -> omma.v1.Filter
+	29, // 38: omma.v1.RecommendRequest.consistency:type_name -> omma.v1.Consistency
+	30, // 39: omma.v1.RecommendRequest.session_tokens:type_name -> omma.v1.SessionToken
+	8,  // 40: omma.v1.RecommendResponse.hits:type_name -> omma.v1.Hit
+	25, // 41: omma.v1.RecommendResponse.missing_counts:type_name -> omma.v1.RecommendResponse.MissingCountsEntry
+	17, // 42: omma.v1.EmbedRequest.inputs:type_name -> omma.v1.EmbedInput
+	19, // 43: omma.v1.EmbedResponse.results:type_name -> omma.v1.EmbedResult
+	26, // 44: omma.v1.EmbedResult.embedding:type_name -> omma.v1.Embedding
+	33, // 45: omma.v1.EmbedResult.error:type_name -> omma.v1.Status
+	34, // 46: omma.v1.Hit.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	34, // 47: omma.v1.Hit.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	34, // 48: omma.v1.Hit.FieldsEntry.value:type_name -> omma.v1.AttributeValue
+	5,  // 49: omma.v1.SearchService.Search:input_type -> omma.v1.SearchRequest
+	11, // 50: omma.v1.SearchService.BatchSearch:input_type -> omma.v1.BatchSearchRequest
+	14, // 51: omma.v1.SearchService.Recommend:input_type -> omma.v1.RecommendRequest
+	16, // 52: omma.v1.SearchService.Embed:input_type -> omma.v1.EmbedRequest
+	6,  // 53: omma.v1.SearchService.Search:output_type -> omma.v1.SearchResponse
+	12, // 54: omma.v1.SearchService.BatchSearch:output_type -> omma.v1.BatchSearchResponse
+	15, // 55: omma.v1.SearchService.Recommend:output_type -> omma.v1.RecommendResponse
+	18, // 56: omma.v1.SearchService.Embed:output_type -> omma.v1.EmbedResponse
+	53, // [53:57] is the sub-list for method output_type
+	49, // [49:53] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_search_service_proto_init() }
@@ -2103,19 +2262,20 @@ func file_omma_v1_search_service_proto_init() {
 		(*Term_Text)(nil),
 	}
 	file_omma_v1_search_service_proto_msgTypes[7].OneofWrappers = []any{}
-	file_omma_v1_search_service_proto_msgTypes[12].OneofWrappers = []any{}
+	file_omma_v1_search_service_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_search_service_proto_rawDesc), len(file_omma_v1_search_service_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   24,
+			NumEnums:      1,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_omma_v1_search_service_proto_goTypes,
 		DependencyIndexes: file_omma_v1_search_service_proto_depIdxs,
+		EnumInfos:         file_omma_v1_search_service_proto_enumTypes,
 		MessageInfos:      file_omma_v1_search_service_proto_msgTypes,
 	}.Build()
 	File_omma_v1_search_service_proto = out.File

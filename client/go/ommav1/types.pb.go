@@ -406,18 +406,21 @@ type Image struct {
 	CreateTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
 	// Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match.
 	Etag string `protobuf:"bytes,7,opt,name=etag,proto3" json:"etag,omitempty"`
-	// The values of its fields of the kinds NUMBER and KEYWORDS, by their names. Its colours are among them, as omma.colours.
+	// The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names. Its colours are among them, as omma.colours.
 	Fields map[string]*AttributeValue `protobuf:"bytes,8,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The image lacks a field that is computed from its picture, and has no thumbnail to compute it from: put its picture again.
+	// The image lacks a field that is computed from its picture, and that needs more than its thumbnail, if it has one: put its
+	// picture again.
 	NeedsPicture bool `protobuf:"varint,9,opt,name=needs_picture,json=needsPicture,proto3" json:"needs_picture,omitempty"`
 	// What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
-	// quality, traits, title, caption, keywords, rating, has_place, page and pages; of DICOM modality, body_part and series;
-	// place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if the sender has
-	// named them. Filters, counts and orders use each one that attributes does not have.
+	// quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG text; of DICOM modality, body_part
+	// and series; place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if
+	// the sender has named them. Filters, counts and orders use each one that attributes does not have.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,10,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// What the image passes on if it is renamed, for NewImage.carry_over. Opaque. Only returned on request, and empty if there
 	// is nothing.
-	CarryOver     []byte `protobuf:"bytes,11,opt,name=carry_over,json=carryOver,proto3" json:"carry_over,omitempty"`
+	CarryOver []byte `protobuf:"bytes,11,opt,name=carry_over,json=carryOver,proto3" json:"carry_over,omitempty"`
+	// The lines of its fields of the kind TEXT, in the order of reading.
+	Lines         []*TextLine `protobuf:"bytes,12,rep,name=lines,proto3" json:"lines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -529,6 +532,66 @@ func (x *Image) GetCarryOver() []byte {
 	return nil
 }
 
+func (x *Image) GetLines() []*TextLine {
+	if x != nil {
+		return x.Lines
+	}
+	return nil
+}
+
+// A line of text in a picture.
+type TextLine struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Text          string                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	Box           *BoundingBox           `protobuf:"bytes,2,opt,name=box,proto3" json:"box,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TextLine) Reset() {
+	*x = TextLine{}
+	mi := &file_omma_v1_types_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TextLine) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TextLine) ProtoMessage() {}
+
+func (x *TextLine) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_types_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TextLine.ProtoReflect.Descriptor instead.
+func (*TextLine) Descriptor() ([]byte, []int) {
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *TextLine) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *TextLine) GetBox() *BoundingBox {
+	if x != nil {
+		return x.Box
+	}
+	return nil
+}
+
 // Tells a later read which writes it must see. Writes return it, and reads with CONSISTENCY_SESSION send it. Opaque: to
 // combine several writes, send all their tokens.
 type SessionToken struct {
@@ -540,7 +603,7 @@ type SessionToken struct {
 
 func (x *SessionToken) Reset() {
 	*x = SessionToken{}
-	mi := &file_omma_v1_types_proto_msgTypes[5]
+	mi := &file_omma_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -552,7 +615,7 @@ func (x *SessionToken) String() string {
 func (*SessionToken) ProtoMessage() {}
 
 func (x *SessionToken) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[5]
+	mi := &file_omma_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -565,7 +628,7 @@ func (x *SessionToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionToken.ProtoReflect.Descriptor instead.
 func (*SessionToken) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SessionToken) GetValue() []byte {
@@ -591,7 +654,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_omma_v1_types_proto_msgTypes[6]
+	mi := &file_omma_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +666,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[6]
+	mi := &file_omma_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +679,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Status) GetCode() int32 {
@@ -655,7 +718,7 @@ type Coverage struct {
 
 func (x *Coverage) Reset() {
 	*x = Coverage{}
-	mi := &file_omma_v1_types_proto_msgTypes[7]
+	mi := &file_omma_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -667,7 +730,7 @@ func (x *Coverage) String() string {
 func (*Coverage) ProtoMessage() {}
 
 func (x *Coverage) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[7]
+	mi := &file_omma_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -680,7 +743,7 @@ func (x *Coverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
 func (*Coverage) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Coverage) GetGroupsAsked() uint32 {
@@ -717,7 +780,7 @@ type GroupFailure struct {
 
 func (x *GroupFailure) Reset() {
 	*x = GroupFailure{}
-	mi := &file_omma_v1_types_proto_msgTypes[8]
+	mi := &file_omma_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -729,7 +792,7 @@ func (x *GroupFailure) String() string {
 func (*GroupFailure) ProtoMessage() {}
 
 func (x *GroupFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_types_proto_msgTypes[8]
+	mi := &file_omma_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -742,7 +805,7 @@ func (x *GroupFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupFailure.ProtoReflect.Descriptor instead.
 func (*GroupFailure) Descriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GroupFailure) GetGroupId() uint32 {
@@ -790,7 +853,7 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\x04kind\"$\n" +
 	"\n" +
 	"StringList\x12\x16\n" +
-	"\x06values\x18\x01 \x03(\tR\x06values\"\xcd\x06\n" +
+	"\x06values\x18\x01 \x03(\tR\x06values\"\xf6\x06\n" +
 	"\x05Image\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12>\n" +
 	"\n" +
@@ -809,7 +872,8 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\x0ffile_attributes\x18\n" +
 	" \x03(\v2\".omma.v1.Image.FileAttributesEntryR\x0efileAttributes\x12\x1d\n" +
 	"\n" +
-	"carry_over\x18\v \x01(\fR\tcarryOver\x1aV\n" +
+	"carry_over\x18\v \x01(\fR\tcarryOver\x12'\n" +
+	"\x05lines\x18\f \x03(\v2\x11.omma.v1.TextLineR\x05lines\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aQ\n" +
@@ -821,7 +885,10 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aZ\n" +
 	"\x13FileAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
-	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"$\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"F\n" +
+	"\bTextLine\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\x12&\n" +
+	"\x03box\x18\x02 \x01(\v2\x14.omma.v1.BoundingBoxR\x03box\"$\n" +
 	"\fSessionToken\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\"f\n" +
 	"\x06Status\x12\x12\n" +
@@ -855,7 +922,7 @@ func file_omma_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_omma_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_omma_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_omma_v1_types_proto_goTypes = []any{
 	(Consistency)(0),              // 0: omma.v1.Consistency
 	(*Embedding)(nil),             // 1: omma.v1.Embedding
@@ -863,36 +930,39 @@ var file_omma_v1_types_proto_goTypes = []any{
 	(*AttributeValue)(nil),        // 3: omma.v1.AttributeValue
 	(*StringList)(nil),            // 4: omma.v1.StringList
 	(*Image)(nil),                 // 5: omma.v1.Image
-	(*SessionToken)(nil),          // 6: omma.v1.SessionToken
-	(*Status)(nil),                // 7: omma.v1.Status
-	(*Coverage)(nil),              // 8: omma.v1.Coverage
-	(*GroupFailure)(nil),          // 9: omma.v1.GroupFailure
-	nil,                           // 10: omma.v1.Image.AttributesEntry
-	nil,                           // 11: omma.v1.Image.EmbeddingsEntry
-	nil,                           // 12: omma.v1.Image.FieldsEntry
-	nil,                           // 13: omma.v1.Image.FileAttributesEntry
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
-	(*anypb.Any)(nil),             // 15: google.protobuf.Any
+	(*TextLine)(nil),              // 6: omma.v1.TextLine
+	(*SessionToken)(nil),          // 7: omma.v1.SessionToken
+	(*Status)(nil),                // 8: omma.v1.Status
+	(*Coverage)(nil),              // 9: omma.v1.Coverage
+	(*GroupFailure)(nil),          // 10: omma.v1.GroupFailure
+	nil,                           // 11: omma.v1.Image.AttributesEntry
+	nil,                           // 12: omma.v1.Image.EmbeddingsEntry
+	nil,                           // 13: omma.v1.Image.FieldsEntry
+	nil,                           // 14: omma.v1.Image.FileAttributesEntry
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(*anypb.Any)(nil),             // 16: google.protobuf.Any
 }
 var file_omma_v1_types_proto_depIdxs = []int32{
-	14, // 0: omma.v1.AttributeValue.timestamp_value:type_name -> google.protobuf.Timestamp
+	15, // 0: omma.v1.AttributeValue.timestamp_value:type_name -> google.protobuf.Timestamp
 	4,  // 1: omma.v1.AttributeValue.string_list_value:type_name -> omma.v1.StringList
-	10, // 2: omma.v1.Image.attributes:type_name -> omma.v1.Image.AttributesEntry
-	11, // 3: omma.v1.Image.embeddings:type_name -> omma.v1.Image.EmbeddingsEntry
-	14, // 4: omma.v1.Image.create_time:type_name -> google.protobuf.Timestamp
-	12, // 5: omma.v1.Image.fields:type_name -> omma.v1.Image.FieldsEntry
-	13, // 6: omma.v1.Image.file_attributes:type_name -> omma.v1.Image.FileAttributesEntry
-	15, // 7: omma.v1.Status.details:type_name -> google.protobuf.Any
-	9,  // 8: omma.v1.Coverage.failures:type_name -> omma.v1.GroupFailure
-	3,  // 9: omma.v1.Image.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	1,  // 10: omma.v1.Image.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
-	3,  // 11: omma.v1.Image.FieldsEntry.value:type_name -> omma.v1.AttributeValue
-	3,  // 12: omma.v1.Image.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	11, // 2: omma.v1.Image.attributes:type_name -> omma.v1.Image.AttributesEntry
+	12, // 3: omma.v1.Image.embeddings:type_name -> omma.v1.Image.EmbeddingsEntry
+	15, // 4: omma.v1.Image.create_time:type_name -> google.protobuf.Timestamp
+	13, // 5: omma.v1.Image.fields:type_name -> omma.v1.Image.FieldsEntry
+	14, // 6: omma.v1.Image.file_attributes:type_name -> omma.v1.Image.FileAttributesEntry
+	6,  // 7: omma.v1.Image.lines:type_name -> omma.v1.TextLine
+	2,  // 8: omma.v1.TextLine.box:type_name -> omma.v1.BoundingBox
+	16, // 9: omma.v1.Status.details:type_name -> google.protobuf.Any
+	10, // 10: omma.v1.Coverage.failures:type_name -> omma.v1.GroupFailure
+	3,  // 11: omma.v1.Image.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	1,  // 12: omma.v1.Image.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
+	3,  // 13: omma.v1.Image.FieldsEntry.value:type_name -> omma.v1.AttributeValue
+	3,  // 14: omma.v1.Image.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_types_proto_init() }
@@ -914,7 +984,7 @@ func file_omma_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_types_proto_rawDesc), len(file_omma_v1_types_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -11,11 +11,11 @@ from pathlib import Path
 # Extensions of the formats that Omma decodes, including raw formats of cameras.
 _SUPPORTED = frozenset(
     (
-        "jpg jpeg jpe jfif png gif webp bmp tif tiff heic heif hif avif avifs jxl dcm dicom 3fr arw bay cr2 cr3 crw "
-        "dcr dcs dng erf fff gpr iiq k25 kdc mef mos mrw nef nrw orf pef ptx raf rw2 rwl sr2 srf srw x3f"
+        "jpg jpeg jpe jfif png gif webp bmp tif tiff heic heif hif avif avifs jxl dcm dicom pdf svg 3fr arw bay cr2 "
+        "cr3 crw dcr dcs dng erf fff gpr iiq k25 kdc mef mos mrw nef nrw orf pef ptx raf rw2 rwl sr2 srf srw x3f"
     ).split()
 )
-UNSUPPORTED = frozenset("jp2 j2k jpf jpx psd psb xcf svg svgz tga exr ico".split())
+UNSUPPORTED = frozenset("jp2 j2k jpf jpx psd psb xcf svgz tga exr ico".split())
 # Folders of NAS, sync and system programs, in lower case.
 _SERVICE_FOLDERS = (
     "@eadir|@recycle|@recently-snapshot|@tmp|#recycle|#snapshot|$recycle.bin|recycler|lost+found|system volume information|"

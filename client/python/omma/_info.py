@@ -25,7 +25,7 @@ class Field:
 
     name: str
     kind: str
-    """`vector`; `multi_vector` for regions; or `number` or `keywords`, which filters know by the field's name."""
+    """`vector`; `multi_vector` for regions; or `number`, `keywords` or `text`, which filters know by the field's name."""
     source: str
     """Who computes it: `model`, `regions`, `projection`, or another source of the cluster. `supplied`: you do."""
     model: str
@@ -81,6 +81,8 @@ class CollectionInfo:
     """The precision of the embeddings in the search index; None for the server's default."""
     tenant: str = ""
     """Who is charged with the collection. Empty if it was created without credentials."""
+    text_attributes: tuple[str, ...] = ()
+    """Further attributes in which searches look for their words."""
     memory_bytes: int | None = field(default=None, compare=False)
     """Approximate memory of its indexes, ids and attributes, for one replica of each shard group; None where `images` is."""
 
@@ -102,6 +104,7 @@ class CollectionInfo:
             expiry_attribute=c.expiry_attribute,
             quantization=next((name for name, number in QUANTIZATIONS.items() if number == c.quantization), None),
             tenant=c.tenant,
+            text_attributes=tuple(c.text_attributes),
             memory_bytes=c.memory_bytes if c.HasField("memory_bytes") else None,
         )
 

@@ -20,6 +20,7 @@ RECOMMENDED = {
     "clip-b32": "laion/CLIP-ViT-B-32-laion2B-s34B-b79K",
     "dinov2-small": "facebook/dinov2-small",
 }
+_OCR = "PaddlePaddle/ocr"
 PART_BYTES = 4 << 20
 _MAX_FILES = 64
 # The names of the files that Omma reads. No others leave this machine.
@@ -57,7 +58,9 @@ def _hub_repository(folder: Path) -> Path | None:
 
 def fetched_folder(model: str | os.PathLike[str]) -> Path:
     """Returns the folder into which `omma model get` has fetched a model. Raises NotFoundError if it has not."""
-    repository = RECOMMENDED.get(str(model), str(model))
+    if model == "ocr" and _reader_files(_cache() / "models" / _OCR):
+        return _cache() / "models" / _OCR
+    repository = {**RECOMMENDED, "ocr": _OCR}.get(str(model), str(model))
     advice = f"pass a model's folder, OWNER/NAME on the hub, or one of {', '.join([*RECOMMENDED, *BUILT_IN])}"
     if isinstance(model, str) and _REPOSITORY.fullmatch(repository):
         folder = _cache() / "models" / repository
@@ -83,6 +86,7 @@ def describe(folder: Path) -> list[pb.ModelFile]:
         paths += [Path(within, name) for name in names if _NEEDED.fullmatch(name) and Path(within, name).is_file()]
         if len(paths) > _MAX_FILES:
             raise invalid_argument(f"{folder} has more than {_MAX_FILES} files; pass a folder that has only the model")
+    paths = _reader_files(folder) or paths
     if not any(path.suffix in (".onnx", ".safetensors") for path in paths):
         raise invalid_argument(f"{folder} is no model: it has neither model.safetensors nor an ONNX export")
     # With links, a stranger's folder could send any file of this machine.
@@ -94,6 +98,16 @@ def describe(folder: Path) -> list[pb.ModelFile]:
             raise invalid_argument(f"{path} is a link to {path.resolve()}, outside the model's folder", advice=advice)
     _check_intact(folder, paths)
     return sorted((_describe_file(folder, path.relative_to(folder).as_posix()) for path in paths), key=lambda f: f.path)
+
+
+def _reader_files(folder: Path) -> list[Path]:
+    """Returns the files of a model that reads text: a graph with `det` in its path, one with `rec`, and its settings."""
+    graphs = [*folder.glob("*.onnx"), *folder.glob("*/*.onnx")]
+    words = {path: re.split(r"[\W\d_]+", str(path.relative_to(folder))) for path in graphs}
+    match [[path for path in graphs if word in words[path]] for word in ("det", "rec")]:
+        case [[detector], [recogniser]]:
+            return [path for path in (detector, recogniser, recogniser.with_suffix(".yml")) if path.is_file()]
+    return []
 
 
 def _check_intact(folder: Path, paths: list[Path]) -> None:

@@ -72,6 +72,7 @@ class Query(TypedDict, total=False):
     diversity: float
     include_hidden: bool
     without_regions: bool
+    text_weight: float
     accuracy: float
 
 
@@ -101,6 +102,7 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
         diversity=options.get("diversity"),
         include_hidden=bool(options.get("include_hidden")),
         without_regions=bool(options.get("without_regions")),
+        text_weight=options.get("text_weight"),
         accuracy=options.get("accuracy"),
         fields=_to_fields(options.get("fields", ())),
     )

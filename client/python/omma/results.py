@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import html
-import warnings
 from array import array
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -14,6 +13,7 @@ from typing import TYPE_CHECKING, Any, SupportsIndex, TypeVar, overload
 
 from omma._boxes import Box, box_of
 from omma._evaluation import Evaluation
+from omma._facets import Facet
 from omma._info import CollectionInfo, Field, Job, Node, Quantization, Status
 from omma._learned import Event, Learned, Method, Quality, Subscription
 from omma._matrices import Classification, Embeddings
@@ -21,7 +21,8 @@ from omma._proto import api_pb2 as pb
 from omma._relations import Duplicate, DuplicateCount, DuplicateGroup, DuplicateImage, DuplicateKind, Relation
 from omma._reports import Effect, Failure, PutResult, Report
 from omma._tables import to_frame
-from omma._values import Value, attributes_from_proto, from_proto, to_datetime
+from omma._texts import TextLine, TextMatch
+from omma._values import Value, attributes_from_proto, to_datetime
 from omma.errors import invalid_argument
 
 if TYPE_CHECKING:
@@ -65,6 +66,8 @@ __all__ = [
     "Report",
     "Status",
     "Subscription",
+    "TextLine",
+    "TextMatch",
     "_Displayed",  # The reference links to it.
 ]
 
@@ -111,6 +114,8 @@ class Hit(_Displayed):
     """The cosine by each field that has scored the image, if the search has used several."""
     thumbnail: bytes | None = field(default=None, repr=False)
     """See `Image.thumbnail`."""
+    matches: tuple[TextMatch, ...] = ()
+    """Where its id, title, keywords or other texts have words of the query. They raise the score, also above 1."""
 
     def __getitem__(self, name: str) -> Value:
         """Returns an attribute: your own, or else a field's or the file's. Raises KeyError if the image does not have it."""
@@ -119,6 +124,7 @@ class Hit(_Displayed):
     def _row(self) -> dict[str, Mapping[str, Any]]:
         own = {"id": self.id, "score": self.score, "relevance": self.relevance, "seed_id": self.seed_id or None}
         place = {"box": self.box, "verified": self.verified if self.box else None, "thumbnail": self.thumbnail}
+        own["matched"] = "; ".join(map(str, self.matches)) or None
         scores = {f"score_{name}": score for name, score in sorted(self.scores.items())}
         return {"": own | place | scores, "attribute": self.attributes, "field": self.fields, "file": self.file_attributes}
 
@@ -127,19 +133,9 @@ class Hit(_Displayed):
         relevance = hit.relevance if hit.HasField("relevance") else None
         own, of_file = attributes_from_proto(hit.attributes), attributes_from_proto(hit.file_attributes)
         fields, scores = attributes_from_proto(hit.fields), dict(hit.scores)
-        return Hit(
-            hit.id,
-            hit.score,
-            own,
-            relevance,
-            of_file,
-            box_of(hit),
-            hit.verified,
-            hit.seed_id,
-            fields,
-            scores,
-            hit.thumbnail or None,
-        )
+        small, matches = hit.thumbnail or None, tuple(map(TextMatch._from_proto, hit.matches))
+        place = box_of(hit), hit.verified
+        return Hit(hit.id, hit.score, own, relevance, of_file, *place, hit.seed_id, fields, scores, small, matches)
 
 
 @dataclass(frozen=True)
@@ -159,11 +155,13 @@ class Image(_Displayed):
     embeddings: dict[str, Sequence[float]] = field(default_factory=dict, repr=False)
     """By the names of their fields, if they were requested. Each is normalised to length 1."""
     needs_picture: bool = field(default=False, repr=False)
-    """Whether a model has not seen the image, which has no thumbnail either: put its picture again."""
+    """Whether a model has not seen the image, and no thumbnail will do: put its picture again."""
     file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
     """What its file knows, such as `taken`, `camera`, `width`, `keywords`. Filters use each one that `attributes` lacks."""
     fields: dict[str, Value] = field(default_factory=dict, repr=False)
-    """What Omma has computed: the values of the fields of the kinds `number` and `keywords`. Filters know them, too."""
+    """What Omma has computed: the values of the fields of the kinds `number`, `keywords` and `text`. Filters know them."""
+    lines: tuple[TextLine, ...] = field(default=(), repr=False)
+    """What OCR has read in the picture."""
 
     @property
     def embedding(self) -> Sequence[float] | None:
@@ -192,9 +190,9 @@ class Image(_Displayed):
         embeddings: dict[str, Sequence[float]] = {name: array("f", e.values) for name, e in sorted(image.embeddings.items())}
         digest, thumbnail = image.content_digest, image.thumbnail or None
         needs_picture, of_file = image.needs_picture, attributes_from_proto(image.file_attributes)
-        fields = attributes_from_proto(image.fields)
+        fields, lines = attributes_from_proto(image.fields), tuple(map(TextLine._from_proto, image.lines))
         return Image(
-            image.id, attributes, digest, thumbnail, created, image.etag, embeddings, needs_picture, of_file, fields
+            image.id, attributes, digest, thumbnail, created, image.etag, embeddings, needs_picture, of_file, fields, lines
         )
 
 
@@ -232,7 +230,7 @@ class Gallery(list[_Record]):
         It has each of these columns for which some record has a value:
 
         - `id` and `thumbnail`;
-        - of hits: `score`, `relevance`, `seed_id`, `box`, `verified`, and `score_NAME` for each of several fields;
+        - of hits: `score`, `relevance`, `seed_id`, `box`, `verified`, `matched`, and `score_NAME` for each of several fields;
         - of images: `embedding`, or `embedding_NAME` for each of several fields;
         - the attributes, the computed fields, and the attributes of the files. One whose name is taken is in a column such
           as `attribute_id` or `file_width`.
@@ -374,22 +372,3 @@ class Answers(list[Hits]):
         rows = ((query, rank, hit._row()) for query, hits in enumerate(self) for rank, hit in enumerate(hits, 1))
         numbered = (row | {"": {"query": query, "rank": rank, **row[""]}} for query, rank, row in rows)
         return to_frame(numbered, ["query", "rank", "id", "score"])
-
-
-class Facet(list[tuple[Value, int]]):
-    """The values of an attribute with their number of images, the most frequent first."""
-
-    truncated: bool = False
-    """Whether the attribute has more values."""
-
-    def to_pandas(self) -> pandas.DataFrame:
-        """Returns the columns `value` and `count`. Warns if the attribute has more values. Requires pandas."""
-        if self.truncated:
-            warnings.warn(f"these are only the {len(self):,} most frequent values: see limit=", stacklevel=2)
-        return to_frame(({"": {"value": value, "count": count}} for value, count in self), ["value", "count"])
-
-    @staticmethod
-    def _from_proto(counts: pb.AttributeCounts) -> Facet:
-        facet = Facet((from_proto(count.value), count.image_count) for count in counts.values)
-        facet.truncated = counts.truncated
-        return facet

@@ -60,7 +60,7 @@ def test_ingest_sends_the_pictures_that_a_new_model_needs(db: omma.Client, tmp_p
     for number in range(3):
         (tmp_path / f"{number}.jpg").write_bytes(jpeg(draw(number)))
     photos.ingest(tmp_path)
-    with pytest.warns(UserWarning, match="has not seen 3 images without thumbnails"):
+    with pytest.warns(UserWarning, match="has not seen 3 images, for which no thumbnail will do"):
         job = photos.add_model(COMPACT)
     assert (job.state, job.skipped, photos.get("0.jpg").needs_picture) == ("waiting", 3, True)
     assert list(db.jobs.skipped(job)) == [(f"{number}.jpg", "no_thumbnail") for number in range(3)]

@@ -6,7 +6,7 @@ use crate::file_attributes::{SIDECAR_NOTES, SOURCE, UTC, differ_by_zone};
 /// What people write, and what a camera notes.
 const TEXTS: [&str; 4] = ["title", "caption", "camera", "exposure"];
 /// Traits that say that a file has more than the pixels that were compared.
-const CONTENTS: [&str; 5] = ["animation", "film", "attachments", "transparency", "high_depth"];
+const CONTENTS: [&str; 6] = ["animation", "document", "film", "attachments", "transparency", "high_depth"];
 /// Places are the same within so many degrees: about ten metres.
 const SAME_PLACE: f64 = 1e-4;
 
@@ -21,6 +21,8 @@ pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a
         ("place", has_place || is_elsewhere("place.latitude") || is_elsewhere("place.longitude")),
         ("keywords", copy.texts("keywords").iter().any(|keyword| !kept.texts("keywords").contains(keyword))),
         ("rating", copy.integer("rating").is_some_and(|stars| stars != 0 && kept.integer("rating") != Some(stars))),
+        // A photo is not replaced by a document that shows it.
+        ("format", kept.has("document") && !copy.has("document")),
         ("pages", !is_identical && copy.integer("page").is_some()),
     ];
     let texts = TEXTS.map(|name| (name, copy.text(name).is_some_and(|own| kept.text(name) != Some(own))));

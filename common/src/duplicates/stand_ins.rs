@@ -26,6 +26,11 @@ impl Vacancies {
         Self(vacant)
     }
 
+    /// Those that are in either.
+    pub fn union(&self, other: &Self) -> Self {
+        Self(std::collections::BTreeSet::from_iter(self.0.iter().chain(&other.0).copied()).into_iter().collect())
+    }
+
     /// Bytes of memory by which a filter grows for each condition on being hidden, with its copies on the way to a group.
     pub fn bytes(&self) -> usize {
         4 * size_of::<AttributeValue>() * self.0.len()
@@ -71,6 +76,7 @@ pub fn conditions_on_hidden(filter: &Filter) -> usize {
         ) => usize::from(attribute == HIDDEN),
         // They never hold for a bool.
         Some(Condition::Range(_) | Condition::Within(_) | Condition::Text(_) | Condition::Ids(_)) | None => 0,
+        Some(Condition::Contains(_) | Condition::BeginsWith(_)) => 0,
     }
 }
 

@@ -18,7 +18,7 @@ use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::{
     AttributeValue, EqualsCondition, ExistsCondition, Filter, FilterList, IdCondition, InCondition, RangeCondition,
-    WithinCondition,
+    TextCondition, WithinCondition,
 };
 pub use parse::{GRAMMAR, ParseError, parse, parse_with};
 
@@ -84,6 +84,16 @@ pub fn between(attribute: impl Into<String>, least: AttributeValue, most: Attrib
 /// The image has the attribute.
 pub fn exists(attribute: impl Into<String>) -> Filter {
     of(Condition::Exists(ExistsCondition { attribute: attribute.into() }))
+}
+
+/// The strings of the attribute have all words of the text. An empty name means the image's id.
+pub fn contains(attribute: impl Into<String>, text: impl Into<String>) -> Filter {
+    of(Condition::Contains(TextCondition { attribute: attribute.into(), text: text.into() }))
+}
+
+/// A string of the attribute begins with the text. An empty name means the image's id.
+pub fn begins_with(attribute: impl Into<String>, text: impl Into<String>) -> Filter {
+    of(Condition::BeginsWith(TextCondition { attribute: attribute.into(), text: text.into() }))
 }
 
 /// The place in the attributes `NAME.latitude` and `NAME.longitude` is at most so many `meters` away from a point, in degrees.

@@ -6,8 +6,12 @@ use omma_proto::v1::{AttributeValue, Filter};
 use prost_types::Timestamp;
 
 use super::lex::{Token, no_order, number_or_time, tokens};
-use super::{all_of, any_of, at_least, at_most, between, equals, exists, greater_than, ids, is_in, less_than, not};
+use super::{
+    all_of, any_of, at_least, at_most, begins_with, between, contains, equals, exists, greater_than, ids, is_in,
+    less_than, not,
+};
 use crate::limits::MAX_ATTRIBUTE_NAME_BYTES;
+use crate::words;
 use omma_proto::attributes;
 
 /// The grammar of [`parse`].
@@ -17,7 +21,8 @@ part       = condition { and condition }
 condition  = not condition | ( filter ) | exists( name ) | name = value | name != value
            | name < value | name <= value | name > value | name >= value | name between value and value
            | name [not] in list | name within number km|m|mi of ( latitude , longitude )
-           | id = value | id != value | id [not] in list (the image's id; an attribute of that name is `id`)
+           | name contains 'words' | name begins with 'text'
+           | id with =, !=, [not] in, contains or begins with (the image's id; an attribute of that name is `id`)
 list       = ( value { , value } )
 name       = letters, digits and _ - . : after a letter or _; anything else in `back-quotes`
 value      = 'Levi\\'s' | \"text\" | 3 | -2.5 | true | false | 2024-05-01 (the whole day, UTC) | 2024-05-01T12:00:00Z";
@@ -116,6 +121,8 @@ fn on_ids(filter: Filter) -> Option<Filter> {
     match filter.condition? {
         Condition::Equals(one) => Some(ids([id(one.value?)?])),
         Condition::In(list) => list.values.into_iter().map(id).collect::<Option<Vec<_>>>().map(ids),
+        Condition::Contains(own) => Some(contains(words::ID, own.text)),
+        Condition::BeginsWith(own) => Some(begins_with(words::ID, own.text)),
         Condition::Not(part) => on_ids(*part).map(not),
         _ => None,
     }
@@ -207,8 +214,7 @@ impl Parser {
         let (at, is_id) = (self.tokens[self.next].0, matches!(self.peek(), Token::Word(word) if word == "id"));
         let name = self.name()?;
         let filter = self.comparison(name)?;
-        let problem =
-            "an image's id is only compared with texts, by =, != or in; for an attribute of that name, write `id`";
+        let problem = "an image's id is only compared with texts, by =, !=, in, contains or begins with; for an attribute of that name, write `id`";
         if is_id { on_ids(filter).ok_or_else(|| Problem::at(at, problem)) } else { Ok(filter) }
     }
 
@@ -229,6 +235,16 @@ impl Parser {
         }
         if self.took_word("within") {
             return self.circle(name);
+        }
+        if self.took_word("contains") {
+            return Ok(contains(name, self.text()?));
+        }
+        if self.took_word("begins") || self.took_word("starts") {
+            return if self.took_word("with") {
+                Ok(begins_with(name, self.text()?))
+            } else {
+                Err(self.expected("\"with\""))
+            };
         }
         if self.took_word("in") {
             return Ok(any_value(name, self.values()?));
@@ -269,6 +285,14 @@ impl Parser {
         self.sign(")").map(|()| super::within(name, distance * meters, (latitude, longitude)))
     }
 
+    fn text(&mut self) -> Result<String, Problem> {
+        let at = self.tokens[self.next].0;
+        match self.value()?.0.kind {
+            Some(Kind::StringValue(text)) => Ok(text),
+            _ => Err(Problem::at(at, "expected a text in quotes")),
+        }
+    }
+
     fn number(&mut self) -> Result<f64, Problem> {
         let number = match self.peek() {
             Token::Value(AttributeValue { kind: Some(Kind::IntegerValue(n)) }) => *n as f64,
@@ -301,8 +325,8 @@ impl Parser {
             _ => return Err(self.expected("the name of an attribute")),
         };
         // A list of days repeats the name thousands of times.
-        if name.len() > MAX_ATTRIBUTE_NAME_BYTES {
-            return Err(self.expected(&format!("a name of at most {MAX_ATTRIBUTE_NAME_BYTES} bytes")));
+        if name.is_empty() || name.len() > MAX_ATTRIBUTE_NAME_BYTES {
+            return Err(self.expected(&format!("a name of 1 to {MAX_ATTRIBUTE_NAME_BYTES} bytes")));
         }
         let name = name.clone();
         self.next += 1;

@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 pub use collapse::{Collapser, value_fingerprints};
 use omma_proto::internal::v1::retriever::Kind;
-use omma_proto::internal::v1::{Fusion, GroupHit, GroupQuery, Knn, Retriever, Signal};
+use omma_proto::internal::v1::{Fusion, GroupHit, GroupQuery, Knn, Retriever, Signal, Words};
 use omma_proto::v1::Filter;
 
 use crate::ids::FieldId;
@@ -25,10 +25,23 @@ pub fn condition(filter: Filter) -> Retriever {
     Retriever { kind: Some(Kind::Condition(filter)), own_hits: 0 }
 }
 
+/// The retriever of the images whose texts have some words.
+pub fn words(words: Words) -> Retriever {
+    Retriever { kind: Some(Kind::Words(words)), own_hits: 0 }
+}
+
+/// The words that a query looks for in texts, and the position of their retriever.
+pub fn words_of(query: &GroupQuery) -> Option<(usize, &Words)> {
+    query.retrievers.iter().enumerate().find_map(|(at, retriever)| match &retriever.kind {
+        Some(Kind::Words(words)) => Some((at, words)),
+        _ => None,
+    })
+}
+
 /// The query for the `limit` best images of one retriever.
 pub fn single(retriever: Retriever, limit: usize) -> GroupQuery {
     let signal = Signal { weight: 1.0, baseline: 0.0, inputs: vec![fusion::whole(0)] };
-    let fusion = Some(Fusion { signals: vec![signal], boost: None });
+    let fusion = Some(Fusion { signals: vec![signal], ..Fusion::default() });
     GroupQuery { retrievers: vec![retriever], fusion, limit: limit as u32, ..GroupQuery::default() }
 }
 

@@ -57,7 +57,13 @@ impl<'a> FieldView<'a> {
 
     /// Whether its values are attributes with its own name.
     pub fn is_scalar(self) -> bool {
-        matches!(self.kind(), FieldKind::Number | FieldKind::Keywords)
+        matches!(self.kind(), FieldKind::Number | FieldKind::Keywords | FieldKind::Text)
+    }
+
+    /// Whether it has the text in the picture, which a model reads. Searches look for their words in it, and a thumbnail is too small
+    /// to compute it from.
+    pub fn is_text(self) -> bool {
+        self.kind() == FieldKind::Text
     }
 
     /// Whether the images from before it was added have got its values.
@@ -118,7 +124,7 @@ impl<'a> FieldView<'a> {
 
     /// Whether a model would compute the same for `other`.
     pub fn is_twin_of(self, other: &Field) -> bool {
-        (self.has_model() || self.is_regions())
+        (self.has_model() || self.is_regions() || self.is_text())
             && (&self.source, &self.vector_space) == (&other.source, &other.vector_space)
     }
 
@@ -128,6 +134,8 @@ impl<'a> FieldView<'a> {
             Some(origin) => origin,
             None if self.computed_from().is_some() => Origin::Input,
             None if self.has_embeddings() && !self.has_model() => Origin::Caller,
+            // After a restore without models.
+            None if self.is_text() && self.model.is_empty() => Origin::Caller,
             None => Origin::Picture,
         }
     }

@@ -55,6 +55,11 @@ impl Parts {
             attributes,
             file_attributes,
             fields: scalars(schema, &values),
+            lines: schema
+                .added()
+                .filter(|field| field.is_text())
+                .flat_map(|field| values::lines(&values, field.id))
+                .collect(),
             embeddings: schema
                 .added()
                 .filter(|field| self.embeddings && field.is_vector())

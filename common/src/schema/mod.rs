@@ -115,6 +115,7 @@ pub fn differences(actual: &Collection, wanted: &Collection) -> Vec<String> {
             name: _,
             uid: _,
             tenant: _,
+            text_attributes,
             vector_space: _,
             default_field: _,
             create_time: _,
@@ -127,6 +128,7 @@ pub fn differences(actual: &Collection, wanted: &Collection) -> Vec<String> {
             let mut traits = vec![field.source.clone()];
             traits.extend(field.input().map(|input| format!("of {}", input.name)));
             traits.extend(field.background.then(|| "in the background".to_owned()));
+            traits.extend(field.gated.then(|| "gated".to_owned()));
             let space = || format!("vector_space {}, dimension {}", field.space_id(), field.dimension());
             traits.extend(field.has_embeddings().then(space));
             format!("{} ({})", field.name, traits.join(", "))
@@ -138,6 +140,7 @@ pub fn differences(actual: &Collection, wanted: &Collection) -> Vec<String> {
             ("without_thumbnails", without_thumbnails.to_string()),
             ("keep_gps", keep_gps.to_string()),
             ("picture_url", format!("{picture_url:?}")),
+            ("text_attributes", format!("{text_attributes:?}")),
             ("expiry_attribute", format!("{expiry_attribute:?}")),
         ]
     });

@@ -26,7 +26,7 @@ pub fn has_embeddings(field: &StoredField) -> bool {
 
 /// Whether filters see a field.
 pub fn is_filterable(field: &StoredField) -> bool {
-    matches!(field.kind(), FieldKind::Attributes | FieldKind::Number | FieldKind::Keywords)
+    matches!(field.kind(), FieldKind::Attributes | FieldKind::Number | FieldKind::Keywords | FieldKind::Text)
 }
 
 /// The ids of the fields that filters see.
@@ -34,12 +34,20 @@ pub fn filterable(schema: &StoredSchema) -> impl Iterator<Item = FieldId> + Clon
     schema.fields.iter().filter(|(_, field)| is_filterable(field)).map(|(id, _)| *id)
 }
 
-/// What it costs to decode and index a value of such a field: its bytes, and more for each name and each string of a list. Those are
-/// counted by the byte that begins them, so a text of line breaks costs too much.
+/// What it costs to decode and index a value of such a field: its bytes, and more for each name, each string of a list and each word.
+/// All of these begin where the kind of byte changes; in other scripts, each character may be a word.
 pub fn cost(value: &[u8]) -> usize {
-    const FIRST_FIELD: u8 = 0x0A;
-    const OF_ENTRY: usize = 32;
-    value.len() + OF_ENTRY * value.split(|byte| *byte == FIRST_FIELD).count()
+    const OF_WORD: usize = 32;
+    let begins = |pair: &&[u8]| {
+        let kind = |byte: u8| (byte.is_ascii_alphabetic(), byte.is_ascii_digit());
+        pair[1] >= 0xC0 || pair[1] == b'\n' || (pair[1].is_ascii_alphanumeric() && kind(pair[0]) != kind(pair[1]))
+    };
+    value.len() + OF_WORD * (1 + value.windows(2).filter(begins).count())
+}
+
+/// Whether a job can compute the field from an image's thumbnail. Text is too small there.
+pub fn follows_from_thumbnail(field: &StoredField) -> bool {
+    field.kind() != FieldKind::Text
 }
 
 /// Whether the value of a field is from a caller, in an image with this digest. Without a picture, all embeddings are that are

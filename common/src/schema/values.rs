@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use omma_proto::internal::v1::{StoredField, StoredSchema};
 use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::{AttributeValue, AttributesValue, FieldKind};
+use omma_proto::v1::{AttributeValue, AttributesValue, FieldKind, TextLine, TextValue};
 use prost::Message;
 
 use super::built_in::{ATTRIBUTES, FILE};
 use crate::embeddings::Embeddings;
 use crate::file_attributes::{self, Attributes};
 use crate::ids::FieldId;
+use crate::limits::{MAX_INDEXED_TEXT_BYTES, MAX_TEXT_LINES};
 
 /// The values of one image, by the ids of their fields.
 pub type Values = BTreeMap<FieldId, Bytes>;
@@ -31,7 +32,27 @@ pub fn attributes_value(values: &Values, field: FieldId) -> AttributesValue {
     values.get(&field).and_then(|value| AttributesValue::decode(value.clone()).ok()).unwrap_or_default()
 }
 
-/// The value of a field of the kind `NUMBER` or `KEYWORDS`.
+/// A value of the kind `TEXT`, with the first lines that fit. It is not empty, even without any.
+pub fn of_lines(lines: impl IntoIterator<Item = TextLine>) -> Bytes {
+    let (mut texts, mut boxes, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for TextLine { text, r#box } in lines.into_iter().take(MAX_TEXT_LINES) {
+        bytes += text.len() + 1;
+        if bytes <= MAX_INDEXED_TEXT_BYTES {
+            texts.push(text.replace('\n', " "));
+            boxes.push(r#box.unwrap_or_default());
+        }
+    }
+    TextValue { text: Some(texts.join("\n")), boxes }.encode_to_vec().into()
+}
+
+/// The value of a field of the kind `TEXT`.
+pub fn lines(values: &Values, field: FieldId) -> Vec<TextLine> {
+    let value = values.get(&field).and_then(|value| TextValue::decode(value.clone()).ok()).unwrap_or_default();
+    let line = |(text, own): (&str, &_)| TextLine { text: text.to_owned(), r#box: Some(*own) };
+    value.text().split('\n').zip(&value.boxes).map(line).collect()
+}
+
+/// The value of a field of the kind `NUMBER`, `KEYWORDS` or `TEXT`.
 pub fn scalar(values: &Values, field: FieldId) -> Option<AttributeValue> {
     AttributeValue::decode(values.get(&field)?.clone()).ok()
 }
@@ -57,7 +78,7 @@ pub fn filterable(schema: &StoredSchema, values: &Values) -> Attributes {
     for (&id, field) in schema.fields.iter().filter(|(id, _)| ![ATTRIBUTES, FILE].contains(id)) {
         match field.kind() {
             FieldKind::Attributes => all.extend(attributes_value(values, id).attributes),
-            FieldKind::Number | FieldKind::Keywords => {
+            FieldKind::Number | FieldKind::Keywords | FieldKind::Text => {
                 all.extend(scalar(values, id).map(|one| (field.name.clone(), one)))
             }
             _ => {}
@@ -74,6 +95,7 @@ pub fn fits(field: &StoredField, value: &Bytes) -> bool {
         FieldKind::Vector | FieldKind::MultiVector => Embeddings::has_dimension(value, field.dimension as usize),
         FieldKind::Number => matches!(scalar(), Some(Kind::FloatValue(number)) if number.is_finite()),
         FieldKind::Keywords => matches!(scalar(), Some(Kind::StringListValue(_))),
+        FieldKind::Text => matches!(scalar(), Some(Kind::StringValue(_))) && TextValue::decode(value.clone()).is_ok(),
         FieldKind::Attributes => AttributesValue::decode(value.clone()).is_ok(),
         FieldKind::Bytes => true,
         FieldKind::Unspecified => false,

@@ -127,6 +127,8 @@ mod tests {
             collection: "c".into(),
             expiry_attribute,
             picture_url: None,
+            text_attributes: vec!["name".into()],
+            clear_text_attributes: false,
             ..Default::default()
         });
         seed!(SetAliasRequest { alias: "live".into(), collection: "c".into(), ..Default::default() });

@@ -73,6 +73,7 @@ pub(super) async fn list_skipped(
         let reason = match (field_id, read_matches(&values).skip_reason()) {
             (MATCHES, SkipReason::Unspecified) => SkipReason::NoThumbnail,
             (MATCHES, marked) => marked,
+            _ if collection.schema().get(field_id).is_some_and(|field| field.is_text()) => SkipReason::NeedsPicture,
             _ if needs_picture => SkipReason::NoThumbnail,
             _ => SkipReason::Unusable,
         };

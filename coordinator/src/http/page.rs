@@ -31,6 +31,7 @@ const SCRIPTS: &[(&str, &str)] = sources![
     "crop.js",
     "thumbnails.js",
     "spot.js",
+    "texts.js",
     "query.js",
     "facets.js",
     "bar.js",

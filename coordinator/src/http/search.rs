@@ -26,7 +26,7 @@ struct JsonQuery {
     embedding: Option<Vec<f32>>,
     /// The id of a stored image, which is not among the hits.
     image_id: Option<String>,
-    /// Words that describe the images.
+    /// What the images show, what is written in them, or what they are called.
     text: Option<String>,
     /// Only this part of the picture, or of the stored image, is the query.
     r#box: Option<JsonBox>,
@@ -48,6 +48,8 @@ struct JsonQuery {
     accuracy: Option<f32>,
     /// How much hits should differ from each other: 0 to 1.
     diversity: Option<f32>,
+    /// How much it counts that the texts of an image have the query's words: 0 to 100. Absent: 1.
+    text_weight: Option<f32>,
     /// An attribute. Each of its values gets at most `group_size` hits.
     group_by: Option<String>,
     /// 1 to 1000; 0 means 1.
@@ -152,6 +154,7 @@ impl JsonQuery {
             min_relevance: self.min_relevance.or(other.min_relevance),
             accuracy: self.accuracy.or(other.accuracy),
             diversity: self.diversity.or(other.diversity),
+            text_weight: self.text_weight.or(other.text_weight),
             group_by: self.group_by.or(other.group_by),
             group_size: if self.group_size == 0 { other.group_size } else { self.group_size },
             collapse_duplicates: self.collapse_duplicates || other.collapse_duplicates,
@@ -190,6 +193,7 @@ impl JsonQuery {
             min_relevance: self.min_relevance,
             accuracy: self.accuracy,
             diversity: self.diversity,
+            text_weight: self.text_weight,
             filter: self.filter,
             group_by,
             collapse_duplicates: self.collapse_duplicates,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use omma_common::duplicates::stand_ins::{Vacancies, asks_for_hidden, conditions_on_hidden};
 use omma_common::duplicates::state::HIDDEN;
 use omma_common::error::ApiError;
-use omma_common::filter::exists;
+use omma_common::filter::{all_of, exists};
 use omma_common::limits::MAX_JOB_FILTER_BYTES;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1::Filter;
@@ -40,16 +40,20 @@ async fn ask(
     Ok(groups)
 }
 
-/// For a search by what people have filed pictures under: the pictures that have no stand-in within its filter. Else an album would
-/// lose a photo whose kept copy lies elsewhere. `None` for other searches, and if there are none.
+/// For a search by what people have filed pictures under, or by the words that `naming` asks for: the pictures that have no stand-in
+/// among those images. Else an album or a name would lose a photo whose kept copy lies elsewhere. `None` for other searches, and if there are none.
 pub(crate) async fn within(
     reader: GroupReader<'_>,
     filter: Option<&Filter>,
+    naming: Option<Filter>,
     allow_partial: bool,
 ) -> Result<Option<Vacancies>, ApiError> {
     let is_by_filing = |filter: &&Filter| attributes(filter, false).iter().any(|name| FILING.contains(&name.as_str()));
-    let Some(filter) = filter.filter(is_by_filing).filter(|filter| !asks_for_hidden(filter)) else { return Ok(None) };
-    let vacancies = Vacancies::of(ask(reader, Some(filter.clone()), allow_partial).await?.iter());
+    let named = naming.map(|naming| all_of(filter.into_iter().cloned().chain([naming])));
+    let mut vacancies = Vacancies::default();
+    for filter in filter.filter(is_by_filing).cloned().into_iter().chain(named).filter(|own| !asks_for_hidden(own)) {
+        vacancies = vacancies.union(&Vacancies::of(ask(reader, Some(filter), allow_partial).await?.iter()));
+    }
     Ok(Some(vacancies).filter(|vacancies| *vacancies != Vacancies::default()))
 }
 

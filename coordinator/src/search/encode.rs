@@ -49,6 +49,8 @@ pub(super) struct Notes {
     /// Images that satisfy it rank higher.
     pub(super) boost: Option<Filter>,
     pub(super) unknown_words: Vec<String>,
+    /// See `Word.is_common`.
+    pub(super) common_words: Vec<String>,
     pub(super) timings: SearchTimings,
 }
 
@@ -117,6 +119,7 @@ impl<'a> TermEncoder<'a> {
             weighted.extend(embedding.map(|embedding| Term { embedding, weight: term.weight, is_text: is_text(term) }));
             boosts.extend(notes.boost.map(|boost| if term.weight < 0.0 { not(boost) } else { boost }));
             all.unknown_words.extend(notes.unknown_words);
+            all.common_words.extend(notes.common_words);
         }
         Ok((weighted, Notes { boost: (!boosts.is_empty()).then(|| all_of(boosts)), ..all }))
     }
@@ -245,13 +248,15 @@ impl From<node::EncodePictureResponse> for Part {
 }
 
 impl From<node::EncodeTextResponse> for Part {
-    fn from(node::EncodeTextResponse { subject, unknown_words, boost }: node::EncodeTextResponse) -> Self {
+    fn from(
+        node::EncodeTextResponse { subject, unknown_words, boost, common_words }: node::EncodeTextResponse,
+    ) -> Self {
         let embedding = match subject {
             Some(Subject::Embedding(embedding)) => Some(embedding),
             Some(Subject::OnlyColours(_)) => None,
             // It is refused like any embedding of the wrong dimension.
             None => Some(Bytes::new()),
         };
-        Self { embedding, notes: Notes { boost, unknown_words, ..Notes::default() }, ..Self::default() }
+        Self { embedding, notes: Notes { boost, unknown_words, common_words, ..Notes::default() }, ..Self::default() }
     }
 }

@@ -19,6 +19,7 @@ use super::Plan;
 use super::merge::Merge;
 use super::page::{Found, PageHit};
 use super::plan::Ranking;
+use super::words;
 use crate::context::Context;
 use crate::metrics::PARTIAL;
 use crate::reads::{hidden, unknown_attributes};
@@ -108,9 +109,9 @@ pub(crate) async fn execute(
     for (plan, ranking) in plans.iter().zip(&mut rankings).filter(|(plan, _)| report.has_hidden && !plan.include_hidden)
     {
         let asking = GroupReader { context: &for_groups(reader, options), ..reader };
-        if let Some(within) =
-            Box::pin(hidden::within(asking, plan.query.filter.as_ref(), options.allow_partial)).await?
-        {
+        let within = hidden::within(asking, plan.query.filter.as_ref(), words::naming(plan), options.allow_partial);
+        if let Some(within) = Box::pin(within).await? {
+            let within = within.union(&reader.context.coordinator.vacancies.get(reader.collection.entry.uid).vacancies);
             let again = Box::pin(retrieve(reader, std::slice::from_ref(plan), options, &within)).await?.0;
             again.into_iter().for_each(|found| *ranking = found);
         }
@@ -226,14 +227,15 @@ impl Report {
 fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, options: Options) -> Found {
     let field = |at: u32| schema.get(plan.knn(at)?.field_id);
     let used = Vec::from_iter((0..plan.query.retrievers.len() as u32).filter_map(field));
-    let hit = |GroupHit { id, score, r#box, scores, values, collapsed_by }| {
+    let hit = |GroupHit { id, score, r#box, scores, values, collapsed_by, matches }| {
         let verified = ranking.verified.contains(&id);
         let relevance = plan.scale.map(|scale| if verified { 1.0 } else { relevance(scale, score) });
         let scores = scores
             .into_iter()
             .filter(|_| used.len() > 1)
             .filter_map(|(at, score)| Some((field(at)?.name.clone(), score)));
-        let hit = pb::Hit { id, score, relevance, scores: scores.collect(), verified, r#box, ..Default::default() };
+        let hit =
+            pb::Hit { id, score, relevance, scores: scores.collect(), verified, r#box, matches, ..Default::default() };
         PageHit { hit, collapsed_by, values }
     };
     let timings = pb::SearchTimings {
@@ -247,17 +249,20 @@ fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, opti
     let response = pb::SearchResponse {
         coverage: Some(coverage(report.asked, &report.failures)),
         timings: Some(timings),
-        unknown_words: plan.unknown_words.clone(),
+        unknown_words: words::unknown(plan, &ranking.hits),
         reading: plan.reading.clone(),
         fields: plan.compared().filter_map(|(_, knn)| Some(schema.get(knn.field_id)?.name.clone())).collect(),
         missing_counts: used
             .iter()
+            .copied()
+            .chain(schema.added().filter(|field| field.is_text() && omma_common::plan::words_of(&plan.query).is_some()))
             .filter_map(|field| Some((field.name.clone(), *report.missing_counts.get(&field.id)?)))
             .collect(),
         ..Default::default()
     };
     let is_full = plan.k > 0 && ranking.hits.len() == plan.k;
-    Found { hits: ranking.hits.into_iter().map(hit).collect(), is_full, response }
+    let refusal = plan.refusal.clone().filter(|_| ranking.hits.is_empty() && plan.query.shown.is_none());
+    Found { hits: ranking.hits.into_iter().map(hit).collect(), is_full, refusal, response }
 }
 
 /// Names the unknown attributes in the filters of those plans that have found nothing.

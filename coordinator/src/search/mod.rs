@@ -1,7 +1,7 @@
 //! A search is a [`Plan`]: retrievers, one filter and a fusion, which each shard group evaluates, and then stages.
 //!
-//! `planner` makes the plan of a query: it has `reading` find a date in its words, `choose` pick the fields, `encode` embed the terms for each, and `retrievers` put
-//! them together. `executor` runs plans: it asks the groups, has `merge` join their hits, and runs the `stages`.
+//! `planner` makes the plan of a query: it has `reading` find a date in its words, `choose` pick the fields, `encode` embed the terms for each, `retrievers` put
+//! them together, and `words` add the texts of images. `executor` runs plans: it asks the groups, has `merge` join their hits, and runs the `stages`.
 //! `page` makes the answer of what it has found, with the `token` of the next one.
 
 mod choose;
@@ -19,6 +19,7 @@ mod retrievers;
 mod stages;
 mod terms;
 mod token;
+mod words;
 
 pub(crate) use self::embed::embed;
 pub(crate) use self::executor::{Options, execute};

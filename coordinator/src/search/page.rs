@@ -29,6 +29,8 @@ pub(crate) struct Found {
     pub(super) hits: Vec<PageHit>,
     /// There are as many hits as were wanted, so more may follow.
     pub(super) is_full: bool,
+    /// See [`super::Plan::refusal`].
+    pub(super) refusal: Option<ApiError>,
     /// All else.
     pub(super) response: pb::SearchResponse,
 }
@@ -42,7 +44,8 @@ impl Found {
         token: PageToken,
         room: &mut usize,
     ) -> Result<pb::SearchResponse, ApiError> {
-        let (Self { mut hits, is_full, response }, mut bytes, mut fitting) = (self, 0, 0);
+        let (Self { mut hits, is_full, refusal, response }, mut bytes, mut fitting) = (self, 0, 0);
+        refusal.map_or(Ok(()), Err)?;
         for some in hits.chunks_mut(get::LARGE_AT_ONCE) {
             // Read only now: each group has sent many candidates that are no hits.
             if options.include_thumbnail && bytes < *room {

@@ -24,6 +24,8 @@ pub(crate) struct Plan {
     pub(crate) scale: Option<ScoreScale>,
     pub(crate) unknown_words: Vec<String>,
     pub(super) reading: Option<Reading>,
+    /// Why no model has taken its words. That is the answer unless the texts of some image match them.
+    pub(super) refusal: Option<ApiError>,
     /// Those of the term that took longest to encode.
     pub(super) timings: SearchTimings,
 }

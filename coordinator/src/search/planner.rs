@@ -14,6 +14,7 @@ use super::choose::choose;
 use super::encode::{Encoded, TermEncoder};
 use super::plan::Stage;
 use super::stages::{Diversify, Verify};
+use super::words::TextQuery;
 use super::{Plan, Threshold, reading, retrievers};
 use crate::router::GroupReader;
 use crate::validate::{self, QueryTerm, filter};
@@ -25,12 +26,13 @@ const ALL_MATCH: ScoreScale = ScoreScale { unrelated: 0.0, alike: 0.1 };
 pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
     let mut terms = validate::terms(path, query, &reader.context.coordinator.limits)?;
     let (reading, period) = Box::pin(reading::read(reader, &mut terms)).await;
-    Ok(Plan { reading, ..of_terms(reader, path, query, terms, period).await? })
+    let text_weight = validate::text_weight(&format!("{path}.text_weight"), query.text_weight)?;
+    Ok(Plan { reading, ..of_terms(reader, path, query, terms, period, text_weight).await? })
 }
 
-/// As [`plan`], but a date stays words. What a query means must not depend on the images of the moment if it is stored.
+/// As [`plan`], but only what pictures show counts. What a query means must not depend on the images of the moment if it is stored.
 pub(crate) async fn plan_literally(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
-    of_terms(reader, path, query, validate::terms(path, query, &reader.context.coordinator.limits)?, None).await
+    of_terms(reader, path, query, validate::terms(path, query, &reader.context.coordinator.limits)?, None, 0.0).await
 }
 
 /// `period`: the filter that some of its words have become. Without it, there are `terms`.
@@ -40,6 +42,7 @@ async fn of_terms(
     query: &pb::Query,
     terms: Vec<QueryTerm>,
     period: Option<pb::Filter>,
+    text_weight: f32,
 ) -> Result<Plan, ApiError> {
     let (limits, at) = (&reader.context.coordinator.limits, |name: &str| format!("{path}.{name}"));
     let filter = filter::read(&at("filter"), query.filter.as_ref())?;
@@ -72,11 +75,12 @@ async fn of_terms(
         !query.without_regions && terms.iter().any(|term| term.weight > 0.0 && !matches!(term.target, Target::Text(_)));
     let takes_words = |field: FieldView| reader.context.cluster().traits(field).is_none_or(|traits| traits.takes_words);
     let fields = choose(path, reader.collection, &query.fields, &terms, takes_words)?;
-    let encoded = encode(reader, path, &fields, &terms, with_regions).await?;
-
-    let mut plan = retrievers::of(&encoded, with_regions);
-    if encoded.iter().all(Encoded::is_unknown) {
-        return Ok(Plan { unknown_words: plan.unknown_words, timings: plan.timings, ..Plan::default() });
+    let encoded = encode(reader, path, &fields, &terms, with_regions).await;
+    let common = Vec::from_iter(encoded.iter().flatten().flat_map(|one| &one.notes.common_words).cloned());
+    let words = TextQuery::new(reader.collection, &terms, &common, text_weight);
+    let (mut plan, encoded) = with_words(encoded, words, &terms, with_regions)?;
+    if plan.query.retrievers.is_empty() {
+        return Ok(plan);
     }
     let own_image = |term: &QueryTerm| if let Target::ImageId(id) = &term.target { Some(id.clone()) } else { None };
     plan.query = GroupQuery {
@@ -86,7 +90,8 @@ async fn of_terms(
         excluded_ids: terms.iter().filter_map(own_image).collect(),
         ..plan.query
     };
-    let verify = Verify::new(&mut plan.query, &encoded, with_regions, terms.iter().any(|term| term.crop.is_some()));
+    let has_box = terms.iter().any(|term| term.crop.is_some());
+    let verify = encoded.first().and_then(|_| Verify::new(&mut plan.query, &encoded, with_regions, has_box));
     let threshold = Threshold::new(min_score, min_relevance, plan.scale).ok_or_else(|| {
         ApiError::bad_field(
             Reason::NotCalibrated,
@@ -94,9 +99,36 @@ async fn of_terms(
             "cannot be used: the model is not calibrated for such a query",
         )
     })?;
-    let diversify = Diversify::new(encoded[0].field, k, diversity);
+    let diversify = Diversify::new(encoded.first().map_or(fields[0].0, |first| first.field), k, diversity);
     let stages = [verify.map(boxed), Some(boxed(threshold)), diversify.map(boxed)];
     Ok(Plan { k, stages: stages.into_iter().flatten().collect(), include_hidden: query.include_hidden, ..plan })
+}
+
+/// The retrievers of what the models have made of the `terms`, and of their `words`; none if nothing is left to search for.
+fn with_words<'a>(
+    encoded: Result<Vec<Encoded<'a>>, ApiError>,
+    words: Option<TextQuery>,
+    terms: &[QueryTerm],
+    with_regions: bool,
+) -> Result<(Plan, Vec<Encoded<'a>>), ApiError> {
+    const WORDS_NOT_TAKEN: [Reason; 3] = [Reason::NoEncoder, Reason::VectorSpaceMismatch, Reason::InvalidArgument];
+    let encoded = match encoded {
+        Ok(encoded) => encoded,
+        Err(refusal) => {
+            let are_texts = terms.iter().all(|term| matches!(term.target, Target::Text(_)) && term.weight > 0.0);
+            let Some(words) = words.filter(|_| are_texts && WORDS_NOT_TAKEN.contains(&refusal.reason)) else {
+                return Err(refusal);
+            };
+            return Ok((Plan { refusal: Some(refusal), ..words.alone() }, Vec::new()));
+        }
+    };
+    let mut plan = retrievers::of(&encoded, with_regions);
+    if encoded.iter().all(Encoded::is_unknown) {
+        let alone = words.map(TextQuery::alone).unwrap_or_default();
+        return Ok((Plan { unknown_words: plan.unknown_words, timings: plan.timings, ..alone }, Vec::new()));
+    }
+    words.into_iter().for_each(|words| words.add_to(&mut plan));
+    Ok((plan, encoded))
 }
 
 fn collapse(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<Collapse>, ApiError> {

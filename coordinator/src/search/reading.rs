@@ -57,6 +57,11 @@ pub(super) async fn read(reader: GroupReader<'_>, terms: &mut Vec<QueryTerm>) ->
     (Some(reading), Some(filter))
 }
 
+/// The parts of a text, each with whether it is in quotation marks.
+pub(super) fn quoted_parts(text: &str) -> impl Iterator<Item = (&str, bool)> {
+    text.split(QUOTES).zip([false, true].into_iter().cycle())
+}
+
 /// Pure.
 fn of_text(text: &str) -> Reading {
     let mut words = words(text);

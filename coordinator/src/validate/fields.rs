@@ -4,7 +4,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::ids::{InvalidName, check_request_id};
 use omma_common::limits::{MAX_COLLECTION_NAME_BYTES, MAX_DIMENSION};
-use omma_common::models::{has_views, own_space_id, whole_space};
+use omma_common::models::{has_views, own_space_id, reads_text, whole_space};
 use omma_common::schema::{FieldView, Schema, built_in, source};
 use omma_proto::internal::v1::{FieldSource, Origin};
 use omma_proto::v1::{self as pb, Field, FieldKind, FieldState, Model, Quantization, VectorSpace};
@@ -34,7 +34,18 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
     }
     new.vector_space.iter().try_for_each(|space| vector_space(&at("vector_space"), space))?;
     let (given, is_inferred) = (new.clone(), new.source.is_empty());
+    let reader = within.models.iter().find(|model| model.name == new.model && reads_text(model));
+    let text_source = within.sources.iter().find(|known| known.kind() == FieldKind::Text);
     let mut new = match new.source.as_str() {
+        source
+            if let Some(known) =
+                text_source.filter(|known| known.name == source || (is_inferred && reader.is_some())) =>
+        {
+            of_text(path, new, known, reader)?
+        }
+        _ if reader.is_some() => {
+            return Err(ApiError::field(at("model"), "reads text, and makes no embeddings: leave the source out"));
+        }
         source if source == source::PROJECTION || (is_inferred && new.projection.is_some()) => {
             projection::complete(path, new, schema)?
         }
@@ -47,7 +58,11 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
         ("model", !given.model.is_empty() && new.model != given.model),
         ("vector_space", given.vector_space.is_some() && new.vector_space != given.vector_space),
         ("projection", given.projection.is_some() && new.projection.is_none()),
-        ("background", given.background && (schema.view(&new).origin() != Origin::Picture)),
+        (
+            "background",
+            given.background && (schema.view(&new).origin() != Origin::Picture || schema.view(&new).is_text()),
+        ),
+        ("gated", given.gated && !new.gated),
     ];
     if let Some((name, _)) = unused.into_iter().find(|(_, is_unused)| *is_unused) {
         return Err(ApiError::field(
@@ -92,7 +107,9 @@ fn model_of<'a>(path: &str, new: &Field, models: &'a [Model]) -> Result<Option<&
     let model = match (new.model.as_str(), &new.vector_space) {
         ("", None) => return Err(ApiError::field(field("model"), "must be set, or else vector_space")),
         ("", Some(space)) => {
-            models.iter().find(|model| model.vector_space.as_ref().is_some_and(|own| own.id == own_space_id(&space.id)))
+            let is_it =
+                |model: &&Model| model.vector_space.as_ref().is_some_and(|own| own.id == own_space_id(&space.id));
+            models.iter().filter(|model| !reads_text(model)).find(is_it)
         }
         (name, _) => Some(models.iter().find(|model| model.name == name).ok_or_else(|| {
             let problem =
@@ -131,6 +148,18 @@ fn regions(path: &str, new: Field, schema: Schema) -> Result<Field, ApiError> {
         vector_space: input.vector_space.clone(),
         ..Field::default()
     })
+}
+
+/// A field of the text that a `reader` finds. Only a restore without models has none, and it says the kind.
+fn of_text(path: &str, new: Field, source: &FieldSource, reader: Option<&Model>) -> Result<Field, ApiError> {
+    if reader.is_none() && !(new.model.is_empty() && new.kind == source.kind) {
+        let problem = format!(
+            "must be a model of the cluster that reads text: `omma collection add-model COLLECTION {}` hands one over",
+            source.name
+        );
+        return Err(ApiError::bad_field(Reason::ModelNotFound, format!("{path}model"), problem));
+    }
+    Ok(Field { kind: source.kind, source: source.name.clone(), model: new.model, gated: new.gated, ..Field::default() })
 }
 
 fn without_settings(path: &str, new: Field, sources: &[FieldSource]) -> Result<Field, ApiError> {

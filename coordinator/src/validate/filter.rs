@@ -6,12 +6,14 @@ use omma_common::duplicates::stand_ins::conditions_on_hidden;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, any_of, not, parse_with};
 use omma_common::limits::{
-    MAX_FILTER_BYTES, MAX_FILTER_CONDITIONS, MAX_FILTER_DEPTH, MAX_FILTER_VALUES, MAX_JOB_FILTER_BYTES,
+    MAX_FILTER_BYTES, MAX_FILTER_CONDITIONS, MAX_FILTER_DEPTH, MAX_FILTER_VALUES, MAX_ID_BYTES, MAX_JOB_FILTER_BYTES,
+    MAX_PREFIX_BYTES, MAX_WORDS,
 };
+use omma_common::words;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
-use omma_proto::v1::{AttributeValue, Filter, RangeCondition, WithinCondition};
+use omma_proto::v1::{AttributeValue, Filter, RangeCondition, TextCondition, WithinCondition};
 use prost::Message;
 
 use crate::validate;
@@ -59,6 +61,7 @@ pub(crate) fn attributes(filter: &Filter, negated: bool) -> BTreeSet<String> {
         Condition::In(c) => Some(c.attribute.clone()),
         Condition::Range(c) => Some(c.attribute.clone()),
         Condition::Exists(c) => Some(c.attribute.clone()),
+        Condition::Contains(c) | Condition::BeginsWith(c) => Some(c.attribute.clone()).filter(|name| name != words::ID),
         Condition::Within(c) => Some(format!("{}.latitude", c.attribute)),
         Condition::Ids(_) | Condition::Text(_) | Condition::Not(_) | Condition::AllOf(_) | Condition::AnyOf(_) => None,
     };
@@ -151,6 +154,8 @@ impl Reader<'_> {
             Condition::Range(c) => range(&at("range"), c)?,
             Condition::Exists(c) => attribute(&at("exists"), &c.attribute)?,
             Condition::Within(c) => circle(&at("within"), c)?,
+            Condition::Contains(c) => contains(&at("contains"), c)?,
+            Condition::BeginsWith(c) => begins_with(&at("begins_with"), c)?,
         }
         self.bytes += filter.encoded_len();
         self.check_bytes(self.bytes).map(|()| Some(filter.clone()))
@@ -257,6 +262,29 @@ fn value(field: &str, value: Option<&AttributeValue>) -> Result<(), ApiError> {
         return Err(ApiError::field(field, "is a list of strings; compare with its strings one by one"));
     }
     super::attributes::attribute(value).map_err(|problem| ApiError::field(field, problem))
+}
+
+fn attribute_or_id(field: &str, name: &str) -> Result<(), ApiError> {
+    if name == words::ID { Ok(()) } else { attribute(field, name) }
+}
+
+fn contains(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
+    attribute_or_id(field, attribute)?;
+    let field = format!("{field}.text");
+    validate::bytes_at_most(&field, text.len(), "filter text bytes", MAX_WORDS * words::MAX_WORD_BYTES)?;
+    match words::asked(text).len() {
+        0 => Err(ApiError::field(field, "has no word: only letters and digits are compared")),
+        count => validate::at_most(&field, ["has", "words"], count, "filter words", MAX_WORDS),
+    }
+}
+
+fn begins_with(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
+    attribute_or_id(field, attribute)?;
+    let (field, most) = (format!("{field}.text"), if attribute == words::ID { MAX_ID_BYTES } else { MAX_PREFIX_BYTES });
+    match text.len() {
+        0 => Err(ApiError::field(field, "is empty, which all strings begin with")),
+        bytes => validate::bytes_at_most(&field, bytes, "filter prefix bytes", most),
+    }
 }
 
 fn circle(field: &str, circle: &WithinCondition) -> Result<(), ApiError> {

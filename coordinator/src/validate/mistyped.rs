@@ -47,6 +47,7 @@ impl Type {
 /// For the attributes that a filter compares under a negation: the images that may satisfy it only because of their value's type.
 pub(crate) fn under_negations(filter: &Filter) -> Vec<(String, Filter)> {
     let mut found = Vec::new();
+    let text = string("");
     for (leaf, _) in leaves(filter).into_iter().filter(|(_, is_negated)| *is_negated) {
         let (name, values) = match leaf {
             Condition::Equals(one) => (&one.attribute, Vec::from_iter(&one.value)),
@@ -55,6 +56,9 @@ pub(crate) fn under_negations(filter: &Filter) -> Vec<(String, Filter)> {
                 let lower = range.lower.iter().map(|(Lower::GreaterThan(value) | Lower::AtLeast(value))| value);
                 let upper = range.upper.iter().map(|(Upper::LessThan(value) | Upper::AtMost(value))| value);
                 (&range.attribute, lower.chain(upper).collect())
+            }
+            Condition::Contains(own) | Condition::BeginsWith(own) if !own.attribute.is_empty() => {
+                (&own.attribute, vec![&text])
             }
             _ => continue,
         };

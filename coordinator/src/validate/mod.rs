@@ -15,12 +15,14 @@ use std::any::Any;
 
 use omma_common::error::ApiError;
 use omma_common::ids::{InvalidName, check_attribute_name, check_collection_name, check_image_id, check_request_id};
-use omma_common::limits::{MAX_IDS, MAX_PICTURE_URL_BYTES};
+use omma_common::limits::{MAX_IDS, MAX_PICTURE_URL_BYTES, MAX_TEXT_ATTRIBUTES};
 use omma_proto::v1 as pb;
 
 pub(crate) use self::fields::{Surroundings, encodable, new_field, quantization, vector_space};
 pub(crate) use self::images::{embedding, etags, image, image_count, images, picture};
-pub(crate) use self::reads::{accuracy, diversity, freshness, group_by, k, min_relevance, min_score, query_count};
+pub(crate) use self::reads::{
+    accuracy, diversity, freshness, group_by, k, min_relevance, min_score, query_count, text_weight,
+};
 pub(crate) use self::terms::{QueryTerm, terms};
 pub(crate) use self::values::backup_image;
 use crate::config::Limits;
@@ -63,6 +65,15 @@ pub(crate) fn picture_url(field: &str, url: &str) -> Result<(), ApiError> {
             Err(ApiError::field(field, problem))
         }
     }
+}
+
+/// Checks the names of the further attributes in which searches look for words.
+pub(crate) fn text_attributes(field: &str, names: &[String]) -> Result<(), ApiError> {
+    at_most(field, ["has", "entries"], names.len(), "text attributes", MAX_TEXT_ATTRIBUTES.0)?;
+    names.iter().enumerate().try_for_each(|(i, name)| {
+        attribute_name(&format!("{field}[{i}]"), name)?;
+        bytes_at_most(&format!("{field}[{i}]"), name.len(), "text attribute name bytes", MAX_TEXT_ATTRIBUTES.1)
+    })
 }
 
 /// Checks the name of the attribute that says when images expire, which may be empty.

@@ -52,6 +52,14 @@ pub(crate) fn diversity(field: &str, diversity: Option<f32>) -> Result<f32, ApiE
     min_relevance(field, diversity).map(Option::unwrap_or_default)
 }
 
+/// How much the texts of images count: a factor from 0 to 100.
+pub(crate) fn text_weight(field: &str, weight: Option<f32>) -> Result<f32, ApiError> {
+    match weight.unwrap_or(1.0) {
+        weight @ 0.0..=100.0 => Ok(weight),
+        weight => Err(ApiError::field(field, format!("is {weight}; 0 to 100 are allowed, and 1 is usual"))),
+    }
+}
+
 /// How thoroughly to search: a factor from 0.1 to 100.
 pub(crate) fn accuracy(field: &str, accuracy: Option<f32>) -> Result<Option<f32>, ApiError> {
     match accuracy {

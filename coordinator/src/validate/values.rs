@@ -26,6 +26,8 @@ const MAX_BYTES: usize = 1 << 20;
 const MAX_ANNOTATION_BYTES: usize = 256 << 10;
 /// Largest number or list of keywords. Each replica indexes their strings anew with each update of the image.
 const MAX_SCALAR_BYTES: usize = 1 << 10;
+/// Most bytes of a text with its boxes.
+const MAX_TEXT_VALUE_BYTES: usize = 32 << 10;
 /// Largest `NewImage.carry_over`: it has embeddings, and two values with such attributes.
 const MAX_CARRY_OVER_BYTES: usize = 2 << 20;
 /// The end of the year 9999, and of the range of a `Timestamp`.
@@ -132,6 +134,12 @@ fn stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limits) ->
             values::fits(&StoredField { kind: field.kind, ..Default::default() }, value)
                 .then_some(())
                 .ok_or_else(unreadable)
+        }
+        FieldKind::Text => {
+            bytes_at_most(path, value.len(), "value bytes", MAX_TEXT_VALUE_BYTES)?;
+            // Only what a reader could have made.
+            let again = values::of_lines(values::lines(&[(field.id, value.clone())].into(), field.id));
+            (again == value).then_some(()).ok_or_else(unreadable)
         }
         FieldKind::Bytes | FieldKind::Unspecified => Ok(()),
     }

@@ -83,8 +83,35 @@ pub async fn any_replica_agrees(
         let expected = present.get(&id).copied().map(unmarked);
         let hit = found.iter().find(|(hit, _)| *hit == id).map(|(_, value)| *value);
         ensure!(hit == expected, "{collection}: a search at level ANY hits {id} with {hit:?}, it is {expected:?}");
+        let named = titled(client, collection, value).await?;
+        ensure!(
+            named.contains(&id) == expected.is_some(),
+            "{collection}: the title of {id} finds {named:?}, it is {expected:?}"
+        );
     }
     Ok(())
+}
+
+/// The images that have all words of the title for `value`, by a search at level ANY.
+async fn titled(client: &Client, collection: &str, value: u64) -> Result<Vec<String>> {
+    let query = Some(omma_client::query::text(values::title(value), K));
+    let request = SearchRequest {
+        collection: collection.to_owned(),
+        query,
+        consistency: Consistency::Any.into(),
+        ..Default::default()
+    };
+    let answer = retrying("Search", PATIENCE, || {
+        let (mut client, request) = (client.searches(), request.clone());
+        async move {
+            match client.search(request).await {
+                // No text matches, and the collection has no model for words.
+                Err(refusal) if refusal.message().contains("has no model") => Ok(Default::default()),
+                answer => answer.map(tonic::Response::into_inner),
+            }
+        }
+    });
+    Ok(answer.await?.hits.into_iter().filter(|hit| hit.score == 1.0).map(|hit| hit.id).collect())
 }
 
 /// Images that a storm does not change, and queries with known nearest neighbours.

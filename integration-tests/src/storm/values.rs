@@ -1,6 +1,6 @@
 //! Test values. Each is a number that an image stores as an attribute and as an embedding, so that both can be compared.
 
-use omma_client::attributes::integer;
+use omma_client::attributes::{integer, string};
 use omma_client::filter::equals;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeUpdate, AttributeValue, Image, NewImage};
@@ -28,7 +28,13 @@ pub fn image(seed: u64, id: &str, value: u64) -> NewImage {
     let mut image = vector_image(id, vector(seed, value));
     let kind = Some(Kind::IntegerValue(i64::try_from(value).unwrap_or(i64::MAX)));
     image.attributes.insert(ATTRIBUTE.to_owned(), AttributeValue { kind });
+    image.attributes.insert("title".to_owned(), string(title(value)));
     image
+}
+
+/// The title of an image with this value.
+pub fn title(value: u64) -> String {
+    format!("put {}", unmarked(value))
 }
 
 /// See [`crate::history::model::Call::Update`].

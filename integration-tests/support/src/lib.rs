@@ -1,6 +1,8 @@
-//! What the tests of all crates share: skipping, and the test pictures.
+//! What the tests of all crates share: skipping, the test pictures, and small documents.
 
 #![forbid(unsafe_code)]
+
+pub mod documents;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -54,6 +54,8 @@ async fn images_are_not_found_once_their_time_has_passed() -> Result<()> {
         collection: COLLECTION.into(),
         expiry_attribute: Some("until".into()),
         picture_url: None,
+        text_attributes: Vec::new(),
+        clear_text_attributes: false,
         ..Default::default()
     };
     client.collections().update_collection(request).await?;

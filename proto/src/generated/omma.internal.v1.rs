@@ -67,7 +67,7 @@ pub struct Retriever {
     /// So many of its own best images are returned besides the hits, whatever the fusion makes of them.
     #[prost(uint32, tag = "3")]
     pub own_hits: u32,
-    #[prost(oneof = "retriever::Kind", tags = "1, 2")]
+    #[prost(oneof = "retriever::Kind", tags = "1, 2, 4")]
     pub kind: ::core::option::Option<retriever::Kind>,
 }
 /// Nested message and enum types in `Retriever`.
@@ -76,9 +76,11 @@ pub mod retriever {
     pub enum Kind {
         #[prost(message, tag = "1")]
         Knn(super::Knn),
-        /// The images that satisfy it score 1. Each group returns its oldest.
+        /// The images that satisfy it score 1.
         #[prost(message, tag = "2")]
         Condition(super::super::super::v1::Filter),
+        #[prost(message, tag = "4")]
+        Words(super::Words),
     }
 }
 impl ::prost::Name for Retriever {
@@ -110,6 +112,48 @@ impl ::prost::Name for Knn {
         "/omma.internal.v1.Knn".into()
     }
 }
+/// The images whose texts have some words. They score from 0 to 1, by nothing but their own texts.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Words {
+    /// 1 to 32 different ones.
+    #[prost(message, repeated, tag = "1")]
+    pub words: ::prost::alloc::vec::Vec<Word>,
+    /// Where to look. An empty name means the id.
+    #[prost(string, repeated, tag = "2")]
+    pub attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for Words {
+    const NAME: &'static str = "Words";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.Words".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.Words".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Word {
+    /// As the index has it: see omma_common::words.
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+    /// It is an everyday word, which a file's name may have by chance, and which is hardly mistyped.
+    #[prost(bool, tag = "2")]
+    pub is_common: bool,
+    /// Only this very word matches.
+    #[prost(bool, tag = "3")]
+    pub is_quoted: bool,
+}
+impl ::prost::Name for Word {
+    const NAME: &'static str = "Word";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.Word".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.Word".into()
+    }
+}
 /// Makes one score of those of the retrievers.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Fusion {
@@ -119,6 +163,8 @@ pub struct Fusion {
     /// Position of a retriever with a condition. Images that do not satisfy it score less.
     #[prost(uint32, optional, tag = "2")]
     pub boost: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "3")]
+    pub bonus: ::core::option::Option<Bonus>,
 }
 impl ::prost::Name for Fusion {
     const NAME: &'static str = "Fusion";
@@ -128,6 +174,26 @@ impl ::prost::Name for Fusion {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.Fusion".into()
+    }
+}
+/// Adds the score of a retriever of words, for the images that it finds.
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct Bonus {
+    /// Its position in the query.
+    #[prost(uint32, tag = "1")]
+    pub retriever: u32,
+    /// Greater than 0.
+    #[prost(float, tag = "2")]
+    pub weight: f32,
+}
+impl ::prost::Name for Bonus {
+    const NAME: &'static str = "Bonus";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.Bonus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.Bonus".into()
     }
 }
 /// The highest of some scores.
@@ -228,6 +294,8 @@ pub struct GroupHit {
     /// The fingerprints of its values of the attribute of the Collapse, as in Shown.
     #[prost(bytes = "bytes", tag = "6")]
     pub collapsed_by: ::prost::bytes::Bytes,
+    #[prost(message, repeated, tag = "7")]
+    pub matches: ::prost::alloc::vec::Vec<super::super::v1::TextMatch>,
 }
 impl ::prost::Name for GroupHit {
     const NAME: &'static str = "GroupHit";
@@ -1005,6 +1073,9 @@ pub struct UpdateCollection {
     pub keep_gps: bool,
     #[prost(string, optional, tag = "6")]
     pub tenant: ::core::option::Option<::prost::alloc::string::String>,
+    /// Absent: unchanged.
+    #[prost(message, optional, tag = "7")]
+    pub text_attributes: ::core::option::Option<super::super::v1::StringList>,
 }
 impl ::prost::Name for UpdateCollection {
     const NAME: &'static str = "UpdateCollection";
@@ -2236,6 +2307,9 @@ pub struct StoredColumn {
     pub nanos: ::prost::alloc::vec::Vec<u32>,
     #[prost(uint32, repeated, tag = "12")]
     pub time_rows: ::prost::alloc::vec::Vec<u32>,
+    /// Those of its strings. Both lists are ordered by their keys.
+    #[prost(message, repeated, tag = "13")]
+    pub words: ::prost::alloc::vec::Vec<StoredPosting>,
 }
 impl ::prost::Name for StoredColumn {
     const NAME: &'static str = "StoredColumn";
@@ -2247,24 +2321,17 @@ impl ::prost::Name for StoredColumn {
         "/omma.internal.v1.StoredColumn".into()
     }
 }
-/// The rows with a certain string, either alone or in a list.
+/// The rows with a certain string or word.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredPosting {
-    /// First 16 bytes of the string's BLAKE3 hash.
+    /// Up to 255 bytes.
     #[prost(bytes = "bytes", tag = "1")]
-    pub digest: ::prost::bytes::Bytes,
-    #[prost(oneof = "stored_posting::Rows", tags = "2, 3")]
-    pub rows: ::core::option::Option<stored_posting::Rows>,
-}
-/// Nested message and enum types in `StoredPosting`.
-pub mod stored_posting {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum Rows {
-        #[prost(uint32, tag = "2")]
-        Row(u32),
-        #[prost(bytes, tag = "3")]
-        Bitmap(::prost::bytes::Bytes),
-    }
+    pub key: ::prost::bytes::Bytes,
+    /// They ascend. Many are in the bitmap instead.
+    #[prost(uint32, repeated, tag = "2")]
+    pub rows: ::prost::alloc::vec::Vec<u32>,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub bitmap: ::prost::bytes::Bytes,
 }
 impl ::prost::Name for StoredPosting {
     const NAME: &'static str = "StoredPosting";
@@ -7813,6 +7880,9 @@ pub struct EncodeTextResponse {
     /// Images that satisfy it come first: they have the colours that the text names. Absent: none.
     #[prost(message, optional, tag = "3")]
     pub boost: ::core::option::Option<super::super::v1::Filter>,
+    /// Those of its words that are Word.is_common.
+    #[prost(string, repeated, tag = "5")]
+    pub common_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(oneof = "encode_text_response::Subject", tags = "1, 4")]
     pub subject: ::core::option::Option<encode_text_response::Subject>,
 }

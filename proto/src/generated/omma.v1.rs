@@ -132,21 +132,22 @@ pub struct Image {
     /// Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match.
     #[prost(string, tag = "7")]
     pub etag: ::prost::alloc::string::String,
-    /// The values of its fields of the kinds NUMBER and KEYWORDS, by their names. Its colours are among them, as omma.colours.
+    /// The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names. Its colours are among them, as omma.colours.
     #[prost(btree_map = "string, message", tag = "8")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub fields: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// The image lacks a field that is computed from its picture, and has no thumbnail to compute it from: put its picture again.
+    /// The image lacks a field that is computed from its picture, and that needs more than its thumbnail, if it has one: put its
+    /// picture again.
     #[prost(bool, tag = "9")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub needs_picture: bool,
     /// What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
-    /// quality, traits, title, caption, keywords, rating, has_place, page and pages; of DICOM modality, body_part and series;
-    /// place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if the sender has
-    /// named them. Filters, counts and orders use each one that attributes does not have.
+    /// quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG text; of DICOM modality, body_part
+    /// and series; place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if
+    /// the sender has named them. Filters, counts and orders use each one that attributes does not have.
     #[prost(btree_map = "string, message", tag = "10")]
     pub file_attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -158,6 +159,10 @@ pub struct Image {
     #[serde(with = "crate::json::Base64")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub carry_over: ::prost::alloc::vec::Vec<u8>,
+    /// The lines of its fields of the kind TEXT, in the order of reading.
+    #[prost(message, repeated, tag = "12")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub lines: ::prost::alloc::vec::Vec<TextLine>,
 }
 impl ::prost::Name for Image {
     const NAME: &'static str = "Image";
@@ -167,6 +172,27 @@ impl ::prost::Name for Image {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.Image".into()
+    }
+}
+/// A line of text in a picture.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TextLine {
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+}
+impl ::prost::Name for TextLine {
+    const NAME: &'static str = "TextLine";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.TextLine".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.TextLine".into()
     }
 }
 /// Tells a later read which writes it must see. Writes return it, and reads with CONSISTENCY_SESSION send it. Opaque: to
@@ -295,7 +321,7 @@ pub struct Filter {
         ::prost::alloc::string::String,
         ValueList,
     >,
-    #[prost(oneof = "filter::Condition", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "filter::Condition", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 13, 14")]
     pub condition: ::core::option::Option<filter::Condition>,
 }
 /// Nested message and enum types in `Filter`.
@@ -320,7 +346,7 @@ pub mod filter {
         #[prost(message, tag = "7")]
         Not(::prost::alloc::boxed::Box<super::Filter>),
         /// A filter as text, such as "colour = 'red' and price < $most". It has =, !=, <, <=, >, >=, between, in (…), in $list,
-        /// exists(…), within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
+        /// exists(…), contains, begins with, within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
         /// it cannot change what the other parts mean. An empty text is no filter: it may stand alone, or in all_of.
         #[prost(string, tag = "8")]
         Text(::prost::alloc::string::String),
@@ -328,6 +354,13 @@ pub mod filter {
         Within(super::WithinCondition),
         #[prost(message, tag = "10")]
         Ids(super::IdCondition),
+        /// A string, or the strings of a list together, have all words of the text, in any order. Case and accents do not matter, and
+        /// words end at signs and where letters meet digits. The first 8 KiB of an attribute count. The text has 1 to 32 words.
+        #[prost(message, tag = "13")]
+        Contains(super::TextCondition),
+        /// A string, or one of a list, begins with exactly these bytes: 1 to 128, or for ids up to 256.
+        #[prost(message, tag = "14")]
+        BeginsWith(super::TextCondition),
     }
 }
 impl ::prost::Name for Filter {
@@ -370,6 +403,25 @@ impl ::prost::Name for IdCondition {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.IdCondition".into()
+    }
+}
+/// Compares strings with a text.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TextCondition {
+    /// Empty: the image's id.
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+}
+impl ::prost::Name for TextCondition {
+    const NAME: &'static str = "TextCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.TextCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.TextCondition".into()
     }
 }
 /// 1 to 64 filters.
@@ -507,6 +559,1304 @@ impl ::prost::Name for WithinCondition {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.WithinCondition".into()
+    }
+}
+/// What to search for.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Query {
+    /// Combines up to 16 targets: finds the images nearest to the weighted sum of their embeddings. Stored images that are
+    /// targets are not among the hits. If the model is calibrated, texts are scaled so that they count as much as pictures
+    /// of the same weight. Use it for "more like these, less like those".
+    #[prost(message, repeated, tag = "8")]
+    pub terms: ::prost::alloc::vec::Vec<Term>,
+    /// Number of hits of a page: 1 to 1000; 0 means 10.
+    #[prost(uint32, tag = "4")]
+    pub k: u32,
+    /// Leave out hits with a lower score: -1 to 1.
+    #[prost(float, optional, tag = "5")]
+    pub min_score: ::core::option::Option<f32>,
+    /// Only find images that satisfy this filter. Returns the k best of them, even if there are few. Absent: all images.
+    #[prost(message, optional, tag = "6")]
+    pub filter: ::core::option::Option<Filter>,
+    /// Limits the hits for each value of an attribute, for example to one per product.
+    #[prost(message, optional, tag = "9")]
+    pub group_by: ::core::option::Option<GroupBy>,
+    /// How thoroughly to look, as a multiple of what is usual: 0.1 to 100. With 2, the index keeps twice as many
+    /// candidates: more of the nearest images are found, in up to twice the time. Absent: 1. Filters that few images
+    /// satisfy find all anyway.
+    #[prost(float, optional, tag = "10")]
+    pub accuracy: ::core::option::Option<f32>,
+    /// Leave out hits with a lower relevance: 0 to 1. With 0.5, only images that really match remain, and perhaps none.
+    /// FAILED_PRECONDITION if the hits would have no relevance.
+    #[prost(float, optional, tag = "11")]
+    pub min_relevance: ::core::option::Option<f32>,
+    /// The fields to compare, and so the models to search with: up to 8.
+    /// Several give one ranking, by the weighted mean of their scores. If their models
+    /// are calibrated, the weights are scaled so that equal weights count equally. Empty: the collection's default field;
+    /// for words that its model does not take, the newest ready field whose model does.
+    #[prost(message, repeated, tag = "12")]
+    pub fields: ::prost::alloc::vec::Vec<WeightedField>,
+    /// Only the best hit of each group of duplicates: see FindDuplicates. Cannot be combined with group_by.
+    #[prost(bool, tag = "13")]
+    pub collapse_duplicates: bool,
+    /// Also find duplicates that were hidden: see DecideDuplicatesRequest.hide.
+    #[prost(bool, tag = "14")]
+    pub include_hidden: bool,
+    /// Only this part of the picture or of the stored image is the query. A stored image needs its thumbnail for that. The best
+    /// hits are reranked: see Hit.verified.
+    #[prost(message, optional, tag = "15")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    /// Do not compare the regions of the images: see Field.source. Words are never compared with them.
+    #[prost(bool, tag = "16")]
+    pub without_regions: bool,
+    /// How much hits should differ from each other: 0 to 1. With 0.5, that counts as much as their scores (maximal marginal
+    /// relevance). They are chosen among four times as many, and are in the order of that choice. Absent: 0.
+    #[prost(float, optional, tag = "17")]
+    pub diversity: ::core::option::Option<f32>,
+    /// How much it counts that the texts of an image have the query's words: 0 to 100. See Hit.matches. With 0, only what the
+    /// pictures show counts. Absent: 1.
+    #[prost(float, optional, tag = "18")]
+    pub text_weight: ::core::option::Option<f32>,
+    /// Absent if there are terms.
+    #[prost(oneof = "query::Target", tags = "1, 2, 3, 7")]
+    pub target: ::core::option::Option<query::Target>,
+}
+/// Nested message and enum types in `Query`.
+pub mod query {
+    /// Absent if there are terms.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Target {
+        /// An encoded picture. See NewImage.picture.
+        #[prost(bytes, tag = "1")]
+        Picture(::prost::bytes::Bytes),
+        /// For the one field that the query names, or else for Collection.embedding_field.
+        #[prost(message, tag = "2")]
+        Embedding(super::Embedding),
+        /// The images nearest to a stored image, without that image: "more like this".
+        #[prost(string, tag = "3")]
+        ImageId(::prost::alloc::string::String),
+        /// What the images show, what is written in them or what they are called, such as "a red bicycle" or "IMG_0417": up to 1000
+        /// bytes. Fields whose models take no words are left out; FAILED_PRECONDITION if none is left, and no text of an image matches.
+        /// In a search, a date among the words becomes a filter: see Reading.
+        #[prost(string, tag = "7")]
+        Text(::prost::alloc::string::String),
+    }
+}
+impl ::prost::Name for Query {
+    const NAME: &'static str = "Query";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Query".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Query".into()
+    }
+}
+/// A field in a query.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WeightedField {
+    /// See Field.name.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// 0.001 to 100. Absent: 1.
+    #[prost(float, optional, tag = "2")]
+    pub weight: ::core::option::Option<f32>,
+}
+impl ::prost::Name for WeightedField {
+    const NAME: &'static str = "WeightedField";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.WeightedField".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.WeightedField".into()
+    }
+}
+/// One of several targets of a query.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Term {
+    /// -100 to 100, but not 0. A negative weight avoids similar images. Absent: 1.
+    #[prost(float, optional, tag = "5")]
+    pub weight: ::core::option::Option<f32>,
+    /// See Query.box.
+    #[prost(message, optional, tag = "6")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    #[prost(oneof = "term::Target", tags = "1, 2, 3, 4")]
+    pub target: ::core::option::Option<term::Target>,
+}
+/// Nested message and enum types in `Term`.
+pub mod term {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Target {
+        #[prost(bytes, tag = "1")]
+        Picture(::prost::bytes::Bytes),
+        #[prost(message, tag = "2")]
+        Embedding(super::Embedding),
+        #[prost(string, tag = "3")]
+        ImageId(::prost::alloc::string::String),
+        #[prost(string, tag = "4")]
+        Text(::prost::alloc::string::String),
+    }
+}
+impl ::prost::Name for Term {
+    const NAME: &'static str = "Term";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Term".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Term".into()
+    }
+}
+/// Limits the hits with the same value of an attribute. Images without the attribute are not limited. An image with a
+/// list of strings counts for each of them, and is left out if better hits have filled one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupBy {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Most hits for each value: 1 to 1000; 0 means 1.
+    #[prost(uint32, tag = "2")]
+    pub max_hits: u32,
+}
+impl ::prost::Name for GroupBy {
+    const NAME: &'static str = "GroupBy";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GroupBy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GroupBy".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SearchRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    #[serde(skip)]
+    pub query: ::core::option::Option<Query>,
+    #[prost(enumeration = "Consistency", tag = "3")]
+    #[serde(with = "crate::json::Named::<Consistency>")]
+    pub consistency: i32,
+    #[prost(message, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
+    /// Accept an answer that lacks some shard groups. Otherwise such an answer is an error: UNAVAILABLE.
+    #[prost(bool, tag = "5")]
+    pub allow_partial: bool,
+    /// The hits bring all their attributes, unless attribute_names chooses some.
+    #[prost(bool, tag = "6")]
+    pub include_attributes: bool,
+    /// The hits bring only these of their attributes, file_attributes and fields: up to 64. It needs no include_attributes.
+    #[prost(string, repeated, tag = "7")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "8")]
+    pub include_thumbnail: bool,
+    /// next_page_token of the previous page, which may be a result of BatchSearch. The collection and the query must be the same,
+    /// except for k and accuracy. The page has the best images that no earlier page had, so none is repeated or passed over.
+    /// group_by and collapse_duplicates hold across all pages; diversity and verification order each page. All pages are of the
+    /// collection that had the alias for the first one. A page must begin within the first 10,000 hits: INVALID_ARGUMENT otherwise.
+    #[prost(string, tag = "9")]
+    pub page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for SearchRequest {
+    const NAME: &'static str = "SearchRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SearchRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SearchRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SearchResponse {
+    /// Best first: the verified ones, then by score, then by id, unless the query has a diversity.
+    #[prost(message, repeated, tag = "1")]
+    pub hits: ::prost::alloc::vec::Vec<Hit>,
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coverage: ::core::option::Option<Coverage>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timings: ::core::option::Option<SearchTimings>,
+    /// Words of the query that the model does not know, and that the texts of no hit match.
+    #[prost(string, repeated, tag = "4")]
+    pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
+    #[prost(string, repeated, tag = "5")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Names of the fields that were compared.
+    #[prost(string, repeated, tag = "6")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For each field that the search has used, also regions, the number of images that lack it, if any do. The search could
+    /// not find them by that field. May be too high while slots move.
+    #[prost(btree_map = "string, uint64", tag = "7")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub missing_counts: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// Empty if there are no more hits. A full page always has one, so the last page may be empty. It does not expire, any coordinator
+    /// takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
+    #[prost(string, tag = "8")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest.
+    #[prost(bool, tag = "9")]
+    pub truncated: bool,
+    /// Attributes that have a value of the filter, but as a number instead of a string or the other way round, as with "price = '8'".
+    /// Only set if no image satisfies the filter.
+    #[prost(string, repeated, tag = "10")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Absent if the words have neither a date nor a negation.
+    #[prost(message, optional, tag = "11")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reading: ::core::option::Option<Reading>,
+}
+impl ::prost::Name for SearchResponse {
+    const NAME: &'static str = "SearchResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SearchResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SearchResponse".into()
+    }
+}
+/// What the words of a query say beside what pictures show. Words in quotation marks are neither a date nor a negation.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Reading {
+    /// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01".
+    #[prost(string, tag = "1")]
+    pub date: ::prost::alloc::string::String,
+    /// The filter on the attribute taken that they have become, as a text. Empty if no image is of that time: they have stayed words.
+    #[prost(string, tag = "2")]
+    pub filter: ::prost::alloc::string::String,
+    /// With a filter: the words that are left. If the query has nothing else, all images of that time are hits, with the score 1.
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
+    /// What follows "without", "no", "not" or "except". Models find just that, so give it as a term with a negative weight instead.
+    #[prost(string, tag = "4")]
+    pub negated: ::prost::alloc::string::String,
+}
+impl ::prost::Name for Reading {
+    const NAME: &'static str = "Reading";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Reading".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Reading".into()
+    }
+}
+/// One result of a search.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Hit {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Cosine similarity to the query: -1 to 1. What is a good score depends on the model and on the kind of query. Where several
+    /// scores are fused, a region counts a little less than its cosine, and so does an image without the colours that the words
+    /// name. If they name nothing but colours, it is 1. Matches raise it, also above 1.
+    #[prost(float, tag = "2")]
+    pub score: f32,
+    #[prost(btree_map = "string, message", tag = "3")]
+    pub attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// The score on a scale that is the same for all models and queries: 0 to 1. Images that match have 0.5 or more, unrelated
+    /// ones about 0.05, and verified ones 1. An embedding as a target counts as a picture's. Absent if the model is not
+    /// calibrated, or the collection has a vector space of its own.
+    #[prost(float, optional, tag = "4")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relevance: ::core::option::Option<f32>,
+    /// See Image.file_attributes and Image.fields. Both are returned with attributes.
+    #[prost(btree_map = "string, message", tag = "5")]
+    pub file_attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    #[prost(btree_map = "string, message", tag = "9")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub fields: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// The part of the image that has the score: a region, or a view of a long picture. Absent: the whole image.
+    #[prost(message, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    /// Geometric verification has found the query's own picture in the thumbnail, and box is exactly where. Such hits come first,
+    /// whatever their scores. If the query is one picture, up to 24 images are looked at: the best ones if it has a box, and
+    /// else those whose regions rival the best hit.
+    #[prost(bool, tag = "7")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub verified: bool,
+    /// For a recommendation: the id of the liked image that it is for.
+    #[prost(string, tag = "8")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub seed_id: ::prost::alloc::string::String,
+    /// The plain cosine by each field that has scored the image, also by regions. Empty if the search has used only one field.
+    #[prost(btree_map = "string, float", tag = "10")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub scores: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        f32,
+    >,
+    /// See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search.
+    #[prost(bytes = "vec", tag = "11")]
+    #[serde(with = "crate::json::Base64")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub thumbnail: ::prost::alloc::vec::Vec<u8>,
+    /// Where its texts have words of the query, if that has raised its score. A search looks at the id, at the attributes folder,
+    /// title, caption, keywords and text, at those of Collection.text_attributes, and at fields of the kind TEXT.
+    #[prost(message, repeated, tag = "12")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub matches: ::prost::alloc::vec::Vec<TextMatch>,
+}
+impl ::prost::Name for Hit {
+    const NAME: &'static str = "Hit";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Hit".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Hit".into()
+    }
+}
+/// The words of a query in one text of an image.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TextMatch {
+    /// Name of the attribute or field; "id" for the image's id.
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// As they are written there, each up to the next space or slash: at most 8.
+    #[prost(string, repeated, tag = "2")]
+    pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// That of the word that fits least.
+    #[prost(enumeration = "TextFit", tag = "3")]
+    #[serde(with = "crate::json::Named::<TextFit>")]
+    pub fit: i32,
+}
+impl ::prost::Name for TextMatch {
+    const NAME: &'static str = "TextMatch";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.TextMatch".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.TextMatch".into()
+    }
+}
+/// Duration of each step, measured by the coordinator.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SearchTimings {
+    #[prost(message, optional, tag = "1")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: ::core::option::Option<::prost_types::Duration>,
+    /// Encoding of a query's picture, including the network; zero for other queries.
+    #[prost(message, optional, tag = "2")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encode: ::core::option::Option<::prost_types::Duration>,
+    /// Parts of encode: decoding and resizing, the wait for a batch, and the model.
+    #[prost(message, optional, tag = "3")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decode: ::core::option::Option<::prost_types::Duration>,
+    #[prost(message, optional, tag = "4")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encode_queue: ::core::option::Option<::prost_types::Duration>,
+    #[prost(message, optional, tag = "5")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inference: ::core::option::Option<::prost_types::Duration>,
+    /// Searches in all shard groups, which run in parallel.
+    #[prost(message, optional, tag = "6")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fan_out: ::core::option::Option<::prost_types::Duration>,
+    #[prost(message, optional, tag = "7")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub merge: ::core::option::Option<::prost_types::Duration>,
+    /// Absent if no hit was looked at: see Hit.verified.
+    #[prost(message, optional, tag = "8")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rerank: ::core::option::Option<::prost_types::Duration>,
+}
+impl ::prost::Name for SearchTimings {
+    const NAME: &'static str = "SearchTimings";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SearchTimings".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SearchTimings".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchSearchRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// 1 to 64.
+    #[prost(message, repeated, tag = "2")]
+    #[serde(skip)]
+    pub queries: ::prost::alloc::vec::Vec<Query>,
+    #[prost(enumeration = "Consistency", tag = "3")]
+    #[serde(with = "crate::json::Named::<Consistency>")]
+    pub consistency: i32,
+    #[prost(message, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
+    #[prost(bool, tag = "5")]
+    pub allow_partial: bool,
+    #[prost(bool, tag = "6")]
+    pub include_attributes: bool,
+    /// See SearchRequest.attribute_names.
+    #[prost(string, repeated, tag = "7")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "8")]
+    pub include_thumbnail: bool,
+}
+impl ::prost::Name for BatchSearchRequest {
+    const NAME: &'static str = "BatchSearchRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.BatchSearchRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.BatchSearchRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchSearchResponse {
+    /// In the order of the request.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<BatchSearchResult>,
+}
+impl ::prost::Name for BatchSearchResponse {
+    const NAME: &'static str = "BatchSearchResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.BatchSearchResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.BatchSearchResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchSearchResult {
+    /// Absent if error is set.
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    pub response: ::core::option::Option<SearchResponse>,
+    #[prost(message, optional, tag = "2")]
+    #[serde(with = "crate::json::Failure")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: ::core::option::Option<::tonic_types::Status>,
+}
+impl ::prost::Name for BatchSearchResult {
+    const NAME: &'static str = "BatchSearchResult";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.BatchSearchResult".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.BatchSearchResult".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecommendRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// Ids of images: at least one, and up to 1000 together with dislikes. None of them is a hit.
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub likes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Each one steers the interest that it resembles away from it.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub dislikes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See Query.k.
+    #[prost(uint32, tag = "4")]
+    pub k: u32,
+    #[prost(message, optional, tag = "5")]
+    pub filter: ::core::option::Option<Filter>,
+    /// The field to compare. Empty: the collection's default field.
+    #[prost(string, tag = "6")]
+    pub field: ::prost::alloc::string::String,
+    /// See Query.diversity. It applies within each interest.
+    #[prost(float, optional, tag = "7")]
+    pub diversity: ::core::option::Option<f32>,
+    /// See Query.collapse_duplicates.
+    #[prost(bool, tag = "8")]
+    pub collapse_duplicates: bool,
+    #[prost(enumeration = "Consistency", tag = "9")]
+    #[serde(with = "crate::json::Named::<Consistency>")]
+    pub consistency: i32,
+    #[prost(message, repeated, tag = "10")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
+    #[prost(bool, tag = "11")]
+    pub include_attributes: bool,
+    /// See SearchRequest.attribute_names.
+    #[prost(string, repeated, tag = "12")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "13")]
+    pub include_thumbnail: bool,
+    /// See SearchRequest.page_token. The likes and dislikes may change from page to page.
+    #[prost(string, tag = "14")]
+    pub page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for RecommendRequest {
+    const NAME: &'static str = "RecommendRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RecommendRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RecommendRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecommendResponse {
+    /// The interests take turns, the larger ones more often. Scores are those for the hit's interest.
+    #[prost(message, repeated, tag = "1")]
+    pub hits: ::prost::alloc::vec::Vec<Hit>,
+    /// Likes and dislikes that were ignored: there is no such image, or it lacks the field. IMAGE_NOT_FOUND if no like is left.
+    #[prost(string, repeated, tag = "2")]
+    pub unknown_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Name of the field that was compared.
+    #[prost(string, tag = "3")]
+    pub field: ::prost::alloc::string::String,
+    /// See SearchResponse.missing_counts.
+    #[prost(btree_map = "string, uint64", tag = "4")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub missing_counts: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// See SearchResponse.unknown_attributes.
+    #[prost(string, repeated, tag = "5")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See SearchResponse.next_page_token.
+    #[prost(string, tag = "6")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// See SearchResponse.truncated.
+    #[prost(bool, tag = "7")]
+    pub truncated: bool,
+    /// See SearchResponse.mistyped_attributes.
+    #[prost(string, repeated, tag = "8")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for RecommendResponse {
+    const NAME: &'static str = "RecommendResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RecommendResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RecommendResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmbedRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// 1 to 64.
+    #[prost(message, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub inputs: ::prost::alloc::vec::Vec<EmbedInput>,
+    /// The field whose embeddings these are to be compared with. Empty: that of the model which a search for all of the inputs would use.
+    #[prost(string, tag = "3")]
+    pub field: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EmbedRequest {
+    const NAME: &'static str = "EmbedRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EmbedRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EmbedRequest".into()
+    }
+}
+/// Either a picture or a text.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmbedInput {
+    /// See NewImage.picture.
+    #[prost(bytes = "bytes", tag = "1")]
+    #[serde(with = "crate::json::Base64")]
+    pub picture: ::prost::bytes::Bytes,
+    /// See Query.text.
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EmbedInput {
+    const NAME: &'static str = "EmbedInput";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EmbedInput".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EmbedInput".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmbedResponse {
+    /// In the order of the request.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<EmbedResult>,
+    /// Name of the field. Only embeddings of the same field can be compared.
+    #[prost(string, tag = "2")]
+    pub field: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EmbedResponse {
+    const NAME: &'static str = "EmbedResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EmbedResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EmbedResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmbedResult {
+    /// Of unit length. Absent if error is set, or if a text names nothing that the model knows. The built-in model leaves colours out.
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub embedding: ::core::option::Option<Embedding>,
+    /// See SearchResponse.unknown_words.
+    #[prost(string, repeated, tag = "2")]
+    pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(with = "crate::json::Failure")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: ::core::option::Option<::tonic_types::Status>,
+}
+impl ::prost::Name for EmbedResult {
+    const NAME: &'static str = "EmbedResult";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EmbedResult".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EmbedResult".into()
+    }
+}
+/// How well a word fits that of a query; the best comes first.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum TextFit {
+    Unspecified = 0,
+    /// They differ at most in case and accents. Words in quotation marks only match so.
+    Exact = 1,
+    /// It begins with the query's word, or is its singular.
+    Prefix = 2,
+    /// One letter is missing, added or wrong, or two are swapped.
+    Typo = 3,
+}
+impl TextFit {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "TEXT_FIT_UNSPECIFIED",
+            Self::Exact => "TEXT_FIT_EXACT",
+            Self::Prefix => "TEXT_FIT_PREFIX",
+            Self::Typo => "TEXT_FIT_TYPO",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "TEXT_FIT_UNSPECIFIED" => Some(Self::Unspecified),
+            "TEXT_FIT_EXACT" => Some(Self::Exact),
+            "TEXT_FIT_PREFIX" => Some(Self::Prefix),
+            "TEXT_FIT_TYPO" => Some(Self::Typo),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod search_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Finds the images that look most like a picture, or match words.
+    #[derive(Debug, Clone)]
+    pub struct SearchServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl SearchServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> SearchServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> SearchServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            SearchServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Answers one query with a page of hits.
+        pub async fn search(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SearchRequest>,
+        ) -> std::result::Result<tonic::Response<super::SearchResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SearchService/Search",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.SearchService", "Search"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE:
+        /// send each of them to Search.
+        pub async fn batch_search(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BatchSearchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BatchSearchResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SearchService/BatchSearch",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.SearchService", "BatchSearch"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each
+        /// interest gets its share of the hits.
+        pub async fn recommend(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecommendRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecommendResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SearchService/Recommend",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.SearchService", "Recommend"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome.
+        pub async fn embed(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EmbedRequest>,
+        ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SearchService/Embed",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.SearchService", "Embed"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod search_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with SearchServiceServer.
+    #[async_trait]
+    pub trait SearchService: std::marker::Send + std::marker::Sync + 'static {
+        /// Answers one query with a page of hits.
+        async fn search(
+            &self,
+            request: tonic::Request<super::SearchRequest>,
+        ) -> std::result::Result<tonic::Response<super::SearchResponse>, tonic::Status>;
+        /// Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE:
+        /// send each of them to Search.
+        async fn batch_search(
+            &self,
+            request: tonic::Request<super::BatchSearchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BatchSearchResponse>,
+            tonic::Status,
+        >;
+        /// Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each
+        /// interest gets its share of the hits.
+        async fn recommend(
+            &self,
+            request: tonic::Request<super::RecommendRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecommendResponse>,
+            tonic::Status,
+        >;
+        /// Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome.
+        async fn embed(
+            &self,
+            request: tonic::Request<super::EmbedRequest>,
+        ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status>;
+    }
+    /// Finds the images that look most like a picture, or match words.
+    #[derive(Debug)]
+    pub struct SearchServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> SearchServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for SearchServiceServer<T>
+    where
+        T: SearchService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/omma.v1.SearchService/Search" => {
+                    #[allow(non_camel_case_types)]
+                    struct SearchSvc<T: SearchService>(pub Arc<T>);
+                    impl<
+                        T: SearchService,
+                    > tonic::server::UnaryService<super::SearchRequest>
+                    for SearchSvc<T> {
+                        type Response = super::SearchResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SearchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SearchService>::search(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SearchSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.SearchService/BatchSearch" => {
+                    #[allow(non_camel_case_types)]
+                    struct BatchSearchSvc<T: SearchService>(pub Arc<T>);
+                    impl<
+                        T: SearchService,
+                    > tonic::server::UnaryService<super::BatchSearchRequest>
+                    for BatchSearchSvc<T> {
+                        type Response = super::BatchSearchResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BatchSearchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SearchService>::batch_search(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BatchSearchSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.SearchService/Recommend" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecommendSvc<T: SearchService>(pub Arc<T>);
+                    impl<
+                        T: SearchService,
+                    > tonic::server::UnaryService<super::RecommendRequest>
+                    for RecommendSvc<T> {
+                        type Response = super::RecommendResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecommendRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SearchService>::recommend(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecommendSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.SearchService/Embed" => {
+                    #[allow(non_camel_case_types)]
+                    struct EmbedSvc<T: SearchService>(pub Arc<T>);
+                    impl<
+                        T: SearchService,
+                    > tonic::server::UnaryService<super::EmbedRequest> for EmbedSvc<T> {
+                        type Response = super::EmbedResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EmbedRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SearchService>::embed(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EmbedSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for SearchServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "omma.v1.SearchService";
+    impl<T> tonic::server::NamedService for SearchServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
     }
 }
 /// A stored query.
@@ -1532,6 +2882,8 @@ pub struct Field {
     ///   - "regions": the model of the input embeds parts of the picture. Searches by the input also compare these, and the best
     ///     one counts. They cannot be named in a query, and are dropped with their input.
     ///   - "projection": it maps the embeddings of the input. Queries are those of the input, also embeddings, and pass through it.
+    ///   - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_picture. A collection
+    ///     has at most one such field.
     ///   - Another source of the shard nodes, which needs no further settings. The error for an unknown one lists them.
     #[prost(string, tag = "4")]
     pub source: ::prost::alloc::string::String,
@@ -1562,6 +2914,10 @@ pub struct Field {
     #[prost(uint64, optional, tag = "11")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_count: ::core::option::Option<u64>,
+    /// For text that a model reads: pictures in whose thumbnail it sees none are not read. That is much quicker, and misses small text.
+    #[prost(bool, tag = "12")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub gated: bool,
 }
 impl ::prost::Name for Field {
     const NAME: &'static str = "Field";
@@ -1696,6 +3052,26 @@ impl ::prost::Name for AttributesValue {
         "/omma.v1.AttributesValue".into()
     }
 }
+/// A value of the kind TEXT, as it is stored. It can be read as an AttributeValue.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TextValue {
+    /// The lines, with line feeds between them: up to 8 KiB. Never absent.
+    #[prost(string, optional, tag = "1")]
+    pub text: ::core::option::Option<::prost::alloc::string::String>,
+    /// One for each line.
+    #[prost(message, repeated, tag = "16")]
+    pub boxes: ::prost::alloc::vec::Vec<BoundingBox>,
+}
+impl ::prost::Name for TextValue {
+    const NAME: &'static str = "TextValue";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.TextValue".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.TextValue".into()
+    }
+}
 /// What the values of a field are, and how they can be searched.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -1715,6 +3091,8 @@ pub enum FieldKind {
     Attributes = 5,
     /// Bytes without an index.
     Bytes = 6,
+    /// Lines of text with their places. Filters know them as one string, by the field's name, and searches look for their words there.
+    Text = 7,
 }
 impl FieldKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1730,6 +3108,7 @@ impl FieldKind {
             Self::Keywords => "FIELD_KIND_KEYWORDS",
             Self::Attributes => "FIELD_KIND_ATTRIBUTES",
             Self::Bytes => "FIELD_KIND_BYTES",
+            Self::Text => "FIELD_KIND_TEXT",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1742,6 +3121,7 @@ impl FieldKind {
             "FIELD_KIND_KEYWORDS" => Some(Self::Keywords),
             "FIELD_KIND_ATTRIBUTES" => Some(Self::Attributes),
             "FIELD_KIND_BYTES" => Some(Self::Bytes),
+            "FIELD_KIND_TEXT" => Some(Self::Text),
             _ => None,
         }
     }
@@ -3586,6 +4966,11 @@ pub struct Collection {
     /// the limits of the whole cluster apply.
     #[prost(string, tag = "17")]
     pub tenant: ::prost::alloc::string::String,
+    /// Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches.
+    #[prost(string, repeated, tag = "18")]
+    #[serde(deserialize_with = "crate::json::list")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub text_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for Collection {
     const NAME: &'static str = "Collection";
@@ -3638,6 +5023,10 @@ pub struct CreateCollectionRequest {
     /// tenant of the credentials, or else the first collection that they name, or else this one's name.
     #[prost(string, tag = "10")]
     pub tenant: ::prost::alloc::string::String,
+    /// See Collection.text_attributes.
+    #[prost(string, repeated, tag = "11")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub text_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for CreateCollectionRequest {
     const NAME: &'static str = "CreateCollectionRequest";
@@ -3806,6 +5195,13 @@ pub struct UpdateCollectionRequest {
     /// Hands the collection to another tenant, which only an admin of all collections may do. Absent: unchanged.
     #[prost(string, optional, tag = "7")]
     pub tenant: ::core::option::Option<::prost::alloc::string::String>,
+    /// Replaces Collection.text_attributes; that holds for all images at once. Empty: unchanged.
+    #[prost(string, repeated, tag = "8")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub text_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Empties Collection.text_attributes first.
+    #[prost(bool, tag = "9")]
+    pub clear_text_attributes: bool,
 }
 impl ::prost::Name for UpdateCollectionRequest {
     const NAME: &'static str = "UpdateCollectionRequest";
@@ -6215,6 +7611,8 @@ pub enum SkipReason {
     NoEmbedding = 2,
     /// The field cannot be computed from what is stored. For duplicates: its thumbnail and that of a candidate cannot be compared.
     Unusable = 3,
+    /// The field needs more than a thumbnail: put its picture again.
+    NeedsPicture = 4,
 }
 impl SkipReason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -6227,6 +7625,7 @@ impl SkipReason {
             Self::NoThumbnail => "SKIP_REASON_NO_THUMBNAIL",
             Self::NoEmbedding => "SKIP_REASON_NO_EMBEDDING",
             Self::Unusable => "SKIP_REASON_UNUSABLE",
+            Self::NeedsPicture => "SKIP_REASON_NEEDS_PICTURE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -6236,6 +7635,7 @@ impl SkipReason {
             "SKIP_REASON_NO_THUMBNAIL" => Some(Self::NoThumbnail),
             "SKIP_REASON_NO_EMBEDDING" => Some(Self::NoEmbedding),
             "SKIP_REASON_UNUSABLE" => Some(Self::Unusable),
+            "SKIP_REASON_NEEDS_PICTURE" => Some(Self::NeedsPicture),
             _ => None,
         }
     }
@@ -8833,7 +10233,7 @@ pub mod image_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// A model that turns pictures, and perhaps words, into embeddings.
+/// A model that turns pictures, and perhaps words, into embeddings; or one that reads the text in pictures.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -8841,6 +10241,7 @@ pub struct Model {
     /// 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// For a model that reads text, only an id that begins with "omma-text-".
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vector_space: ::core::option::Option<VectorSpace>,
@@ -11677,1230 +13078,6 @@ pub mod backup_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "omma.v1.BackupService";
     impl<T> tonic::server::NamedService for BackupServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// What to search for.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Query {
-    /// Combines up to 16 targets: finds the images nearest to the weighted sum of their embeddings. Stored images that are
-    /// targets are not among the hits. If the model is calibrated, texts are scaled so that they count as much as pictures
-    /// of the same weight. Use it for "more like these, less like those".
-    #[prost(message, repeated, tag = "8")]
-    pub terms: ::prost::alloc::vec::Vec<Term>,
-    /// Number of hits of a page: 1 to 1000; 0 means 10.
-    #[prost(uint32, tag = "4")]
-    pub k: u32,
-    /// Leave out hits with a lower score: -1 to 1.
-    #[prost(float, optional, tag = "5")]
-    pub min_score: ::core::option::Option<f32>,
-    /// Only find images that satisfy this filter. Returns the k best of them, even if there are few. Absent: all images.
-    #[prost(message, optional, tag = "6")]
-    pub filter: ::core::option::Option<Filter>,
-    /// Limits the hits for each value of an attribute, for example to one per product.
-    #[prost(message, optional, tag = "9")]
-    pub group_by: ::core::option::Option<GroupBy>,
-    /// How thoroughly to look, as a multiple of what is usual: 0.1 to 100. With 2, the index keeps twice as many
-    /// candidates: more of the nearest images are found, in up to twice the time. Absent: 1. Filters that few images
-    /// satisfy find all anyway.
-    #[prost(float, optional, tag = "10")]
-    pub accuracy: ::core::option::Option<f32>,
-    /// Leave out hits with a lower relevance: 0 to 1. With 0.5, only images that really match remain, and perhaps none.
-    /// FAILED_PRECONDITION if the hits would have no relevance.
-    #[prost(float, optional, tag = "11")]
-    pub min_relevance: ::core::option::Option<f32>,
-    /// The fields to compare, and so the models to search with: up to 8.
-    /// Several give one ranking, by the weighted mean of their scores. If their models
-    /// are calibrated, the weights are scaled so that equal weights count equally. Empty: the collection's default field;
-    /// for words that its model does not take, the newest ready field whose model does.
-    #[prost(message, repeated, tag = "12")]
-    pub fields: ::prost::alloc::vec::Vec<WeightedField>,
-    /// Only the best hit of each group of duplicates: see FindDuplicates. Cannot be combined with group_by.
-    #[prost(bool, tag = "13")]
-    pub collapse_duplicates: bool,
-    /// Also find duplicates that were hidden: see DecideDuplicatesRequest.hide.
-    #[prost(bool, tag = "14")]
-    pub include_hidden: bool,
-    /// Only this part of the picture or of the stored image is the query. A stored image needs its thumbnail for that. The best
-    /// hits are reranked: see Hit.verified.
-    #[prost(message, optional, tag = "15")]
-    pub r#box: ::core::option::Option<BoundingBox>,
-    /// Do not compare the regions of the images: see Field.source. Words are never compared with them.
-    #[prost(bool, tag = "16")]
-    pub without_regions: bool,
-    /// How much hits should differ from each other: 0 to 1. With 0.5, that counts as much as their scores (maximal marginal
-    /// relevance). They are chosen among four times as many, and are in the order of that choice. Absent: 0.
-    #[prost(float, optional, tag = "17")]
-    pub diversity: ::core::option::Option<f32>,
-    /// Absent if there are terms.
-    #[prost(oneof = "query::Target", tags = "1, 2, 3, 7")]
-    pub target: ::core::option::Option<query::Target>,
-}
-/// Nested message and enum types in `Query`.
-pub mod query {
-    /// Absent if there are terms.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Target {
-        /// An encoded picture. See NewImage.picture.
-        #[prost(bytes, tag = "1")]
-        Picture(::prost::bytes::Bytes),
-        /// For the one field that the query names, or else for Collection.embedding_field.
-        #[prost(message, tag = "2")]
-        Embedding(super::Embedding),
-        /// The images nearest to a stored image, without that image: "more like this".
-        #[prost(string, tag = "3")]
-        ImageId(::prost::alloc::string::String),
-        /// Words that describe the images, such as "a red bicycle": up to 1000 bytes. Fields whose models take no words
-        /// are left out; FAILED_PRECONDITION if none is left. In a search, a date among them becomes a filter: see Reading.
-        #[prost(string, tag = "7")]
-        Text(::prost::alloc::string::String),
-    }
-}
-impl ::prost::Name for Query {
-    const NAME: &'static str = "Query";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Query".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Query".into()
-    }
-}
-/// A field in a query.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct WeightedField {
-    /// See Field.name.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// 0.001 to 100. Absent: 1.
-    #[prost(float, optional, tag = "2")]
-    pub weight: ::core::option::Option<f32>,
-}
-impl ::prost::Name for WeightedField {
-    const NAME: &'static str = "WeightedField";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.WeightedField".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.WeightedField".into()
-    }
-}
-/// One of several targets of a query.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Term {
-    /// -100 to 100, but not 0. A negative weight avoids similar images. Absent: 1.
-    #[prost(float, optional, tag = "5")]
-    pub weight: ::core::option::Option<f32>,
-    /// See Query.box.
-    #[prost(message, optional, tag = "6")]
-    pub r#box: ::core::option::Option<BoundingBox>,
-    #[prost(oneof = "term::Target", tags = "1, 2, 3, 4")]
-    pub target: ::core::option::Option<term::Target>,
-}
-/// Nested message and enum types in `Term`.
-pub mod term {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Target {
-        #[prost(bytes, tag = "1")]
-        Picture(::prost::bytes::Bytes),
-        #[prost(message, tag = "2")]
-        Embedding(super::Embedding),
-        #[prost(string, tag = "3")]
-        ImageId(::prost::alloc::string::String),
-        #[prost(string, tag = "4")]
-        Text(::prost::alloc::string::String),
-    }
-}
-impl ::prost::Name for Term {
-    const NAME: &'static str = "Term";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Term".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Term".into()
-    }
-}
-/// Limits the hits with the same value of an attribute. Images without the attribute are not limited. An image with a
-/// list of strings counts for each of them, and is left out if better hits have filled one.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupBy {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// Most hits for each value: 1 to 1000; 0 means 1.
-    #[prost(uint32, tag = "2")]
-    pub max_hits: u32,
-}
-impl ::prost::Name for GroupBy {
-    const NAME: &'static str = "GroupBy";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GroupBy".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GroupBy".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SearchRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    #[serde(skip)]
-    pub query: ::core::option::Option<Query>,
-    #[prost(enumeration = "Consistency", tag = "3")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
-    pub consistency: i32,
-    #[prost(message, repeated, tag = "4")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
-    /// Accept an answer that lacks some shard groups. Otherwise such an answer is an error: UNAVAILABLE.
-    #[prost(bool, tag = "5")]
-    pub allow_partial: bool,
-    /// The hits bring all their attributes, unless attribute_names chooses some.
-    #[prost(bool, tag = "6")]
-    pub include_attributes: bool,
-    /// The hits bring only these of their attributes, file_attributes and fields: up to 64. It needs no include_attributes.
-    #[prost(string, repeated, tag = "7")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(bool, tag = "8")]
-    pub include_thumbnail: bool,
-    /// next_page_token of the previous page, which may be a result of BatchSearch. The collection and the query must be the same,
-    /// except for k and accuracy. The page has the best images that no earlier page had, so none is repeated or passed over.
-    /// group_by and collapse_duplicates hold across all pages; diversity and verification order each page. All pages are of the
-    /// collection that had the alias for the first one. A page must begin within the first 10,000 hits: INVALID_ARGUMENT otherwise.
-    #[prost(string, tag = "9")]
-    pub page_token: ::prost::alloc::string::String,
-}
-impl ::prost::Name for SearchRequest {
-    const NAME: &'static str = "SearchRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SearchRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SearchRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SearchResponse {
-    /// Best first: the verified ones, then by score, then by id, unless the query has a diversity.
-    #[prost(message, repeated, tag = "1")]
-    pub hits: ::prost::alloc::vec::Vec<Hit>,
-    #[prost(message, optional, tag = "2")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub coverage: ::core::option::Option<Coverage>,
-    #[prost(message, optional, tag = "3")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub timings: ::core::option::Option<SearchTimings>,
-    /// Words of the query that the model does not know. They were ignored. If nothing else is left to search for, there are no hits.
-    #[prost(string, repeated, tag = "4")]
-    pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
-    #[prost(string, repeated, tag = "5")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Names of the fields that were compared.
-    #[prost(string, repeated, tag = "6")]
-    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For each field that the search has used, also regions, the number of images that lack it, if any do. The search could
-    /// not find them by that field. May be too high while slots move.
-    #[prost(btree_map = "string, uint64", tag = "7")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub missing_counts: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        u64,
-    >,
-    /// Empty if there are no more hits. A full page always has one, so the last page may be empty. It does not expire, any coordinator
-    /// takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
-    #[prost(string, tag = "8")]
-    pub next_page_token: ::prost::alloc::string::String,
-    /// The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest.
-    #[prost(bool, tag = "9")]
-    pub truncated: bool,
-    /// Attributes that have a value of the filter, but as a number instead of a string or the other way round, as with "price = '8'".
-    /// Only set if no image satisfies the filter.
-    #[prost(string, repeated, tag = "10")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Absent if the words have neither a date nor a negation.
-    #[prost(message, optional, tag = "11")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reading: ::core::option::Option<Reading>,
-}
-impl ::prost::Name for SearchResponse {
-    const NAME: &'static str = "SearchResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SearchResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SearchResponse".into()
-    }
-}
-/// What the words of a query say beside what pictures show. Words in quotation marks are neither a date nor a negation.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Reading {
-    /// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01".
-    #[prost(string, tag = "1")]
-    pub date: ::prost::alloc::string::String,
-    /// The filter on the attribute taken that they have become, as a text. Empty if no image is of that time: they have stayed words.
-    #[prost(string, tag = "2")]
-    pub filter: ::prost::alloc::string::String,
-    /// With a filter: the words that are left. If the query has nothing else, all images of that time are hits, with the score 1.
-    #[prost(string, tag = "3")]
-    pub text: ::prost::alloc::string::String,
-    /// What follows "without", "no", "not" or "except". Models find just that, so give it as a term with a negative weight instead.
-    #[prost(string, tag = "4")]
-    pub negated: ::prost::alloc::string::String,
-}
-impl ::prost::Name for Reading {
-    const NAME: &'static str = "Reading";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Reading".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Reading".into()
-    }
-}
-/// One result of a search.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Hit {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// Cosine similarity to the query: -1 to 1. What is a good score depends on the model and on the kind of query. Where several
-    /// scores are fused, a region counts a little less than its cosine, and so does an image without the colours that the words
-    /// name. If they name nothing but colours, it is 1.
-    #[prost(float, tag = "2")]
-    pub score: f32,
-    #[prost(btree_map = "string, message", tag = "3")]
-    pub attributes: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        AttributeValue,
-    >,
-    /// The score on a scale that is the same for all models and queries: 0 to 1. Images that match have 0.5 or more, unrelated
-    /// ones about 0.05, and verified ones 1. An embedding as a target counts as a picture's. Absent if the model is not
-    /// calibrated, or the collection has a vector space of its own.
-    #[prost(float, optional, tag = "4")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub relevance: ::core::option::Option<f32>,
-    /// See Image.file_attributes and Image.fields. Both are returned with attributes.
-    #[prost(btree_map = "string, message", tag = "5")]
-    pub file_attributes: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        AttributeValue,
-    >,
-    #[prost(btree_map = "string, message", tag = "9")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub fields: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        AttributeValue,
-    >,
-    /// The part of the image that has the score: a region, or a view of a long picture. Absent: the whole image.
-    #[prost(message, optional, tag = "6")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub r#box: ::core::option::Option<BoundingBox>,
-    /// Geometric verification has found the query's own picture in the thumbnail, and box is exactly where. Such hits come first,
-    /// whatever their scores. If the query is one picture, up to 24 images are looked at: the best ones if it has a box, and
-    /// else those whose regions rival the best hit.
-    #[prost(bool, tag = "7")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub verified: bool,
-    /// For a recommendation: the id of the liked image that it is for.
-    #[prost(string, tag = "8")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub seed_id: ::prost::alloc::string::String,
-    /// The plain cosine by each field that has scored the image, also by regions. Empty if the search has used only one field.
-    #[prost(btree_map = "string, float", tag = "10")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub scores: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        f32,
-    >,
-    /// See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search.
-    #[prost(bytes = "vec", tag = "11")]
-    #[serde(with = "crate::json::Base64")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub thumbnail: ::prost::alloc::vec::Vec<u8>,
-}
-impl ::prost::Name for Hit {
-    const NAME: &'static str = "Hit";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Hit".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Hit".into()
-    }
-}
-/// Duration of each step, measured by the coordinator.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SearchTimings {
-    #[prost(message, optional, tag = "1")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub total: ::core::option::Option<::prost_types::Duration>,
-    /// Encoding of a query's picture, including the network; zero for other queries.
-    #[prost(message, optional, tag = "2")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub encode: ::core::option::Option<::prost_types::Duration>,
-    /// Parts of encode: decoding and resizing, the wait for a batch, and the model.
-    #[prost(message, optional, tag = "3")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub decode: ::core::option::Option<::prost_types::Duration>,
-    #[prost(message, optional, tag = "4")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub encode_queue: ::core::option::Option<::prost_types::Duration>,
-    #[prost(message, optional, tag = "5")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub inference: ::core::option::Option<::prost_types::Duration>,
-    /// Searches in all shard groups, which run in parallel.
-    #[prost(message, optional, tag = "6")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fan_out: ::core::option::Option<::prost_types::Duration>,
-    #[prost(message, optional, tag = "7")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub merge: ::core::option::Option<::prost_types::Duration>,
-    /// Absent if no hit was looked at: see Hit.verified.
-    #[prost(message, optional, tag = "8")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rerank: ::core::option::Option<::prost_types::Duration>,
-}
-impl ::prost::Name for SearchTimings {
-    const NAME: &'static str = "SearchTimings";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SearchTimings".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SearchTimings".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchSearchRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// 1 to 64.
-    #[prost(message, repeated, tag = "2")]
-    #[serde(skip)]
-    pub queries: ::prost::alloc::vec::Vec<Query>,
-    #[prost(enumeration = "Consistency", tag = "3")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
-    pub consistency: i32,
-    #[prost(message, repeated, tag = "4")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
-    #[prost(bool, tag = "5")]
-    pub allow_partial: bool,
-    #[prost(bool, tag = "6")]
-    pub include_attributes: bool,
-    /// See SearchRequest.attribute_names.
-    #[prost(string, repeated, tag = "7")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(bool, tag = "8")]
-    pub include_thumbnail: bool,
-}
-impl ::prost::Name for BatchSearchRequest {
-    const NAME: &'static str = "BatchSearchRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BatchSearchRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BatchSearchRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchSearchResponse {
-    /// In the order of the request.
-    #[prost(message, repeated, tag = "1")]
-    pub results: ::prost::alloc::vec::Vec<BatchSearchResult>,
-}
-impl ::prost::Name for BatchSearchResponse {
-    const NAME: &'static str = "BatchSearchResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BatchSearchResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BatchSearchResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchSearchResult {
-    /// Absent if error is set.
-    #[prost(message, optional, tag = "1")]
-    #[serde(flatten)]
-    pub response: ::core::option::Option<SearchResponse>,
-    #[prost(message, optional, tag = "2")]
-    #[serde(with = "crate::json::Failure")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: ::core::option::Option<::tonic_types::Status>,
-}
-impl ::prost::Name for BatchSearchResult {
-    const NAME: &'static str = "BatchSearchResult";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BatchSearchResult".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BatchSearchResult".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RecommendRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// Ids of images: at least one, and up to 1000 together with dislikes. None of them is a hit.
-    #[prost(string, repeated, tag = "2")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub likes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Each one steers the interest that it resembles away from it.
-    #[prost(string, repeated, tag = "3")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub dislikes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// See Query.k.
-    #[prost(uint32, tag = "4")]
-    pub k: u32,
-    #[prost(message, optional, tag = "5")]
-    pub filter: ::core::option::Option<Filter>,
-    /// The field to compare. Empty: the collection's default field.
-    #[prost(string, tag = "6")]
-    pub field: ::prost::alloc::string::String,
-    /// See Query.diversity. It applies within each interest.
-    #[prost(float, optional, tag = "7")]
-    pub diversity: ::core::option::Option<f32>,
-    /// See Query.collapse_duplicates.
-    #[prost(bool, tag = "8")]
-    pub collapse_duplicates: bool,
-    #[prost(enumeration = "Consistency", tag = "9")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
-    pub consistency: i32,
-    #[prost(message, repeated, tag = "10")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
-    #[prost(bool, tag = "11")]
-    pub include_attributes: bool,
-    /// See SearchRequest.attribute_names.
-    #[prost(string, repeated, tag = "12")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(bool, tag = "13")]
-    pub include_thumbnail: bool,
-    /// See SearchRequest.page_token. The likes and dislikes may change from page to page.
-    #[prost(string, tag = "14")]
-    pub page_token: ::prost::alloc::string::String,
-}
-impl ::prost::Name for RecommendRequest {
-    const NAME: &'static str = "RecommendRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RecommendRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RecommendRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RecommendResponse {
-    /// The interests take turns, the larger ones more often. Scores are those for the hit's interest.
-    #[prost(message, repeated, tag = "1")]
-    pub hits: ::prost::alloc::vec::Vec<Hit>,
-    /// Likes and dislikes that were ignored: there is no such image, or it lacks the field. IMAGE_NOT_FOUND if no like is left.
-    #[prost(string, repeated, tag = "2")]
-    pub unknown_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Name of the field that was compared.
-    #[prost(string, tag = "3")]
-    pub field: ::prost::alloc::string::String,
-    /// See SearchResponse.missing_counts.
-    #[prost(btree_map = "string, uint64", tag = "4")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub missing_counts: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        u64,
-    >,
-    /// See SearchResponse.unknown_attributes.
-    #[prost(string, repeated, tag = "5")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// See SearchResponse.next_page_token.
-    #[prost(string, tag = "6")]
-    pub next_page_token: ::prost::alloc::string::String,
-    /// See SearchResponse.truncated.
-    #[prost(bool, tag = "7")]
-    pub truncated: bool,
-    /// See SearchResponse.mistyped_attributes.
-    #[prost(string, repeated, tag = "8")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for RecommendResponse {
-    const NAME: &'static str = "RecommendResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RecommendResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RecommendResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EmbedRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// 1 to 64.
-    #[prost(message, repeated, tag = "2")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub inputs: ::prost::alloc::vec::Vec<EmbedInput>,
-    /// The field whose embeddings these are to be compared with. Empty: that of the model which a search for all of the inputs would use.
-    #[prost(string, tag = "3")]
-    pub field: ::prost::alloc::string::String,
-}
-impl ::prost::Name for EmbedRequest {
-    const NAME: &'static str = "EmbedRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EmbedRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EmbedRequest".into()
-    }
-}
-/// Either a picture or a text.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EmbedInput {
-    /// See NewImage.picture.
-    #[prost(bytes = "bytes", tag = "1")]
-    #[serde(with = "crate::json::Base64")]
-    pub picture: ::prost::bytes::Bytes,
-    /// See Query.text.
-    #[prost(string, tag = "2")]
-    pub text: ::prost::alloc::string::String,
-}
-impl ::prost::Name for EmbedInput {
-    const NAME: &'static str = "EmbedInput";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EmbedInput".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EmbedInput".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EmbedResponse {
-    /// In the order of the request.
-    #[prost(message, repeated, tag = "1")]
-    pub results: ::prost::alloc::vec::Vec<EmbedResult>,
-    /// Name of the field. Only embeddings of the same field can be compared.
-    #[prost(string, tag = "2")]
-    pub field: ::prost::alloc::string::String,
-}
-impl ::prost::Name for EmbedResponse {
-    const NAME: &'static str = "EmbedResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EmbedResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EmbedResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EmbedResult {
-    /// Of unit length. Absent if error is set, or if a text names nothing that the model knows. The built-in model leaves colours out.
-    #[prost(message, optional, tag = "1")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub embedding: ::core::option::Option<Embedding>,
-    /// See SearchResponse.unknown_words.
-    #[prost(string, repeated, tag = "2")]
-    pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "3")]
-    #[serde(with = "crate::json::Failure")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: ::core::option::Option<::tonic_types::Status>,
-}
-impl ::prost::Name for EmbedResult {
-    const NAME: &'static str = "EmbedResult";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EmbedResult".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EmbedResult".into()
-    }
-}
-/// Generated client implementations.
-pub mod search_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Finds the images that look most like a picture, or match words.
-    #[derive(Debug, Clone)]
-    pub struct SearchServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl SearchServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> SearchServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> SearchServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            SearchServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Answers one query with a page of hits.
-        pub async fn search(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SearchRequest>,
-        ) -> std::result::Result<tonic::Response<super::SearchResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SearchService/Search",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SearchService", "Search"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE:
-        /// send each of them to Search.
-        pub async fn batch_search(
-            &mut self,
-            request: impl tonic::IntoRequest<super::BatchSearchRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BatchSearchResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SearchService/BatchSearch",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SearchService", "BatchSearch"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each
-        /// interest gets its share of the hits.
-        pub async fn recommend(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RecommendRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RecommendResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SearchService/Recommend",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SearchService", "Recommend"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome.
-        pub async fn embed(
-            &mut self,
-            request: impl tonic::IntoRequest<super::EmbedRequest>,
-        ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SearchService/Embed",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SearchService", "Embed"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod search_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with SearchServiceServer.
-    #[async_trait]
-    pub trait SearchService: std::marker::Send + std::marker::Sync + 'static {
-        /// Answers one query with a page of hits.
-        async fn search(
-            &self,
-            request: tonic::Request<super::SearchRequest>,
-        ) -> std::result::Result<tonic::Response<super::SearchResponse>, tonic::Status>;
-        /// Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE:
-        /// send each of them to Search.
-        async fn batch_search(
-            &self,
-            request: tonic::Request<super::BatchSearchRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BatchSearchResponse>,
-            tonic::Status,
-        >;
-        /// Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each
-        /// interest gets its share of the hits.
-        async fn recommend(
-            &self,
-            request: tonic::Request<super::RecommendRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RecommendResponse>,
-            tonic::Status,
-        >;
-        /// Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome.
-        async fn embed(
-            &self,
-            request: tonic::Request<super::EmbedRequest>,
-        ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status>;
-    }
-    /// Finds the images that look most like a picture, or match words.
-    #[derive(Debug)]
-    pub struct SearchServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> SearchServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for SearchServiceServer<T>
-    where
-        T: SearchService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/omma.v1.SearchService/Search" => {
-                    #[allow(non_camel_case_types)]
-                    struct SearchSvc<T: SearchService>(pub Arc<T>);
-                    impl<
-                        T: SearchService,
-                    > tonic::server::UnaryService<super::SearchRequest>
-                    for SearchSvc<T> {
-                        type Response = super::SearchResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SearchRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SearchService>::search(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SearchSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.SearchService/BatchSearch" => {
-                    #[allow(non_camel_case_types)]
-                    struct BatchSearchSvc<T: SearchService>(pub Arc<T>);
-                    impl<
-                        T: SearchService,
-                    > tonic::server::UnaryService<super::BatchSearchRequest>
-                    for BatchSearchSvc<T> {
-                        type Response = super::BatchSearchResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::BatchSearchRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SearchService>::batch_search(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BatchSearchSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.SearchService/Recommend" => {
-                    #[allow(non_camel_case_types)]
-                    struct RecommendSvc<T: SearchService>(pub Arc<T>);
-                    impl<
-                        T: SearchService,
-                    > tonic::server::UnaryService<super::RecommendRequest>
-                    for RecommendSvc<T> {
-                        type Response = super::RecommendResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RecommendRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SearchService>::recommend(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RecommendSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.SearchService/Embed" => {
-                    #[allow(non_camel_case_types)]
-                    struct EmbedSvc<T: SearchService>(pub Arc<T>);
-                    impl<
-                        T: SearchService,
-                    > tonic::server::UnaryService<super::EmbedRequest> for EmbedSvc<T> {
-                        type Response = super::EmbedResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EmbedRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SearchService>::embed(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EmbedSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for SearchServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.SearchService";
-    impl<T> tonic::server::NamedService for SearchServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

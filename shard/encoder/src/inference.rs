@@ -3,6 +3,7 @@
 
 pub(crate) mod device;
 pub(crate) mod gpu;
+pub(crate) mod graph;
 pub(crate) mod readout;
 pub(crate) mod runtime;
 pub(crate) mod session;

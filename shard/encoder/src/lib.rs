@@ -46,6 +46,7 @@ pub use comparer::{Candidate, Compared, Comparer, Comparison, NotCompared};
 pub use image::RgbImage;
 pub use inference::device::Device;
 pub use inference::gpu::GpuTest;
+pub use inference::graph::{Graph, Graphs};
 pub use loaded::{EncoderInfo, LoadedModel};
 pub use metrics::init as init_metrics;
 pub use model::calibration::{Calibration, ScoreScale};
@@ -62,7 +63,7 @@ pub use pipeline::helpers::Helper;
 pub use pipeline::loan::{Inference, Loan};
 pub use pipeline::pace::Speed;
 pub use pipeline::{Encoded, EncoderCounters};
-pub use text::words::{MAX_TEXT_BYTES, TextEmbedding};
+pub use text::words::{MAX_TEXT_BYTES, TextEmbedding, common_words};
 pub use transformer::{Precision, check_architecture};
 
 /// Configuration of an encoder.
@@ -237,7 +238,8 @@ impl Encoder {
         let span = telemetry::child(|| tracing::debug_span!("encode", bytes = picture.len()));
         let (models, framings) =
             models.iter().map(|model| (Arc::clone(&model.0.for_requests.queue), model.1.clone())).unzip();
-        let order = Order { framings, options: Options { crop: crop.map(boxes::to_array), thumbnail, pixels: false } };
+        let order =
+            Order { framings, options: Options { crop: crop.map(boxes::to_array), thumbnail, ..Options::default() } };
         self.0.requests.encode(picture, models, flow, deadline, order).instrument(span).await
     }
 
@@ -280,6 +282,21 @@ impl Encoder {
         let order = Order { framings: Vec::new(), options: Options { pixels: true, ..Options::default() } };
         let pipeline = if is_of_job { &self.0.jobs } else { &self.0.requests };
         Ok(pipeline.encode(thumbnail, Vec::new(), flow, deadline, order).await?.pixels)
+    }
+
+    /// Decodes any picture of a request, and reduces it to at most four million pixels.
+    ///
+    /// # Errors
+    /// As [`Encoder::encode`].
+    pub async fn large_pixels(&self, picture: Bytes, flow: Flow, deadline: Deadline) -> Result<RgbImage, ApiError> {
+        let order =
+            Order { framings: Vec::new(), options: Options { pixels: true, is_large: true, ..Options::default() } };
+        Ok(self.0.requests.encode(picture, Vec::new(), flow, deadline, order).await?.pixels)
+    }
+
+    /// What opens other models than those of embeddings, with the same runtime.
+    pub fn graphs(&self) -> Graphs {
+        Graphs(self.0.runtime.clone())
     }
 }
 

@@ -32,10 +32,11 @@ impl ShardApi {
         let TextEmbedding { embedding, unknown, colours } =
             model.embed_text(&request.text, request.client, deadline).await.inspect_err(count_refusal)?;
         let boost = features::colours::filter(&colours);
+        let common_words = omma_encoder::common_words(&request.text);
         let subject = match embedding {
             Some(embedding) => Subject::Embedding(vector::to_bytes(&embedding)),
             None => Subject::OnlyColours(OnlyColours {}),
         };
-        Ok(EncodeTextResponse { subject: Some(subject), unknown_words: unknown, boost })
+        Ok(EncodeTextResponse { subject: Some(subject), unknown_words: unknown, boost, common_words })
     }
 }

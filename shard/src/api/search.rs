@@ -83,7 +83,11 @@ impl GroupRead {
 
     /// Lets the recall of a query be measured, if that is a plain search of all images.
     fn offer_for_recall(&self, query: &GroupQuery, hits: &[GroupHit], expiry: Option<&Expiry>) {
-        let [Retriever { kind: Some(Kind::Knn(knn)), .. }] = &query.retrievers[..] else { return };
+        let [Retriever { kind: Some(Kind::Knn(knn)), .. }, others @ ..] = &query.retrievers[..] else { return };
+        let is_words = |other: &Retriever| matches!(other.kind, Some(Kind::Words(_)));
+        if !others.iter().all(is_words) || hits.iter().any(|hit| !hit.matches.is_empty()) {
+            return;
+        }
         let uid = self.header.collection_uid;
         self.node.recall.offer(&self.state, || {
             let has_excluded = self.state.has_attribute(uid, HIDDEN)

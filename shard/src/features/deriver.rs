@@ -32,6 +32,8 @@ pub(crate) struct Source {
 pub(crate) enum Input {
     /// [`Draft::decoded`], which only a write has.
     Decoded,
+    /// [`Draft::picture`], which only a write has.
+    Original,
     /// [`Draft::embed`]: the picture, or in a backfill its thumbnail.
     Picture,
     /// [`Draft::thumbnail`], or its [`Draft::pixels`].

@@ -6,6 +6,7 @@ pub(crate) mod deriver;
 pub(crate) mod duplicates;
 mod embedding;
 mod file;
+mod ocr;
 pub(crate) mod on_write;
 pub(crate) mod projection;
 mod regions;
@@ -24,6 +25,7 @@ const SOURCES: &[Source] = &[
     duplicates::SOURCE,
     embedding::SOURCE,
     file::SOURCE,
+    ocr::SOURCE,
     projection::SOURCE,
     regions::SOURCE,
     sharpness::SOURCE,

@@ -156,7 +156,8 @@ impl<'a> RecordBuilder<'a> {
         };
         let (embedded, models): (Vec<_>, Vec<_>) = tasks.iter().filter_map(model).unzip();
         let lacks = |input| tasks.iter().any(|(field, deriver)| deriver.input() == input && !is_stored(*field));
-        let thumbnail = lacks(Input::Thumbnail) && draft.thumbnail().is_empty();
+        let thumbnail =
+            (lacks(Input::Thumbnail) || tasks.iter().any(|(field, _)| field.gated)) && draft.thumbnail().is_empty();
         if thumbnail || lacks(Input::Decoded) || !models.is_empty() {
             draft.decoded = self.encode(position, &draft.picture, &models, thumbnail).await?;
             draft.embedded = embedded.into_iter().zip(std::mem::take(&mut draft.decoded.embeddings)).collect();

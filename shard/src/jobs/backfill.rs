@@ -90,7 +90,12 @@ impl Step<'_> {
         };
         Scan {
             lacking: field.id,
-            needed: Some(field.computed_from().map_or(THUMBNAIL, |input| input.id)),
+            // Text needs the picture itself. No image that lacks it has it, so all of them are only counted.
+            needed: Some(if field.is_text() {
+                field.id
+            } else {
+                field.computed_from().map_or(THUMBNAIL, |input| input.id)
+            }),
             fields: vec![FILE],
             cursor,
             last_doc: DocId::MAX,

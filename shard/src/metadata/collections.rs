@@ -23,6 +23,8 @@ pub(super) fn create(metadata: &mut Metadata, new: Option<Collection>) -> Applie
         Ok(_) => return Err(MetadataRefusal::CollectionExists),
     };
     aliases::check_free(metadata, &new.name)?;
+    let has_texts = !new.text_attributes.is_empty() || Schema::from(&new).added().any(|field| field.is_text());
+    super::feature_level::check_texts(metadata, has_texts)?;
     // The coordinator adds counts and digest when it answers.
     let (uid, (image_count, thumbnail_bytes, memory_bytes, digest)) =
         (metadata.next_collection_uid, Default::default());
@@ -64,6 +66,7 @@ pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> Ap
 }
 
 pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Applied {
+    super::feature_level::check_texts(metadata, update.text_attributes.is_some())?;
     let entry = live_entry(metadata, &update.name)?;
     let before = entry.clone();
     if let Some(name) = update.default_field {
@@ -78,6 +81,9 @@ pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Appli
     }
     if let Some(tenant) = update.tenant {
         collection.tenant = tenant;
+    }
+    if let Some(names) = update.text_attributes {
+        collection.text_attributes = names.values;
     }
     collection.keep_gps |= update.keep_gps;
     done(collection.clone(), *entry != before)

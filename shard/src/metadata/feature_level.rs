@@ -5,7 +5,7 @@
 //! once every node reports that it knows the new level. A replica that reads an unknown level stops rather than diverge.
 //! Older versions drop new fields of the metadata, so commands write such fields only at levels that these do not know.
 
-use omma_proto::internal::v1::Metadata;
+use omma_proto::internal::v1::{Metadata, MetadataRefusal};
 
 use crate::group::state_machine::StateError;
 
@@ -13,7 +13,9 @@ use crate::group::state_machine::StateError;
 /// in one cluster with this one.
 pub(crate) const OLDEST: u32 = 9;
 /// The highest level that this version knows. Below it, coordinators propose nothing that older nodes would refuse.
-pub(crate) const NEWEST: u32 = PARTIAL_DELETES;
+pub(crate) const NEWEST: u32 = TEXTS;
+/// From this level on, collections may have text attributes, and fields of text.
+const TEXTS: u32 = 12;
 /// From this level on, a delete may be applied in several commands.
 pub(crate) const PARTIAL_DELETES: u32 = 11;
 /// From this level on, updates of file attributes weigh the sources of times, and remove flags.
@@ -24,6 +26,12 @@ pub(super) fn raise(metadata: &mut Metadata, to: u32) -> bool {
     let raised = to > metadata.feature_level;
     metadata.feature_level = metadata.feature_level.max(to);
     raised
+}
+
+/// Refuses a command that `has_texts` while some node may not know these.
+pub(super) fn check_texts(metadata: &Metadata, has_texts: bool) -> Result<(), MetadataRefusal> {
+    let is_early = has_texts && (OLDEST..TEXTS).contains(&metadata.feature_level);
+    if is_early { Err(MetadataRefusal::Invalid) } else { Ok(()) }
 }
 
 /// Fails if this version does not know the level of `metadata`. A cluster that is not formed yet has level 0.

@@ -38,7 +38,7 @@ fn check(new: FieldView, models: &[Model], without_thumbnails: bool) -> Result<(
     }
     let is_its_model =
         |known: &Model| known.name == new.model && new.vector_space.iter().all(|space| computes(known, space));
-    if new.has_model() && !models.iter().any(is_its_model) {
+    if (new.has_model() || (new.is_text() && new.is_computed())) && !models.iter().any(is_its_model) {
         return Err(MetadataRefusal::ModelNotFound);
     }
     let has_plain_input = new.input().is_some_and(|input| input.is_vector() && input.input().is_none());
@@ -52,7 +52,7 @@ fn check(new: FieldView, models: &[Model], without_thumbnails: bool) -> Result<(
         } else {
             new.is_scalar() && new.vector_space.is_none()
         }
-        && (!new.background || (new.origin() == Origin::Picture && !without_thumbnails))
+        && (!new.background || (new.origin() == Origin::Picture && !without_thumbnails && !new.is_text()))
         && (!new.is_regions()
             || (has_plain_input && new.input().is_some_and(|input| input.vector_space == new.vector_space)))
         && new.projection.as_ref().is_none_or(weights_fit);
@@ -77,6 +77,7 @@ pub(super) fn check_projections(collection: &Collection) -> Result<(), MetadataR
 /// Adds a field, and starts the job that backfills it unless callers supply it.
 pub(super) fn add(metadata: &mut Metadata, add: AddField) -> Applied {
     let mut new = add.field.ok_or(MetadataRefusal::Invalid)?;
+    super::feature_level::check_texts(metadata, new.kind() == omma_proto::v1::FieldKind::Text)?;
     // A copy, because the field may be refused.
     let mut entry = live_entry(metadata, &add.collection)?.clone();
     let is_computed =

@@ -141,6 +141,7 @@ mod tests {
                 quantization: 3,
                 without_thumbnails: true,
                 keep_gps: true,
+                text_attributes: vec![longest("t", i, MAX_TEXT_ATTRIBUTES.1); MAX_TEXT_ATTRIBUTES.0],
                 picture_url: longest("u", i, MAX_PICTURE_URL_BYTES),
                 expiry_attribute: longest("e", i, MAX_ATTRIBUTE_NAME_BYTES),
                 ..testing::collection_of(&name, (0..MAX_FIELDS).map(field).collect())

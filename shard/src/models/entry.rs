@@ -5,12 +5,11 @@ use std::time::{Duration, Instant};
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::retry::Backoff;
-use omma_encoder::LoadedModel;
 use omma_proto::v1::{Model, VectorSpace};
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
-use super::loader::{Installed, Loader};
+use super::loader::{Installed, Loaded, Loader};
 
 /// The first and the longest pause before another attempt.
 const RETRY_AFTER: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(60)];
@@ -58,7 +57,7 @@ impl Entry {
     }
 
     /// The model, or why the latest attempt has failed. `None` until the first attempt ends.
-    pub(super) fn outcome(&self) -> Option<Result<LoadedModel, ApiError>> {
+    pub(super) fn outcome(&self) -> Option<Result<Loaded, ApiError>> {
         Some(self.outcome.lock().as_ref()?.as_ref().map(|installed| installed.model.clone()).map_err(Clone::clone))
     }
 
@@ -67,11 +66,11 @@ impl Entry {
         self.prepared_until = None;
         let has_ended = self.attempt.as_ref().is_none_or(AbortHandle::is_finished);
         match self.outcome() {
-            Some(Ok(model)) if model.info().space_id == space.id => {}
+            Some(Ok(model)) if model.space().id == space.id => {}
             Some(Ok(model)) => {
                 let message = format!(
                     "it has the vector space {} on this node, and {} in the cluster: give all nodes the same version",
-                    model.info().space_id,
+                    model.space().id,
                     space.id
                 );
                 *self.outcome.lock() = Some(Err(ApiError::new(Reason::UnusableModel, message)));

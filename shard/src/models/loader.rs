@@ -15,9 +15,10 @@ use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::model_files;
 use omma_common::tls::Dialer;
 use omma_encoder::{Encoder, LoadedModel, ModelSource};
+pub(super) use omma_ocr::Reader;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto::internal::v1::{Metadata, ReadModelFileRequest};
-use omma_proto::v1::{Model, ModelFile, UploadModelFileRequest};
+use omma_proto::v1::{Model, ModelFile, UploadModelFileRequest, VectorSpace};
 use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::sync::watch;
@@ -31,9 +32,25 @@ use crate::runtime::blocking;
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 const PART_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// A model that is ready to run.
+#[derive(Clone)]
+pub(super) enum Loaded {
+    Embeds(LoadedModel),
+    Reads(Arc<Reader>),
+}
+
+impl Loaded {
+    pub(super) fn space(&self) -> VectorSpace {
+        match self {
+            Self::Embeds(model) => VectorSpace { id: model.info().space_id.clone(), dimension: model.info().dimension },
+            Self::Reads(reader) => reader.space().clone(),
+        }
+    }
+}
+
 /// A loaded model, and its folder of links: jobs open sessions from it later.
 pub(super) struct Installed {
-    pub(super) model: LoadedModel,
+    pub(super) model: Loaded,
     _folder: Option<TempDir>,
     /// Its estimated memory, in bytes.
     memory: Arc<u64>,
@@ -92,7 +109,10 @@ impl Loader {
         let mut memory = self.memory.lock();
         memory.retain(|bytes| bytes.strong_count() > 0);
         let taken = memory.iter().filter_map(|bytes| bytes.upgrade().map(|bytes| *bytes)).sum();
-        let needed = self.encoder.memory_needed(&source)?;
+        let of_reader = folder.as_ref().and_then(|folder| omma_ocr::Files::find(&folder.path().join(name)));
+        let needed = of_reader
+            .as_ref()
+            .map_or_else(|| self.encoder.memory_needed(&source), |own| Ok(Reader::memory_needed(own)))?;
         let share = |mib: u64| (mib.saturating_mul(1 << 20) / 2).saturating_sub(taken);
         let share =
             self.memory_limit_mib.map(|mib| Limit { free: share(mib), cause: "half of its --memory-limit-mib" });
@@ -105,7 +125,11 @@ impl Loader {
             );
             return Err(ApiError::new(Reason::UnusableModel, message));
         }
-        let installed = Installed { model: self.encoder.load(&source)?, _folder: folder, memory: Arc::new(needed) };
+        let model = match of_reader {
+            Some(files) => Loaded::Reads(Arc::new(Reader::load(self.encoder.graphs(), files)?)),
+            None => Loaded::Embeds(self.encoder.load(&source)?),
+        };
+        let installed = Installed { model, _folder: folder, memory: Arc::new(needed) };
         memory.push(Arc::downgrade(&installed.memory));
         Ok(installed)
     }

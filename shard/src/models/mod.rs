@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use entry::Entry;
 pub(crate) use files::ModelFiles;
 pub(crate) use loader::Loader;
+use loader::{Loaded, Reader};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::check_collection_name;
 use omma_common::metrics::Scrape;
@@ -99,13 +100,24 @@ impl Models {
         self.loaded().into_iter().find(fits).map(|model| model.framed(framing))
     }
 
+    /// The cluster's model of this name, if it is loaded and reads text.
+    pub(crate) fn reader(&self, name: &str) -> Option<Arc<Reader>> {
+        match self.outcome(self.metadata().models.iter().find(|model| model.name == name)?)? {
+            Ok(Loaded::Reads(reader)) => Some(reader),
+            _ => None,
+        }
+    }
+
     /// The default model, the listed ones, and then those that are only prepared: a refused copy of a model has its vector
     /// space, but may have another calibration or text tower.
     fn loaded(&self) -> Vec<LoadedModel> {
         let (entries, metadata) = (self.entries.read(), self.loader.current());
         let (listed, prepared): (Vec<_>, Vec<_>) =
             entries.iter().partition(|entry| metadata.models.iter().any(|model| entry.is(model)));
-        let added = listed.into_iter().chain(prepared).filter_map(|entry| entry.outcome()?.ok());
+        let added = listed.into_iter().chain(prepared).filter_map(|entry| match entry.outcome()? {
+            Ok(Loaded::Embeds(model)) => Some(model),
+            _ => None,
+        });
         [self.loader.encoder.default_model().clone()].into_iter().chain(added).collect()
     }
 
@@ -140,6 +152,14 @@ impl Models {
         let of = |model: &Model| {
             let loaded = model.vector_space.as_ref().and_then(|space| self.get(&space.id));
             let problem = match self.outcome(model) {
+                Some(Ok(Loaded::Reads(_))) => {
+                    return ModelStatus {
+                        name: model.name.clone(),
+                        loaded: true,
+                        device: "cpu".to_owned(),
+                        ..ModelStatus::default()
+                    };
+                }
                 _ if loaded.is_some() => String::new(),
                 _ if model.vector_space == metadata.encoder_space => {
                     "the node was started with another --model".to_owned()
@@ -161,7 +181,7 @@ impl Models {
         metadata.models.iter().map(of).collect()
     }
 
-    fn outcome(&self, model: &Model) -> Option<Result<LoadedModel, ApiError>> {
+    fn outcome(&self, model: &Model) -> Option<Result<Loaded, ApiError>> {
         self.entries.read().iter().find(|entry| entry.is(model))?.outcome()
     }
 
@@ -186,12 +206,7 @@ impl Models {
                 entries[at].prepared_until = until;
                 let Some(outcome) = entries[at].outcome() else { return Ok(None) };
                 match outcome.inspect_err(|_| drop(entries.remove(at))) {
-                    Ok(loaded) => {
-                        return Ok(Some(VectorSpace {
-                            id: loaded.info().space_id.clone(),
-                            dimension: loaded.info().dimension,
-                        }));
-                    }
+                    Ok(loaded) => return Ok(Some(loaded.space())),
                     // A peer has failed. Another one may have the file, or it may have been uploaded again.
                     Err(error) if error.reason == Reason::ModelNotReady => {}
                     Err(error) => return Err(error),

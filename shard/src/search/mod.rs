@@ -8,7 +8,9 @@ mod select;
 use bytes::Bytes;
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
+use omma_common::plan;
 use omma_common::slot::SlotSet;
+use omma_common::words::score;
 use omma_proto::internal::v1::{GroupHit, GroupHits, GroupQuery};
 
 use self::retrieve::{Candidate, Search};
@@ -46,7 +48,11 @@ pub fn answer(state: &ImageState, reading: Reading, query: &GroupQuery) -> Resul
     };
     let own = search.own_hits(&mut best)?;
     let mut bytes = 0;
-    let mut hit = |Candidate { doc, id, fused, scores, collapsed_by }| {
+    let mut hit = |Candidate { doc, id, fused, scores, collapsed_by }| -> Result<_, StateError> {
+        let matched = match plan::words_of(query).filter(|(at, _)| selected.score(*at, doc).is_some()) {
+            Some((_, words)) => score::of_image(words, &id, &snapshot.attributes(doc)?),
+            None => None,
+        };
         let known =
             (0..).zip(scores).filter(|_| query.retrievers.len() > 1).filter_map(|(at, score)| Some((at, score?.value)));
         let hit = GroupHit {
@@ -56,6 +62,7 @@ pub fn answer(state: &ImageState, reading: Reading, query: &GroupQuery) -> Resul
             scores: known.collect(),
             values: snapshot.values(doc, reading.fields)?,
             collapsed_by,
+            matches: matched.map(|(_, matches)| matches).unwrap_or_default(),
         };
         // Checked before the next image is read: there may be a thousand.
         bytes += hit.values.values().map(Bytes::len).sum::<usize>();

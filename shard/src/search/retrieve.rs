@@ -1,6 +1,7 @@
 //! Runs the retrievers of a query, and fuses their scores.
 //!
 //! Each signal brings candidates. If there are several, all of them score each candidate: a hit must be near by at least one.
+//! Images whose texts match get a bonus, so the best of them are looked for separately, for each size of it.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,7 +12,6 @@ use omma_common::plan::fusion::{self, Score};
 use omma_common::plan::shown::ShownIds;
 use omma_common::topk::rank;
 use omma_common::vector;
-use omma_index::AllowList;
 use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{Fusion, GroupQuery, Signal};
 
@@ -21,8 +21,6 @@ use crate::images::{DocId, Nearest, Scope, Snapshot};
 
 /// Candidates that each of several signals brings besides twice the number of hits.
 const SPARE_CANDIDATES: usize = 64;
-/// The score of an image that satisfies a condition.
-const SATISFIED: Score = Score { value: 1.0, place: None };
 
 /// An image that a retriever has found.
 pub(super) struct Candidate {
@@ -74,18 +72,50 @@ impl<'a> Search<'a> {
 
     /// The `limit` best images of `scope` by the fusion, the best first.
     pub(super) fn best(&self, scope: &Scope, limit: usize) -> Result<Vec<Candidate>, StateError> {
+        let mut best = self.near(scope, limit)?;
+        let seen = best.iter().map(|one| fusion::without_bonus(&self.fusion, &one.scores).value);
+        let nearest = seen.fold(fusion::without_bonus(&self.fusion, &[]).value, f32::max);
+        for bonus in self.fusion.bonus.iter().map(|bonus| bonus.retriever as usize) {
+            for (matched, tier) in self.selected.tiers(scope, bonus) {
+                let worst = best.get(limit.max(1) - 1).map(|worst| worst.fused.value);
+                if worst.is_some_and(|worst| worst > fusion::with_bonus(&self.fusion, nearest, matched)) {
+                    break;
+                }
+                let mut own = self.near(&tier, limit)?;
+                if own.len() < limit {
+                    // The others lack the embedding. A name must find them all the same.
+                    let others =
+                        self.first_by_id(bonus, matched, &tier, limit, |doc| own.iter().all(|one| one.doc != doc))?;
+                    own.extend(
+                        others
+                            .into_iter()
+                            .map(|one| Candidate { fused: fusion::fuse(&self.fusion, &one.scores), ..one }),
+                    );
+                }
+                best.extend(own);
+                sort(&mut best);
+                best.dedup_by_key(|one| one.doc);
+            }
+        }
+        best.truncate(limit);
+        Ok(best)
+    }
+
+    /// At least the `limit` best images of `scope` by the signals, in the order of the whole fusion.
+    fn near(&self, scope: &Scope, limit: usize) -> Result<Vec<Candidate>, StateError> {
         let (signals, boost) = (&self.fusion.signals, self.fusion.boost.map(|boost| boost as usize));
         let depth = if signals.len() > 1 { 2 * limit + SPARE_CANDIDATES } else { limit };
         // So boosted images are found even if many others are equally near, and the others still follow.
-        let (boosted, mut found) = (boost.and_then(|boost| self.selected.within(scope, boost)), BTreeMap::new());
+        let boosted = boost.and_then(|boost| self.selected.tiers(scope, boost).next()).map(|(_, boosted)| boosted);
+        let mut found = BTreeMap::new();
         for scope in std::iter::once(scope).chain(&boosted) {
             signals.iter().try_for_each(|signal| self.gather(signal, scope, depth, &mut found))?;
         }
         let inputs = signals.iter().flat_map(|signal| &signal.inputs).map(|input| input.retriever as usize);
-        let lacking = Vec::from_iter(inputs.filter(|_| signals.len() > 1).chain(boost));
+        let bonus = self.fusion.bonus.map(|bonus| bonus.retriever as usize);
+        let lacking = Vec::from_iter(inputs.filter(|_| signals.len() > 1).chain(boost).chain(bonus));
         let mut best = found.into_values().map(|one| self.fused(one, &lacking)).collect::<Result<Vec<_>, _>>()?;
         sort(&mut best);
-        best.truncate(limit);
         Ok(best)
     }
 
@@ -127,19 +157,39 @@ impl<'a> Search<'a> {
 
     /// The `k` best images of one retriever, the best first. Its score stands for the fused one.
     fn retrieve(&self, at: usize, scope: &Scope, k: usize, least: f32) -> Result<Vec<Candidate>, StateError> {
-        let candidate = |doc, id, score| {
-            let scores = (0..self.knn.len()).map(|other| (other == at).then_some(score)).collect();
-            Candidate { doc, id, scores, fused: score, collapsed_by: Bytes::new() }
-        };
         if let Some(Some((field, embedding))) = self.knn.get(at) {
             let query = Nearest { field: *field, embedding, k, least, accuracy: self.query.accuracy.unwrap_or(1.0) };
             let nearest = self.snapshot.nearest(query, scope)?.into_iter();
-            return Ok(nearest.map(|one| candidate(one.doc, one.record.id.clone(), one.score)).collect());
+            return Ok(nearest.map(|one| self.candidate(at, one.doc, one.record.id.clone(), one.score)).collect());
         }
-        let satisfying = self.selected.within(scope, at).and_then(|scope| scope.allowed);
-        let docs = satisfying.iter().flat_map(|all| all.keys()).filter(|doc| !scope.skipped.contains(doc));
-        let of = |doc| Ok(self.snapshot.id_of(doc)?.map(|id| candidate(doc, id, SATISFIED)));
-        docs.map(of).filter_map(Result::transpose).take(k).collect()
+        let (mut found, mut tiers) = (Vec::new(), self.selected.tiers(scope, at));
+        while found.len() < k
+            && let Some((score, tier)) = tiers.next()
+        {
+            found.extend(self.first_by_id(at, score, &tier, k - found.len(), |_| true)?);
+        }
+        Ok(found)
+    }
+
+    /// The best `k` wanted images of a tier, to which the retriever `at` gives one score: so their ids decide.
+    fn first_by_id(
+        &self,
+        at: usize,
+        value: f32,
+        tier: &Scope,
+        k: usize,
+        is_wanted: impl Fn(DocId) -> bool,
+    ) -> Result<Vec<Candidate>, StateError> {
+        let is_wanted = |doc| is_wanted(doc) && !tier.skipped.contains(&doc);
+        let docs = tier.allowed.iter().flat_map(|all| self.snapshot.first_by_id(all, k, is_wanted));
+        let of =
+            |doc| Ok(self.snapshot.id_of(doc)?.map(|id| self.candidate(at, doc, id, Score { value, place: None })));
+        docs.map(of).filter_map(Result::transpose).collect()
+    }
+
+    fn candidate(&self, at: usize, doc: DocId, id: String, score: Score) -> Candidate {
+        let scores = (0..self.knn.len()).map(|other| (other == at).then_some(score)).collect();
+        Candidate { doc, id, scores, fused: score, collapsed_by: Bytes::new() }
     }
 
     /// Lets these `retrievers` score a candidate unless they have, and fuses its scores.
@@ -148,7 +198,7 @@ impl<'a> Search<'a> {
             let Some(own @ None) = candidate.scores.get_mut(at) else { continue };
             *own = match &self.knn[at] {
                 Some((field, embedding)) => self.snapshot.score(*field, embedding, candidate.doc)?,
-                None => self.selected.conditions.get(&at).filter(|all| all.contains(candidate.doc)).map(|_| SATISFIED),
+                None => self.selected.score(at, candidate.doc).map(|value| Score { value, place: None }),
             };
         }
         Ok(Candidate { fused: fusion::fuse(&self.fusion, &candidate.scores), ..candidate })

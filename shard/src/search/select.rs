@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use omma_index::AllowList;
 use omma_index::attributes::Selection;
 use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{GroupQuery, Retriever};
 use omma_proto::v1::Filter;
 
-use crate::images::{Expiry, Scope, Selecting};
+use crate::images::{DocId, Expiry, Scope, Selecting};
 
 /// Up to so many excluded images are skipped among the candidates. More become a filter.
 const MAX_SKIPPED: usize = 64;
@@ -18,17 +19,18 @@ pub(super) struct Selected {
     pub(super) scope: Scope,
     /// The same as a selection, if the query needs one although it has no filter. It may have skipped ones.
     all: Option<Selection>,
-    /// Those that satisfy the conditions of retrievers, by their positions.
-    pub(super) conditions: BTreeMap<usize, Selection>,
+    /// Those that the retrievers of conditions and words find, by their positions: each tier with its score, the best first.
+    tiers: BTreeMap<usize, Vec<(f32, Selection)>>,
 }
 
 impl Selected {
     pub(super) fn of(now: Selecting, query: &GroupQuery, expiry: Option<&Expiry>) -> Self {
-        let condition = |(at, retriever): (usize, &Retriever)| match &retriever.kind {
-            Some(Kind::Condition(filter)) => Some((at, now.index.select(filter))),
+        let tiers = |(at, retriever): (usize, &Retriever)| match &retriever.kind {
+            Some(Kind::Condition(filter)) => Some((at, vec![(1.0, now.index.select(filter))])),
+            Some(Kind::Words(words)) => Some((at, now.index.tiers(words))),
             _ => None,
         };
-        let conditions: BTreeMap<_, _> = query.retrievers.iter().enumerate().filter_map(condition).collect();
+        let tiers = query.retrievers.iter().enumerate().filter_map(tiers).collect();
         let excluded = Vec::from_iter(
             query.excluded.iter().filter_map(|filter| now.index.select_any(filter)).chain(now.expired(expiry)),
         );
@@ -45,7 +47,7 @@ impl Selected {
             excluded.iter().for_each(|excluded| allowed.remove_all(excluded));
         }
         let all = (scope.allowed.is_none() && query.collapse.is_some()).then(everything);
-        Self { scope, all, conditions }
+        Self { scope, all, tiers }
     }
 
     /// The scope as a filter, which can be narrowed. Only for a query that collapses its hits.
@@ -57,11 +59,17 @@ impl Selected {
         }
     }
 
-    /// The part of `scope` that satisfies the condition of a retriever.
-    pub(super) fn within(&self, scope: &Scope, retriever: usize) -> Option<Scope> {
-        let satisfying = self.conditions.get(&retriever)?;
-        let allowed =
-            scope.allowed.as_ref().map_or_else(|| satisfying.clone(), |allowed| allowed.intersection(satisfying));
-        Some(Scope { allowed: Some(allowed), skipped: scope.skipped.clone(), ..*scope })
+    /// The parts of `scope` to which a retriever of a condition or of words gives each score, the best first.
+    pub(super) fn tiers<'a>(&'a self, scope: &'a Scope, retriever: usize) -> impl Iterator<Item = (f32, Scope)> + 'a {
+        self.tiers.get(&retriever).into_iter().flatten().filter_map(|(score, tier)| {
+            let allowed = scope.allowed.as_ref().map_or_else(|| tier.clone(), |allowed| allowed.intersection(tier));
+            (!allowed.is_empty())
+                .then(|| (*score, Scope { allowed: Some(allowed), skipped: scope.skipped.clone(), ..*scope }))
+        })
+    }
+
+    /// The score of a document by such a retriever.
+    pub(super) fn score(&self, retriever: usize, doc: DocId) -> Option<f32> {
+        self.tiers.get(&retriever)?.iter().find(|(_, tier)| tier.contains(doc)).map(|(score, _)| *score)
     }
 }

@@ -57,7 +57,7 @@ fn brute_force(pictures: &BTreeMap<String, u64>, query: &[f32], only_odd: bool) 
 }
 
 fn fused(retrievers: [Retriever; 2], signals: Vec<Signal>, limit: usize) -> GroupQuery {
-    let fusion = Some(Fusion { signals, boost: None });
+    let fusion = Some(Fusion { signals, ..Fusion::default() });
     GroupQuery { retrievers: retrievers.into(), fusion, limit: limit as u32, ..GroupQuery::default() }
 }
 

@@ -5,7 +5,7 @@ use omma_client::Omma;
 use omma_client::proto::{Collection, Field, VectorSpace};
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_VECTOR_FIELDS;
-use omma_common::models::{name_in_cluster, whole_space};
+use omma_common::models::{name_in_cluster, reads_text, whole_space};
 use omma_common::schema::Schema;
 use serde_json::json;
 
@@ -35,6 +35,10 @@ pub(crate) struct AddModelArgs {
     /// time, and fits embeddings that other programs have computed with it.
     #[arg(long)]
     as_published: bool,
+    /// For ocr: read only pictures whose thumbnail shows text. Others then take a tenth of the time, but small text is missed, such
+    /// as a number plate.
+    #[arg(long, conflicts_with_all = ["background", "as_published"])]
+    gated: bool,
     /// Return as soon as the job has started; `omma jobs` shows how far it is.
     #[arg(long)]
     no_wait: bool,
@@ -80,6 +84,11 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
     let before = omma.get_collection(&args.collection).await?;
     check_addition(&before, &args).map_err(CliError::Failed)?;
     let model = handover::model(omma, &args.model, args.name.as_deref()).await?;
+    if reads_text(&model) {
+        let (name, background, gated) = (args.name.unwrap_or_default(), args.background, args.gated);
+        let field = Field { name, model: model.name, background, gated, ..Field::default() };
+        return fill(context, omma, &before.name, field, args.no_wait).await;
+    }
     let own = model.vector_space.clone().unwrap_or_default();
     let space = if args.as_published { own } else { whole_space(&own) };
     // The same command goes on with an earlier one, even without its flags.
@@ -91,7 +100,7 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
     let status = omma.status().await.unwrap_or_default();
     estimate::sentence(&status, &model.name, lacking).into_iter().for_each(note);
     let (name, vector_space) = (args.name.unwrap_or_default(), args.as_published.then_some(space));
-    let field = Field { name, model: model.name, background, vector_space, ..Field::default() };
+    let field = Field { name, model: model.name, background, vector_space, gated: args.gated, ..Field::default() };
     fill(context, omma, &args.collection, field, args.no_wait).await
 }
 

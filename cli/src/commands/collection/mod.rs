@@ -91,6 +91,9 @@ pub(crate) struct CreateArgs {
     /// deleted.
     #[arg(long, value_name = "ATTRIBUTE")]
     expiry_attribute: Option<String>,
+    /// Searches also look for their words in these attributes, besides the id, title, caption and keywords.
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
+    text_attributes: Vec<String>,
     /// The tenant that is charged with the collection; only an admin of all collections may choose it. If left out: that of
     /// your key.
     #[arg(long, value_name = "NAME")]
@@ -116,6 +119,9 @@ pub(crate) struct Changes {
     /// The model or field that searches use unless they name others. If it is still backfilling, they miss images.
     #[arg(long, visible_alias = "default-field", value_name = "NAME")]
     default_model: Option<String>,
+    /// The further attributes in which searches look for their words; "" for none. That holds for all images at once.
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
+    text_attributes: Option<Vec<String>>,
     /// Hand the collection to another tenant; only for an admin of all collections.
     #[arg(long, value_name = "NAME")]
     tenant: Option<String>,
@@ -166,6 +172,9 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 keep_gps: changes.keep_gps,
                 default_field: changes.default_model,
                 tenant: changes.tenant,
+                text_attributes: changes
+                    .text_attributes
+                    .map(|all| all.into_iter().filter(|name| !name.is_empty()).collect()),
             };
             let changed = omma.update_collection(&name, changes).await?;
             match regions {
@@ -209,6 +218,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         picture_url: args.picture_url.unwrap_or_default(),
         expiry_attribute: args.expiry_attribute.unwrap_or_default(),
         tenant: args.tenant.unwrap_or_default(),
+        text_attributes: args.text_attributes,
     };
     let made = omma.create_collection_with(&args.name, options).await?;
     context.output.result(|| json!(made), || describe(&made, 0))

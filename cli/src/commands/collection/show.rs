@@ -16,8 +16,12 @@ pub(super) fn describe(collection: &Collection, expired: u64) -> String {
     let created = collection.create_time.map(|time| prost_types::Timestamp { nanos: 0, ..time });
     let tenant =
         if collection.tenant.is_empty() { String::new() } else { format!(" of the tenant {}", collection.tenant) };
+    let searched = match collection.text_attributes.join(", ") {
+        names if names.is_empty() => names,
+        names => format!("\nSearches also look for their words in: {names}."),
+    };
     format!(
-        "Collection {}{tenant}, created at {}{}\n\n{}{}{}",
+        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{searched}",
         collection.name,
         created.unwrap_or_default(),
         images.unwrap_or_default(),
@@ -68,7 +72,8 @@ fn state(field: FieldView, collection: &Collection) -> String {
     let background = if field.background { ", background" } else { "" };
     let default = if field.name == collection.default_field { ", default" } else { "" };
     let regions = if field.is_regions() { ", regions" } else { "" };
-    format!("{}{regions}{background}{default}", json::name(field.state()))
+    let gated = if field.gated { ", gated" } else { "" };
+    format!("{}{regions}{gated}{background}{default}", json::name(field.state()))
 }
 
 /// Number of images that have expired, but are still counted because they are not deleted yet.

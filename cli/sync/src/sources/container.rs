@@ -29,7 +29,7 @@ pub enum ContainerKind {
     Film,
     /// The pictures among its members.
     Archive,
-    /// The pages of a TIFF or the frames of a DICOM file, from the second on.
+    /// The pages of a PDF or TIFF, or the frames of a DICOM file, from the second on.
     Pages,
 }
 

@@ -25,6 +25,7 @@ class FieldKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     FIELD_KIND_KEYWORDS: _ClassVar[FieldKind]
     FIELD_KIND_ATTRIBUTES: _ClassVar[FieldKind]
     FIELD_KIND_BYTES: _ClassVar[FieldKind]
+    FIELD_KIND_TEXT: _ClassVar[FieldKind]
 
 class FieldState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -72,6 +73,13 @@ class PutEffect(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     PUT_EFFECT_CREATED: _ClassVar[PutEffect]
     PUT_EFFECT_REPLACED: _ClassVar[PutEffect]
     PUT_EFFECT_UNCHANGED: _ClassVar[PutEffect]
+
+class TextFit(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    TEXT_FIT_UNSPECIFIED: _ClassVar[TextFit]
+    TEXT_FIT_EXACT: _ClassVar[TextFit]
+    TEXT_FIT_PREFIX: _ClassVar[TextFit]
+    TEXT_FIT_TYPO: _ClassVar[TextFit]
 
 class SlotMovePhase(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -143,6 +151,7 @@ class SkipReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SKIP_REASON_NO_THUMBNAIL: _ClassVar[SkipReason]
     SKIP_REASON_NO_EMBEDDING: _ClassVar[SkipReason]
     SKIP_REASON_UNUSABLE: _ClassVar[SkipReason]
+    SKIP_REASON_NEEDS_PICTURE: _ClassVar[SkipReason]
 
 class Verdict(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -193,6 +202,7 @@ FIELD_KIND_NUMBER: FieldKind
 FIELD_KIND_KEYWORDS: FieldKind
 FIELD_KIND_ATTRIBUTES: FieldKind
 FIELD_KIND_BYTES: FieldKind
+FIELD_KIND_TEXT: FieldKind
 FIELD_STATE_UNSPECIFIED: FieldState
 FIELD_STATE_BACKFILLING: FieldState
 FIELD_STATE_READY: FieldState
@@ -222,6 +232,10 @@ PUT_EFFECT_UNSPECIFIED: PutEffect
 PUT_EFFECT_CREATED: PutEffect
 PUT_EFFECT_REPLACED: PutEffect
 PUT_EFFECT_UNCHANGED: PutEffect
+TEXT_FIT_UNSPECIFIED: TextFit
+TEXT_FIT_EXACT: TextFit
+TEXT_FIT_PREFIX: TextFit
+TEXT_FIT_TYPO: TextFit
 SLOT_MOVE_PHASE_UNSPECIFIED: SlotMovePhase
 SLOT_MOVE_PHASE_WAITING: SlotMovePhase
 SLOT_MOVE_PHASE_COPYING: SlotMovePhase
@@ -266,6 +280,7 @@ SKIP_REASON_UNSPECIFIED: SkipReason
 SKIP_REASON_NO_THUMBNAIL: SkipReason
 SKIP_REASON_NO_EMBEDDING: SkipReason
 SKIP_REASON_UNUSABLE: SkipReason
+SKIP_REASON_NEEDS_PICTURE: SkipReason
 VERDICT_UNSPECIFIED: Verdict
 VERDICT_KEEP: Verdict
 VERDICT_SPARE: Verdict
@@ -335,7 +350,7 @@ class StringList(_message.Message):
     def __init__(self, values: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Image(_message.Message):
-    __slots__ = ("id", "attributes", "content_digest", "embeddings", "thumbnail", "create_time", "etag", "fields", "needs_picture", "file_attributes", "carry_over")
+    __slots__ = ("id", "attributes", "content_digest", "embeddings", "thumbnail", "create_time", "etag", "fields", "needs_picture", "file_attributes", "carry_over", "lines")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -375,6 +390,7 @@ class Image(_message.Message):
     NEEDS_PICTURE_FIELD_NUMBER: _ClassVar[int]
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     CARRY_OVER_FIELD_NUMBER: _ClassVar[int]
+    LINES_FIELD_NUMBER: _ClassVar[int]
     id: str
     attributes: _containers.MessageMap[str, AttributeValue]
     content_digest: bytes
@@ -386,7 +402,16 @@ class Image(_message.Message):
     needs_picture: bool
     file_attributes: _containers.MessageMap[str, AttributeValue]
     carry_over: bytes
-    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., needs_picture: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., carry_over: _Optional[bytes] = ...) -> None: ...
+    lines: _containers.RepeatedCompositeFieldContainer[TextLine]
+    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., needs_picture: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., carry_over: _Optional[bytes] = ..., lines: _Optional[_Iterable[_Union[TextLine, _Mapping]]] = ...) -> None: ...
+
+class TextLine(_message.Message):
+    __slots__ = ("text", "box")
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    BOX_FIELD_NUMBER: _ClassVar[int]
+    text: str
+    box: BoundingBox
+    def __init__(self, text: _Optional[str] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ...) -> None: ...
 
 class SessionToken(_message.Message):
     __slots__ = ("value",)
@@ -425,7 +450,7 @@ class GroupFailure(_message.Message):
     def __init__(self, group_id: _Optional[int] = ..., code: _Optional[int] = ..., message: _Optional[str] = ...) -> None: ...
 
 class Filter(_message.Message):
-    __slots__ = ("equals", "range", "exists", "all_of", "any_of", "text", "within", "ids", "parameters", "list_parameters")
+    __slots__ = ("equals", "range", "exists", "all_of", "any_of", "text", "within", "ids", "contains", "begins_with", "parameters", "list_parameters")
     class ParametersEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -450,6 +475,8 @@ class Filter(_message.Message):
     TEXT_FIELD_NUMBER: _ClassVar[int]
     WITHIN_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
+    CONTAINS_FIELD_NUMBER: _ClassVar[int]
+    BEGINS_WITH_FIELD_NUMBER: _ClassVar[int]
     PARAMETERS_FIELD_NUMBER: _ClassVar[int]
     LIST_PARAMETERS_FIELD_NUMBER: _ClassVar[int]
     equals: EqualsCondition
@@ -460,9 +487,11 @@ class Filter(_message.Message):
     text: str
     within: WithinCondition
     ids: IdCondition
+    contains: TextCondition
+    begins_with: TextCondition
     parameters: _containers.MessageMap[str, AttributeValue]
     list_parameters: _containers.MessageMap[str, ValueList]
-    def __init__(self, equals: _Optional[_Union[EqualsCondition, _Mapping]] = ..., range: _Optional[_Union[RangeCondition, _Mapping]] = ..., exists: _Optional[_Union[ExistsCondition, _Mapping]] = ..., all_of: _Optional[_Union[FilterList, _Mapping]] = ..., any_of: _Optional[_Union[FilterList, _Mapping]] = ..., text: _Optional[str] = ..., within: _Optional[_Union[WithinCondition, _Mapping]] = ..., ids: _Optional[_Union[IdCondition, _Mapping]] = ..., parameters: _Optional[_Mapping[str, AttributeValue]] = ..., list_parameters: _Optional[_Mapping[str, ValueList]] = ..., **kwargs) -> None: ...
+    def __init__(self, equals: _Optional[_Union[EqualsCondition, _Mapping]] = ..., range: _Optional[_Union[RangeCondition, _Mapping]] = ..., exists: _Optional[_Union[ExistsCondition, _Mapping]] = ..., all_of: _Optional[_Union[FilterList, _Mapping]] = ..., any_of: _Optional[_Union[FilterList, _Mapping]] = ..., text: _Optional[str] = ..., within: _Optional[_Union[WithinCondition, _Mapping]] = ..., ids: _Optional[_Union[IdCondition, _Mapping]] = ..., contains: _Optional[_Union[TextCondition, _Mapping]] = ..., begins_with: _Optional[_Union[TextCondition, _Mapping]] = ..., parameters: _Optional[_Mapping[str, AttributeValue]] = ..., list_parameters: _Optional[_Mapping[str, ValueList]] = ..., **kwargs) -> None: ...
 
 class ValueList(_message.Message):
     __slots__ = ("values",)
@@ -475,6 +504,14 @@ class IdCondition(_message.Message):
     IDS_FIELD_NUMBER: _ClassVar[int]
     ids: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, ids: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class TextCondition(_message.Message):
+    __slots__ = ("attribute", "text")
+    ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    attribute: str
+    text: str
+    def __init__(self, attribute: _Optional[str] = ..., text: _Optional[str] = ...) -> None: ...
 
 class FilterList(_message.Message):
     __slots__ = ("filters",)
@@ -531,7 +568,7 @@ class WithinCondition(_message.Message):
     def __init__(self, attribute: _Optional[str] = ..., latitude: _Optional[float] = ..., longitude: _Optional[float] = ..., meters: _Optional[float] = ...) -> None: ...
 
 class Field(_message.Message):
-    __slots__ = ("name", "id", "kind", "source", "input", "model", "vector_space", "projection", "background", "state", "image_count")
+    __slots__ = ("name", "id", "kind", "source", "input", "model", "vector_space", "projection", "background", "state", "image_count", "gated")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -543,6 +580,7 @@ class Field(_message.Message):
     BACKGROUND_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    GATED_FIELD_NUMBER: _ClassVar[int]
     name: str
     id: int
     kind: FieldKind
@@ -554,7 +592,8 @@ class Field(_message.Message):
     background: bool
     state: FieldState
     image_count: int
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., kind: _Optional[_Union[FieldKind, str]] = ..., source: _Optional[str] = ..., input: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., projection: _Optional[_Union[Projection, _Mapping]] = ..., background: bool = ..., state: _Optional[_Union[FieldState, str]] = ..., image_count: _Optional[int] = ...) -> None: ...
+    gated: bool
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., kind: _Optional[_Union[FieldKind, str]] = ..., source: _Optional[str] = ..., input: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., projection: _Optional[_Union[Projection, _Mapping]] = ..., background: bool = ..., state: _Optional[_Union[FieldState, str]] = ..., image_count: _Optional[int] = ..., gated: bool = ...) -> None: ...
 
 class VectorSpace(_message.Message):
     __slots__ = ("id", "dimension")
@@ -611,6 +650,14 @@ class AttributesValue(_message.Message):
     payload: bytes
     def __init__(self, attributes: _Optional[_Mapping[str, AttributeValue]] = ..., payload: _Optional[bytes] = ...) -> None: ...
 
+class TextValue(_message.Message):
+    __slots__ = ("text", "boxes")
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    BOXES_FIELD_NUMBER: _ClassVar[int]
+    text: str
+    boxes: _containers.RepeatedCompositeFieldContainer[BoundingBox]
+    def __init__(self, text: _Optional[str] = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ...) -> None: ...
+
 class Duplicate(_message.Message):
     __slots__ = ("id", "relation", "score")
     ID_FIELD_NUMBER: _ClassVar[int]
@@ -640,7 +687,7 @@ class Relation(_message.Message):
     def __init__(self, kind: _Optional[_Union[DuplicateKind, str]] = ..., is_whole: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., transform: _Optional[_Iterable[float]] = ..., differences: _Optional[_Iterable[_Union[Difference, str]]] = ..., is_edited: bool = ..., other_is_edited: bool = ...) -> None: ...
 
 class Collection(_message.Message):
-    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant")
+    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant", "text_attributes")
     NAME_FIELD_NUMBER: _ClassVar[int]
     UID_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
@@ -658,6 +705,7 @@ class Collection(_message.Message):
     MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_FIELD_NUMBER: _ClassVar[int]
     TENANT_FIELD_NUMBER: _ClassVar[int]
+    TEXT_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     name: str
     uid: int
     vector_space: VectorSpace
@@ -675,10 +723,11 @@ class Collection(_message.Message):
     memory_bytes: int
     embedding_field: str
     tenant: str
-    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ...) -> None: ...
+    text_attributes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CreateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "fields", "keep_gps", "tenant")
+    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "fields", "keep_gps", "tenant", "text_attributes")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
@@ -689,6 +738,7 @@ class CreateCollectionRequest(_message.Message):
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     KEEP_GPS_FIELD_NUMBER: _ClassVar[int]
     TENANT_FIELD_NUMBER: _ClassVar[int]
+    TEXT_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     collection: str
     vector_space: VectorSpace
     request_id: str
@@ -699,7 +749,8 @@ class CreateCollectionRequest(_message.Message):
     fields: _containers.RepeatedCompositeFieldContainer[Field]
     keep_gps: bool
     tenant: str
-    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ...) -> None: ...
+    text_attributes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CreateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -748,7 +799,7 @@ class DeleteCollectionResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class UpdateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "expiry_attribute", "picture_url", "request_id", "default_field", "keep_gps", "tenant")
+    __slots__ = ("collection", "expiry_attribute", "picture_url", "request_id", "default_field", "keep_gps", "tenant", "text_attributes", "clear_text_attributes")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     PICTURE_URL_FIELD_NUMBER: _ClassVar[int]
@@ -756,6 +807,8 @@ class UpdateCollectionRequest(_message.Message):
     DEFAULT_FIELD_FIELD_NUMBER: _ClassVar[int]
     KEEP_GPS_FIELD_NUMBER: _ClassVar[int]
     TENANT_FIELD_NUMBER: _ClassVar[int]
+    TEXT_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    CLEAR_TEXT_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     collection: str
     expiry_attribute: str
     picture_url: str
@@ -763,7 +816,9 @@ class UpdateCollectionRequest(_message.Message):
     default_field: str
     keep_gps: bool
     tenant: str
-    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., picture_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ...) -> None: ...
+    text_attributes: _containers.RepeatedScalarFieldContainer[str]
+    clear_text_attributes: bool
+    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., picture_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., clear_text_attributes: bool = ...) -> None: ...
 
 class UpdateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -1344,7 +1399,7 @@ class DeleteMatchingImagesResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("picture", "embedding", "image_id", "text", "terms", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity")
+    __slots__ = ("picture", "embedding", "image_id", "text", "terms", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity", "text_weight")
     PICTURE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1362,6 +1417,7 @@ class Query(_message.Message):
     BOX_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_REGIONS_FIELD_NUMBER: _ClassVar[int]
     DIVERSITY_FIELD_NUMBER: _ClassVar[int]
+    TEXT_WEIGHT_FIELD_NUMBER: _ClassVar[int]
     picture: bytes
     embedding: Embedding
     image_id: str
@@ -1379,7 +1435,8 @@ class Query(_message.Message):
     box: BoundingBox
     without_regions: bool
     diversity: float
-    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., terms: _Optional[_Iterable[_Union[Term, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ...) -> None: ...
+    text_weight: float
+    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., terms: _Optional[_Iterable[_Union[Term, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ..., text_weight: _Optional[float] = ...) -> None: ...
 
 class WeightedField(_message.Message):
     __slots__ = ("name", "weight")
@@ -1481,7 +1538,7 @@ class Reading(_message.Message):
     def __init__(self, date: _Optional[str] = ..., filter: _Optional[str] = ..., text: _Optional[str] = ..., negated: _Optional[str] = ...) -> None: ...
 
 class Hit(_message.Message):
-    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "fields", "box", "verified", "seed_id", "scores", "thumbnail")
+    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "fields", "box", "verified", "seed_id", "scores", "thumbnail", "matches")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1521,6 +1578,7 @@ class Hit(_message.Message):
     SEED_ID_FIELD_NUMBER: _ClassVar[int]
     SCORES_FIELD_NUMBER: _ClassVar[int]
     THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
+    MATCHES_FIELD_NUMBER: _ClassVar[int]
     id: str
     score: float
     attributes: _containers.MessageMap[str, AttributeValue]
@@ -1532,7 +1590,18 @@ class Hit(_message.Message):
     seed_id: str
     scores: _containers.ScalarMap[str, float]
     thumbnail: bytes
-    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., verified: bool = ..., seed_id: _Optional[str] = ..., scores: _Optional[_Mapping[str, float]] = ..., thumbnail: _Optional[bytes] = ...) -> None: ...
+    matches: _containers.RepeatedCompositeFieldContainer[TextMatch]
+    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., verified: bool = ..., seed_id: _Optional[str] = ..., scores: _Optional[_Mapping[str, float]] = ..., thumbnail: _Optional[bytes] = ..., matches: _Optional[_Iterable[_Union[TextMatch, _Mapping]]] = ...) -> None: ...
+
+class TextMatch(_message.Message):
+    __slots__ = ("attribute", "words", "fit")
+    ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    WORDS_FIELD_NUMBER: _ClassVar[int]
+    FIT_FIELD_NUMBER: _ClassVar[int]
+    attribute: str
+    words: _containers.RepeatedScalarFieldContainer[str]
+    fit: TextFit
+    def __init__(self, attribute: _Optional[str] = ..., words: _Optional[_Iterable[str]] = ..., fit: _Optional[_Union[TextFit, str]] = ...) -> None: ...
 
 class SearchTimings(_message.Message):
     __slots__ = ("total", "encode", "decode", "encode_queue", "inference", "fan_out", "merge", "rerank")

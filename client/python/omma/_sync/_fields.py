@@ -40,6 +40,7 @@ class CollectionFields(CollectionCalls):
         *,
         name: str = "",
         as_published: bool = False,
+        gated: bool = False,
         background: bool = False,
         wait: bool = True,
         progress: bool | None = None,
@@ -52,6 +53,7 @@ class CollectionFields(CollectionCalls):
         - `name`: that of the new field; the model's by default.
         - `as_published`: show the model pictures as its publisher does, which for most models is only their middle. That
           is faster, and fits embeddings that other programs have computed with it. By default it sees all of each picture.
+        - `gated`: for `ocr`, which reads the text in pictures and needs these again: skip those whose thumbnail shows none.
         - `background`: writes do not wait for this model. The job follows them, and `Hits.missing_counts` says how far.
         - `wait`: whether to wait for the job, as `Jobs.wait` does.
         - `progress`: whether to show progress. Default: at a terminal and in notebooks.
@@ -61,7 +63,7 @@ class CollectionFields(CollectionCalls):
         """
         # A misspelled collection should not cost an upload.
         self._info()
-        field = pb.Field(name=check_text("name=", name), background=background)
+        field = pb.Field(name=check_text("name=", name), background=background, gated=gated)
         field.model = provide(self._connection, model, progress)
         if as_published:
             models = (list_models(self._connection)).models
@@ -89,7 +91,7 @@ class CollectionFields(CollectionCalls):
         job = (jobs.wait(job_id, progress=progress) if wait else jobs.get(job_id))
         if wait and job.skipped:
             advice = "ingest their pictures again; the job then goes on by itself"
-            warnings.warn(f"{job.field} has not seen {job.skipped:,} images without thumbnails: {advice}", stacklevel=3)
+            warnings.warn(f"{job.field} has not seen {job.skipped:,} images, for which no thumbnail will do: {advice}", stacklevel=3)
         return job
 
     def add_field(

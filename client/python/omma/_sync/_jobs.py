@@ -41,7 +41,9 @@ class Jobs:
         return Job._from_proto(response.job)
 
     def skipped(self, job: Job | int) -> Iterator[tuple[str, str]]:
-        """Yields the ids of the images that a job has skipped, each with `no_thumbnail`, `no_embedding` or `unusable`."""
+        """Yields the ids of the images that a job has skipped, each with `no_thumbnail`, `needs_picture`, `no_embedding`
+        or `unusable`.
+        """
         reasons = {number: name.removeprefix("SKIP_REASON_").lower() for name, number in pb.SkipReason.items()}
         request = pb.ListSkippedImagesRequest(job_id=_id(job), page_size=1000)
         while True:

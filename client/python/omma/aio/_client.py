@@ -15,7 +15,7 @@ from omma._server import Server
 from omma._session import Session
 from omma._settings import Consistency, Settings, new_request_id
 from omma._starting import starting
-from omma._values import MAX_DIMENSION, check_number, check_text
+from omma._values import MAX_DIMENSION, check_names, check_number, check_text
 from omma.aio._collection import Collection
 from omma.aio._connection import Connection
 from omma.aio._fields import provide
@@ -151,6 +151,7 @@ class Client:
         expiry_attribute: str = "",
         quantization: Quantization | None = None,
         tenant: str = "",
+        text_attributes: Sequence[str] = (),
     ) -> Collection:
         """Returns a collection.
 
@@ -168,6 +169,7 @@ class Client:
           deleted soon after. Images without the attribute do not expire.
         - `quantization`: the precision of the embeddings in the search index. Default: the server's, usually `i16`.
         - `tenant`: who is charged with it; only an admin of all collections may choose. Default: that of the key.
+        - `text_attributes`: up to 8 in which searches look for their words, besides the id, title, caption and keywords.
 
         Without `create`, this makes no call: the first use raises NotFoundError if the collection does not exist. Raises
         InvalidArgumentError if an existing collection has another dimension.
@@ -202,6 +204,7 @@ class Client:
                 expiry_attribute=expiry_attribute,
                 quantization=QUANTIZATIONS[quantization] if quantization else None,
                 tenant=tenant,
+                text_attributes=check_names("text_attributes=", text_attributes) if text_attributes else [],
             )
             try:
                 await self._connection.call("CollectionService/CreateCollection", request, pb.CreateCollectionResponse)

@@ -13,7 +13,7 @@ from omma._pictures import Array, Picture, matrix_rows
 from omma._proto import api_pb2 as pb
 from omma._queries import Fields, Order, Query, Term
 from omma._settings import new_request_id
-from omma._values import check_ids, check_number, check_text
+from omma._values import check_ids, check_names, check_number, check_text
 from omma.aio._attributes import CollectionAttributes
 from omma.aio._batches import all_images, answers, whole_page
 from omma.aio._calls import MAX_PAGE_SIZE, warn_about_filter
@@ -79,6 +79,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionFields, Colle
         default_field: str | None = None,
         keep_gps: bool = False,
         tenant: str | None = None,
+        text_attributes: Iterable[str] | None = None,
     ) -> CollectionInfo:
         """Changes settings of the collection: see `Client.collection`. None leaves a setting as it is, and an empty text
         removes it. `default_field` is the one that searches use unless they name others. `keep_gps` cannot be undone.
@@ -90,6 +91,8 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionFields, Colle
             default_field=default_field,
             keep_gps=keep_gps,
             tenant=tenant,
+            text_attributes=check_names("text_attributes=", text_attributes) if text_attributes else [],
+            clear_text_attributes=text_attributes is not None,
             request_id=new_request_id(),
         )
         response = await self._connection.call("CollectionService/UpdateCollection", request, pb.UpdateCollectionResponse)
@@ -118,6 +121,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionFields, Colle
         diversity: float | None = None,
         include_hidden: bool = False,
         without_regions: bool = False,
+        text_weight: float | None = None,
         accuracy: float | None = None,
         allow_partial: bool = False,
         attributes: bool | Iterable[str] = True,
@@ -130,7 +134,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionFields, Colle
 
         - `picture`: a picture or an embedding;
         - `image_id`: the id of a stored image, which is not returned itself;
-        - `text`: words, such as `a red bicycle`;
+        - `text`: what the images show, have written in them or are called, such as `a red bicycle` or `IMG_0417`;
         - `embedding`: an embedding, also of the shape (1, n);
         - `more`, `less`: ids of stored images that the hits should be similar to, or not. `less` has half the weight;
         - `terms`: any of these with weights, such as `[{"image_id": "a.jpg"}, {"text": "snow", "weight": -0.5}]`.
@@ -151,6 +155,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionFields, Colle
         - `diversity`: prefer hits that differ from each other, 0 to 1. With 0.5, that counts as much as their scores.
         - `include_hidden`: also find images that `duplicates.hide` has hidden.
         - `without_regions`: compare only whole images, even if the collection has regions.
+        - `text_weight`: how much it counts that an image's texts have the words, 0 to 100. Default: 1. See `Hit.matches`.
         - `accuracy`: how thoroughly to search, 0.1 to 100 times as much as usual. 2 finds more of the most similar images,
           and takes up to twice the time.
         - `allow_partial`: accept an answer without some shard groups. `Hits.complete` tells whether all answered.
@@ -162,7 +167,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionFields, Colle
         """
         target = {"picture": picture, "image_id": image_id, "text": text, "embedding": embedding, "more": more, "less": less}
         options = {"terms": terms, "fields": fields, "k": k, "filter": filter, "accuracy": accuracy, "diversity": diversity}
-        least = {"min_score": min_score, "min_relevance": min_relevance}
+        least = {"min_score": min_score, "min_relevance": min_relevance, "text_weight": text_weight}
         grouping = {
             "group_by": group_by,
             "group_size": group_size,

@@ -23,7 +23,7 @@ impl Means {
     /// Reads them from the metadata leader, for these new `fields`.
     pub(crate) async fn read(context: &Context, fields: &[pb::Field]) -> Result<Self, ApiError> {
         let (map, mut sources) = (context.cluster().fresh_map(context.deadline).await?, Vec::new());
-        if fields.iter().any(|field| !field.source.is_empty()) {
+        if fields.iter().any(|field| !field.source.is_empty() || reads_text(&map, field)) {
             let _turn = context.coordinator.transfers.acquire(context.client.0, 1).await;
             sources = context.cluster().read_metadata(0, context.deadline).await?.sources;
         }
@@ -34,6 +34,10 @@ impl Means {
     pub(crate) fn field(&self, path: &str, new: pb::Field, collection: &pb::Collection) -> Result<pb::Field, ApiError> {
         validate::new_field(path, new, Surroundings { collection, models: &self.map.models, sources: &self.sources })
     }
+}
+
+fn reads_text(map: &ClusterMap, field: &pb::Field) -> bool {
+    map.models.iter().any(|model| model.name == field.model && omma_common::models::reads_text(model))
 }
 
 /// Checks that the caller may give a collection to `tenant`, who is then charged with it.
@@ -54,6 +58,7 @@ pub(crate) async fn collection(
     validate::quantization(&format!("{path}quantization"), new.quantization)?;
     validate::picture_url(&format!("{path}picture_url"), &new.picture_url)?;
     validate::expiry_attribute(&format!("{path}expiry_attribute"), &new.expiry_attribute)?;
+    validate::text_attributes(&format!("{path}text_attributes"), &new.text_attributes)?;
     validate::at_most(&format!("{path}fields"), ["has", "entries"], new.fields.len(), "fields", MAX_FIELDS)?;
     match context.caller.tenant_for(&new.name) {
         own if new.tenant.is_empty() || new.tenant == own => new.tenant = own.to_owned(),
@@ -62,7 +67,10 @@ pub(crate) async fn collection(
     let means = Means::read(context, &new.fields).await?;
     let given = std::mem::take(&mut new.fields).into_iter().enumerate();
     let mut wanted = Vec::from_iter(given.map(|(i, field)| (format!("{path}fields[{i}]."), field)));
-    if !wanted.iter().any(|(_, field)| ["", source::MODEL, source::SUPPLIED].contains(&field.source.as_str())) {
+    let is_vector = |field: &pb::Field| {
+        ["", source::MODEL, source::SUPPLIED].contains(&field.source.as_str()) && !reads_text(&means.map, field)
+    };
+    if !wanted.iter().any(|(_, field)| is_vector(field)) {
         let no_model =
             || ApiError::new(Reason::NoEncoder, "the cluster has no model: give the collection a vector_space");
         let space = new

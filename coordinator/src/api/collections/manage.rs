@@ -41,6 +41,7 @@ pub(crate) async fn create(
         picture_url,
         expiry_attribute,
         tenant,
+        text_attributes,
         request_id: _,
     } = request;
     validate::collection_name("collection", &name)?;
@@ -60,6 +61,7 @@ pub(crate) async fn create(
         picture_url,
         expiry_attribute,
         tenant,
+        text_attributes,
         ..Default::default()
     };
     let collection = Some(Box::pin(define::collection(&context, "", wanted)).await?);
@@ -122,15 +124,26 @@ pub(crate) async fn update(
         default_field,
         keep_gps,
         tenant,
+        text_attributes: values,
+        clear_text_attributes,
         request_id: _,
     } = request;
+    validate::text_attributes("text_attributes", &values)?;
+    let text_attributes = (clear_text_attributes || !values.is_empty()).then_some(pb::StringList { values });
     let map = context.cluster().map().await?;
     let namesake = map.collection(&name).and_then(|known| known.schema().named(expiry_attribute.as_ref()?));
     if namesake.is_some_and(FieldView::is_scalar) {
         return Err(ApiError::field("expiry_attribute", "is the name of a field that Omma computes: choose another"));
     }
-    let update =
-        node::UpdateCollection { name: name.clone(), expiry_attribute, picture_url, default_field, keep_gps, tenant };
+    let update = node::UpdateCollection {
+        name: name.clone(),
+        expiry_attribute,
+        picture_url,
+        default_field,
+        keep_gps,
+        tenant,
+        text_attributes,
+    };
     let done = change(&context, &identity, &name, Command::UpdateCollection(update)).await?;
     Ok(pb::UpdateCollectionResponse { collection: Some(done.collection) })
 }

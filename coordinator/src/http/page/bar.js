@@ -27,7 +27,7 @@ function fill(field, value) {
 
 /** @param {Rest.Collection} [collection] */
 const invite = (collection) => {
-  $('#text').placeholder = wordless.has(withModels(collection)) ? 'Words are not understood here' : byTouch() ? 'Describe it' : 'Describe it, or drop a picture';
+  $('#text').placeholder = wordless.has(withModels(collection)) ? 'Names and keywords only' : byTouch() ? 'Describe or name it' : 'Describe or name it, or drop a picture';
 };
 
 /** Shows that the server has refused a search by words. `collection` is as the server describes it.
@@ -35,7 +35,7 @@ const invite = (collection) => {
 export function refuseWords(collection, text, error) {
   const none = error.code === 'FAILED_PRECONDITION' && !['VECTOR_SPACE_MISMATCH', 'NOT_CALIBRATED'].includes(error.reason ?? '');
   if (none) wordless.add(withModels(collection));
-  fill($('#text'), none ? '' : text);
+  fill($('#text'), text);
   invite(collection);
   fieldError('text', error.message);
 }

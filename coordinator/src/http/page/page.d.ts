@@ -83,7 +83,7 @@ interface Going { how?: 'push' | 'replace'; from?: Maybe<HTMLElement>; wait?: nu
 interface View { show(collection: string | undefined, kind: string | undefined, search: State): void; leave(): void }
 
 /** The attributes of a stored picture: its `own`, and `all` with those of its file. */
-interface Details { own: Rest.Attributes; all: Rest.Attributes }
+interface Details { own: Rest.Attributes; all: Rest.Attributes; lines: Rest.Line[] }
 interface Thumbnail {
   collection: string;
   id: string;

@@ -19,12 +19,14 @@ declare namespace Rest {
   interface Collections extends Paged { collections: Collection[] }
 
   /** `thumbnail`: a JPEG in base64. */
-  interface Image { id: string; attributes: Attributes; file_attributes: Attributes; fields?: Attributes; thumbnail?: string }
+  interface Image { id: string; attributes: Attributes; file_attributes: Attributes; fields?: Attributes; thumbnail?: string; lines?: Line[] }
+  interface Line { text: string; box: Box }
   interface Images { images: Image[] }
   interface ValueCount { value: Value; image_count: number }
   interface Counts { attributes: Record<string, { values: ValueCount[] }> }
 
-  interface Hit { id: string; score: number; relevance?: number; box?: Box; verified?: boolean; seed_id?: string }
+  interface Hit { id: string; score: number; relevance?: number; box?: Box; verified?: boolean; seed_id?: string; matches?: Match[] }
+  interface Match { attribute: string; words: string[] }
   interface Search {
     hits: Hit[];
     fields: string[];

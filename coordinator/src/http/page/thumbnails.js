@@ -84,8 +84,8 @@ async function load(entries) {
   const found = await ask(entries[0].collection, entries.map(({ id }) => id));
   const byId = new Map(found.map((one) => [one.id, one]));
   for (const entry of entries) {
-    const { attributes, file_attributes: ofFile, fields, thumbnail: small } = byId.get(entry.id) ?? {};
-    entry.tell({ own: attributes ?? {}, all: { ...attributes, ...ofFile, ...fields, ...attributes } });
+    const { attributes, file_attributes: ofFile, fields, thumbnail: small, lines = [] } = byId.get(entry.id) ?? {};
+    entry.tell({ own: attributes ?? {}, all: { ...attributes, ...ofFile, ...fields, ...attributes }, lines });
     show(entry, small);
   }
 }

@@ -2,6 +2,7 @@
 import { $, copy, el, readable, sure, targetOf } from './ui.js';
 import { drawn } from './crop.js';
 import { outline, whereIs } from './spot.js';
+import { showLines, whatMatched } from './texts.js';
 import { details, originalOf, thumbnail } from './thumbnails.js';
 
 /** @param {string} name @param {Child} text */
@@ -31,7 +32,7 @@ export class Viewer {
       close();
     });
     dialog.addEventListener('click', (event) => {
-      if (event.target === dialog || targetOf(event).closest('.pair')) close();
+      if (event.target === dialog || targetOf(event).closest('.pair, .lines')?.matches('.pair')) close();
     });
     dialog.addEventListener('keydown', (event) => {
       const way = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
@@ -71,7 +72,7 @@ export class Viewer {
       figure.style.flexGrow = `${mine.width / mine.height}`;
       theirs.style.flexGrow = `${1.5 * (small.ratio ?? 1)}`;
     }
-    const facts = el('dl', {}, hit?.relevance != null && fact('Relevance', hit.relevance.toFixed(2)), hit?.score != null && fact('Score', hit.score.toFixed(2)), hit?.box && fact('Where', whereIs(hit)), hit?.seed_id && fact('Because of', hit.seed_id));
+    const facts = el('dl', {}, hit?.relevance != null && fact('Relevance', hit.relevance.toFixed(2)), hit?.score != null && fact('Score', hit.score.toFixed(2)), hit?.box && fact('Where', whereIs(hit)), hit?.matches && fact('Matched', whatMatched(hit)), hit?.seed_id && fact('Because of', hit.seed_id));
     /** @param {string} text @param {string} title @param {() => void} onclick @param {boolean} [disabled] */
     const sign = (text, title, onclick, disabled) => el('button', { className: 'plain step', title, 'aria-label': title, onclick, disabled }, text);
     this.dialog.replaceChildren(this.closeButton, pair, el('div', { className: 'about' },
@@ -86,15 +87,20 @@ export class Viewer {
     if (!this.dialog.open) this.dialog.showModal();
     $('.main', this.dialog).focus({ focusVisible: false });
     if (original && !small.missing && !small.foreign) this.#sharpen(id, original);
-    this.#tell(collection, id, facts);
+    this.#tell(collection, id, facts, (lines) => small.missing || showLines(theirs, lines, hit, small.ratio ?? 1));
   }
 
-  /** @param {string} collection @param {string} id @param {HTMLElement} facts */
-  async #tell(collection, id, facts) {
-    const { own, all } = await details(collection, id);
+  /** @param {string} collection @param {string} id @param {HTMLElement} facts @param {(lines: Rest.Line[]) => void} lay */
+  async #tell(collection, id, facts, lay) {
+    const { own, all, lines } = await details(collection, id);
     if (this.id !== id) return;
     for (const [name, value] of Object.entries(own)) facts.append(fact(name, readable(value)));
-    const ofFile = Object.fromEntries(Object.entries(all).filter(([name]) => !(name in own)));
+    // A whole text would leave no room for the picture.
+    const read = lines.map(({ text }) => text).join('\n');
+    const ofFile = Object.fromEntries(Object.entries(all).filter(([name, value]) => !(name in own) && name !== 'text' && value !== read));
+    const text = 'text' in own ? read : `${all.text ?? read}`;
+    if (text) sure($('.name', this.dialog)).append(el('button', { className: 'plain', onclick: () => copy(text) }, 'Copy the text'));
+    if (read) lay(lines);
     for (const [name, text] of told(ofFile)) facts.append(fact(name, text));
   }
 

@@ -3,6 +3,7 @@ import { $, el, readable, sure, targetOf } from './ui.js';
 import { nextRow, rowsBeside } from './rows.js';
 import { stepTo } from './arrow_keys.js';
 import { outline } from './spot.js';
+import { whatMatched } from './texts.js';
 import { details, forgetWaiting, thumbnail } from './thumbnails.js';
 
 /** @typedef {HTMLElement & { hit: Hit, under?: string }} Tile */
@@ -241,7 +242,7 @@ export class Wall {
       const act = (what, text, label) => el('button', { tabIndex: -1, title: label, 'aria-label': `${label}: ${hit.id}`, 'data-act': what }, text);
       const marks = el('span', { className: 'marks' }, act('more', '+', 'More of this'), act('less', '−', 'Less of this'), act('like', 'More like this', 'More like this'));
       const words = el('span', { className: 'words', 'aria-hidden': 'true' }, el('b', {}, hit.id), el('small'));
-      tile = /** @type {Tile} */ (/** @type {HTMLElement} */ (el('li', { className: 'hit' }, show, words, marks, el('i', { className: 'bar' }), el('small', { className: 'under' }))));
+      tile = /** @type {Tile} */ (/** @type {HTMLElement} */ (el('li', { className: 'hit' }, show, words, marks, el('i', { className: 'bar' }), el('small', { className: 'under' }), el('small', { className: 'matched' }))));
       this.tiles.set(hit.id, tile);
       entry.ready.then(() => (entry.missing ? this.#describe(sure(tile), show, hit) : null));
     }
@@ -250,6 +251,7 @@ export class Wall {
     const rating = hit.relevance ?? hit.score;
     if (tile.under !== this.under) this.#caption(tile, this.under);
     $('small', tile).replaceChildren(...(rating == null ? [] : [el('span', {}, hit.relevance == null ? 'Score ' : 'Relevance '), rating.toFixed(2)]));
+    $('.matched', tile).textContent = whatMatched(hit);
     $('.bar', tile).style.width = `${Math.round(Math.max(0, rating ?? 0) * 100)}%`;
     tile.classList.toggle('dim', index >= this.end);
     sure($('.show', tile)).tabIndex = index === this.current ? 0 : -1;

@@ -87,6 +87,7 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
         quantization: if quantized { quantization } else { Quantization::Unspecified },
         without_thumbnails: without_thumbnails && n != 1,
         keep_gps: links,
+        text_attributes: Vec::from_iter(links.then(|| "brand".to_owned())),
         picture_url: if links { picture_url } else { String::new() },
         expiry_attribute: if expires { text(rng, 20) } else { String::new() },
     }

@@ -52,7 +52,7 @@ pub struct Decode<'a> {
     pub max_pixels: u64,
     /// Pixels needed on the shorter side. A JPEG with several times as many is decoded at a reduced size.
     pub needed: u32,
-    /// Which page of a TIFF or frame of a DICOM file, from 0. Other formats have only one.
+    /// Which page of a TIFF or PDF, or frame of a DICOM file, from 0. Other formats have only one.
     pub page: u32,
     /// Reserves the memory that the picture needs, in bytes, before it is used. A second call replaces the first
     /// reservation.
@@ -107,6 +107,8 @@ impl Decode<'_> {
             Format::JpegXl => self.jxl(picture)?,
             Format::Dicom => self.dicom(picture)?,
             Format::Raw => self.raw(picture)?,
+            Format::Pdf => self.pdf(picture)?,
+            Format::Svg => self.svg(picture)?,
             Format::Tiff => {
                 let (page, count) =
                     tiff::page(picture, self.page).ok_or_else(|| damaged("TIFF", "a page is missing"))?;

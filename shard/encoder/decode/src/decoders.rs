@@ -2,12 +2,15 @@
 
 pub(crate) mod dicom;
 pub(crate) mod dng;
+pub(crate) mod drawing;
 pub(crate) mod gif;
 pub(crate) mod heif;
 pub(crate) mod jpeg;
 pub(crate) mod jxl;
+pub(crate) mod pdf;
 pub(crate) mod png;
 pub(crate) mod raw;
+pub(crate) mod svg;
 pub(crate) mod tiff;
 pub(crate) mod tiff_directory;
 pub(crate) mod webp;

@@ -36,6 +36,8 @@ pub(crate) fn read(file: &[u8], format: Format, (width, height): (u32, u32), exi
         Format::Png => (&of_png[..], &[][..]),
         // Nothing in it is known to be free of a patient's data.
         Format::Dicom => (&[][..], &[][..]),
+        // They would be those of some picture inside.
+        Format::Pdf | Format::Svg => (&[][..], &[][..]),
         Format::Jpeg => (&file[..Markers::header_bytes(file)], &[][..]),
         _ => {
             let (start, rest) = file.split_at(file.len().min(SEARCHED_BYTES));
@@ -114,7 +116,7 @@ fn is_advertisement(caption: &str) -> bool {
 }
 
 /// Old files do not name their encoding. What is no UTF-8 is mostly Latin-1.
-fn decoded(bytes: &[u8]) -> String {
+pub(crate) fn decoded(bytes: &[u8]) -> String {
     str::from_utf8(bytes).map_or_else(|_| bytes.iter().copied().map(char::from).collect(), str::to_owned)
 }
 

@@ -2,7 +2,7 @@
 //! wrong.
 
 use self::Purpose::{Both, Decoding, Sniffing};
-use super::decoders::raw;
+use super::decoders::{raw, svg};
 use super::error::{DecodeError, unsupported};
 
 /// A format that can be decoded.
@@ -23,6 +23,8 @@ pub(super) enum Format {
     Dicom,
     /// Sensor data of a camera; the JPEG inside is decoded.
     Raw,
+    Pdf,
+    Svg,
 }
 
 impl Format {
@@ -40,6 +42,8 @@ impl Format {
             Format::JpegXl => "JPEG XL",
             Format::Dicom => "DICOM",
             Format::Raw => "camera raw",
+            Format::Pdf => "PDF",
+            Format::Svg => "SVG",
         }
     }
 }
@@ -48,7 +52,7 @@ impl Format {
 type Detected = Result<Format, &'static str>;
 
 /// What a signature is used for. Decoding gets bytes that are meant to be a picture. [`sniff`] gets any file, and must not take a
-/// document, or bytes that match by chance, for a picture.
+/// text, or bytes that match by chance, for a picture.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Both,
@@ -79,9 +83,9 @@ const SIGNATURES: &[(&[u8], Detected, Purpose)] = &[
     (b"\0\0\x02\0", Err("CUR"), Decoding),
     (b"8BPS", Err("Photoshop"), Both),
     (b"gimp xcf ", Err("GIMP"), Sniffing),
-    (b"%PDF-", Err("PDF"), Decoding),
-    (b"<svg", Err("SVG"), Both),
-    (b"<?xml", Err("XML or SVG"), Decoding),
+    (b"%PDF-", Ok(Format::Pdf), Both),
+    (b"<svg", Ok(Format::Svg), Both),
+    (b"<?xml", Err("XML"), Decoding),
     (b"DDS ", Err("DDS"), Decoding),
     (b"qoif", Err("QOI"), Decoding),
     (b"farbfeld", Err("farbfeld"), Decoding),
@@ -145,9 +149,12 @@ pub(super) fn detect_format(picture: &[u8]) -> Result<Format, DecodeError> {
     if raw::is_raw(picture) {
         return Ok(Format::Raw);
     }
+    if svg::is_svg(picture) {
+        return Ok(Format::Svg);
+    }
     let signed = by_signature(picture, Decoding);
     let unknown = "the bytes are not a picture of a known format; JPEG, PNG, GIF, WebP, HEIC, AVIF, JPEG XL, BMP, \
-                   TIFF, DICOM and raw files of cameras are accepted";
+                   TIFF, DICOM, PDF, SVG and raw files of cameras are accepted";
     let format = signed.or_else(|| branded(picture)).ok_or_else(|| DecodeError::Invalid(unknown.to_owned()))?;
     format.map_err(unsupported)
 }
@@ -208,14 +215,15 @@ mod tests {
         assert_eq!(detect_format(b"\0\0\0\x18ftypmif1\0\0\0\0mif1heic\0\0"), Ok(Format::Heic));
         assert_eq!(detect_format(&[&b"II*\0"[..], &[0; 124], b"DICM"].concat()), Ok(Format::Dicom));
         assert_eq!(detect_format(b"IIU\0\x18\0\0\0"), Ok(Format::Raw));
-        assert_eq!(detect_format(b"<svg xmlns"), unsupported("SVG"));
+        assert_eq!(detect_format(b" <!-- a -->\n<svg xmlns"), Ok(Format::Svg));
+        assert_eq!(detect_format(b"<?xml version='1.0'?><note/>"), unsupported("XML"));
         for bytes in [b"".as_slice(), b"\xFF", b"\xFF\xD8", b"RIFF\x10\0\0\0WAVE", b"<html>", b"\0\0\0\x1Cftypisom"] {
             assert!(matches!(detect_format(bytes), Err(DecodeError::Invalid(_))), "{bytes:?}");
         }
     }
 
     #[test]
-    fn sniffing_takes_no_document_or_film_for_a_picture() {
+    fn sniffing_takes_no_text_or_film_for_a_picture() {
         let (supported, unsupported) = (Some(Sniffed::Supported), |name| Some(Sniffed::Unsupported(name)));
         for (start, sniffed) in [
             (b"RIFF\x10\0\0\0WEBPVP8 ".as_slice(), supported),
@@ -228,7 +236,7 @@ mod tests {
             (b"\0\0\0\x18ftypisom\0\0\0\0heic", None),
             (b"\0\0\0\x18ftyp", None),
             (b"BMW and others", None),
-            (b"%PDF-1.7", None),
+            (b"%PDF-1.7", supported),
             (b"<?xml version", None),
             (b"", None),
         ] {

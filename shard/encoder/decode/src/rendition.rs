@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::comparison::{Comparison, compare};
 use crate::decode::{Decode, Picture, area, catch_panic};
-use crate::decoders::{dicom, jpeg::size as jpeg_size, tiff};
+use crate::decoders::{dicom, drawing, jpeg::size as jpeg_size, pdf, tiff};
 use crate::error::DecodeError;
 use crate::facts::Facts;
 use crate::format::{Format, detect_format};
@@ -21,6 +21,8 @@ const MOST_PIXELS: u64 = 400_000_000;
 /// Most memory for them, in bytes.
 const MOST_MEMORY: u64 = 6 << 30;
 const MOST_TIME: Duration = Duration::from_secs(300);
+/// For a page that is drawn. A few bytes can ask for any amount of work, on each page.
+const MOST_DRAWING_TIME: Duration = Duration::from_secs(20);
 /// Size of a rendition: its shorter side, its longer side, and its area.
 const SHORT: u32 = 1024;
 const LONG: u32 = 16_384;
@@ -95,8 +97,9 @@ impl Renderer {
 
     fn ask(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<(Reply, Vec<u8>), String> {
         let (deadline, reserve) = (Instant::now() + 2 * MOST_TIME, &mut |bytes: u64| Some(bytes.min(MOST_MEMORY)));
-        let task =
-            Task { request, file, is_same_file, time_limit: MOST_TIME, deadline, max_reply_bytes: 4 * AREA, reserve };
+        let time_limit =
+            if matches!(detect_format(file), Ok(Format::Pdf | Format::Svg)) { MOST_DRAWING_TIME } else { MOST_TIME };
+        let task = Task { request, file, is_same_file, time_limit, deadline, max_reply_bytes: 4 * AREA, reserve };
         self.0.run(task).map_err(|failure| format!("its decoder {failure}"))
     }
 }
@@ -135,7 +138,7 @@ impl Work for Render {
 
     fn run(&mut self, request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Reply, Vec<u8>) {
         let reply = match request {
-            Request::Inspect(max_pixels) => Ok((header(file, max_pixels), Vec::new())),
+            Request::Inspect(max_pixels) => Ok((header(file, max_pixels, reserve), Vec::new())),
             Request::Render(page, limits) => decode(file, SHORT, page, reserve)
                 .and_then(|picture| smaller(&picture, limits).map(|jpeg| (Reply::Rendered(picture.facts), jpeg))),
             Request::Compare(first) => both(file.split_at(first.min(file.len())), reserve)
@@ -166,7 +169,7 @@ fn both((one, other): (&[u8], &[u8]), reserve: &mut dyn FnMut(u64)) -> Result<[P
     Ok([one, decode(other, u32::MAX, 0, &mut |bytes| reserve(bytes + held))?])
 }
 
-fn header(file: &[u8], max_pixels: u64) -> Reply {
+fn header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) -> Reply {
     // Memory is reserved between the header and the pixels.
     let decode = Decode { max_pixels, needed: u32::MAX, page: 0, reserve: &mut |_| Err(DecodeError::Cancelled) };
     let ended = decode.run(file).err();
@@ -175,6 +178,10 @@ fn header(file: &[u8], max_pixels: u64) -> Reply {
     let pages = match detect_format(file) {
         Ok(Format::Tiff) => tiff::page(file, 0).map(|(_, count)| count),
         Ok(Format::Dicom) => catch_panic(|| dicom::frames(file)).flatten(),
+        Ok(Format::Pdf) => {
+            reserve(drawing::parsing_bytes(file));
+            catch_panic(|| pdf::page_count(file)).flatten()
+        }
         _ => Some(1),
     };
     Reply::Header { is_large, pages: pages.filter(|pages| is_readable || *pages == 0) }

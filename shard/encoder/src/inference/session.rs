@@ -171,7 +171,7 @@ pub(crate) fn build(runtime: &Runtime, model: &str, graph: &OnnxGraph, how: Exec
     })
 }
 
-fn options(runtime: &Runtime, how: Execution) -> ort::Result<SessionBuilder> {
+pub(super) fn options(runtime: &Runtime, how: Execution) -> ort::Result<SessionBuilder> {
     // No spinning: several sessions run in parallel, and decoding needs cores too.
     let mut builder = Session::builder(&runtime.environment)?
         .with_intra_threads(how.threads)?

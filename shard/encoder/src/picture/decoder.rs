@@ -11,7 +11,7 @@ use omma_common::file_attributes;
 use omma_common::limits::MAX_REGIONS;
 use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_decode::{Decode, DecodeError, Facts, Picture, catch_panic, load_libheif};
-use omma_resize::Resizer;
+use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 use omma_sandbox::{Clock, Failure, Sandbox, Task, Work};
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +25,8 @@ use crate::pipeline::Encoded;
 const MAX_THUMBNAIL_BYTES: usize = 1 << 20;
 /// Nor has one more when it is decoded.
 const MAX_PIXEL_BYTES: usize = 4 << 20;
+/// Most pixels with [`Options::is_large`], and those that are asked for on the shorter side.
+const LARGE: (usize, f32) = (4_000_000, 1500.0);
 
 /// What is wanted of a picture.
 #[derive(Serialize, Deserialize)]
@@ -43,6 +45,8 @@ pub(crate) struct Options {
     pub(crate) thumbnail: bool,
     /// The decoded picture, which is a thumbnail, in place of another one.
     pub(crate) pixels: bool,
+    /// With `pixels`: it may be any picture, which keeps more of them.
+    pub(crate) is_large: bool,
 }
 
 /// The input for one run of a model.
@@ -98,6 +102,7 @@ impl Decoder {
         let input_bytes: usize = request.models.iter().map(|(steps, _)| MAX_REGIONS * steps.bytes()).sum();
         let (time_limit, deadline) = (self.time_limit, deadline.instant().into_std());
         let most_rest = match request.options {
+            Options { is_large: true, .. } => 3 * LARGE.0,
             Options { pixels: true, .. } => MAX_PIXEL_BYTES,
             Options { thumbnail, .. } => usize::from(thumbnail) * MAX_THUMBNAIL_BYTES,
         };
@@ -195,10 +200,14 @@ impl Prepare {
         reserve: &mut dyn FnMut(u64),
         bytes: &mut Vec<u8>,
     ) -> Result<Reply, DecodeError> {
-        let Options { crop, thumbnail, pixels: wants_pixels } = request.options;
+        let Options { crop, thumbnail, pixels: wants_pixels, is_large } = request.options;
         let side = |(steps, framing): &(Preprocessing, Framing)| steps.min_side() as f32 / framing.least_side();
         // Also without a thumbnail, so that the same file always gives the same embedding.
-        let needed = request.models.iter().map(side).fold(thumbnail::SHORT_SIDE as f32, f32::max);
+        let needed = request
+            .models
+            .iter()
+            .map(side)
+            .fold(if is_large { LARGE.1 } else { thumbnail::SHORT_SIDE as f32 }, f32::max);
         let needed = (needed / crop.map_or(1.0, shorter_side)) as u32;
         let reserve = &mut |bytes| {
             reserve(bytes);
@@ -225,8 +234,9 @@ impl Prepare {
                 bytes.extend_from_slice(if shows { &pixels } else { &[] });
             }
         }
+        let picture = if is_large { reduced(picture, &mut self.0)? } else { picture };
         let (pixels, profile) = (&picture.pixels, picture.colours.as_ref());
-        if wants_pixels && pixels.len() > MAX_PIXEL_BYTES {
+        if wants_pixels && !is_large && pixels.len() > MAX_PIXEL_BYTES {
             return Err(DecodeError::Unsupported("it is too large for a thumbnail".to_owned()));
         } else if wants_pixels {
             bytes.extend_from_slice(pixels);
@@ -236,6 +246,21 @@ impl Prepare {
         let colours = named_colours::dominant(pixels, profile).into_iter().map(str::to_owned).collect();
         Ok(Reply { size, decoded_size: pixels.dimensions(), is_shown, colours, facts: picture.facts })
     }
+}
+
+/// The picture with at most the pixels of [`LARGE`].
+fn reduced(picture: Picture, resizer: &mut Resizer) -> Result<Picture, DecodeError> {
+    let (width, height) = picture.pixels.dimensions();
+    let scale = (LARGE.0 as f64 / (f64::from(width) * f64::from(height))).sqrt();
+    if scale >= 1.0 {
+        return Ok(picture);
+    }
+    let [across, down] = [width, height].map(|side| ((f64::from(side) * scale) as u32).max(1));
+    let (source, filter) =
+        (Pixels { width, height, bytes: &picture.pixels }, Algorithm::Convolution(FilterType::CatmullRom));
+    let whole = CropBox { left: 0.0, top: 0.0, width: width.into(), height: height.into() };
+    let bytes = resizer.resize(source, whole, (across, down), filter).map_err(not_prepared)?;
+    Ok(Picture { pixels: RgbImage::from_raw(across, down, bytes).unwrap_or_default(), extent: None, ..picture })
 }
 
 /// A part of a picture, of at least one pixel. It takes no further memory.

@@ -17,7 +17,7 @@ mod tenants;
 fn published(models: usize, thumbnail: bool) -> Order {
     Order {
         framings: vec![crate::Framing::Published; models],
-        options: crate::Options { crop: None, thumbnail, pixels: false },
+        options: crate::Options { thumbnail, ..Default::default() },
     }
 }
 

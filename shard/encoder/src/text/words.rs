@@ -6,7 +6,7 @@
 
 mod table;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use icu_normalizer::DecomposingNormalizerBorrowed;
 use omma_common::error::{ApiError, Reason};
@@ -36,6 +36,16 @@ pub struct TextEmbedding {
 /// The text has no words, or only such as "the".
 pub(crate) fn nothing() -> ApiError {
     ApiError::new(Reason::InvalidArgument, "the text names nothing that a picture could show")
+}
+
+/// Those of the [`omma_common::words::asked`] of a text that are everyday English, whatever the model: the table has them.
+pub fn common_words(text: &str) -> Vec<String> {
+    static ALL: LazyLock<Option<Words>> = LazyLock::new(|| Words::built_in(None));
+    let is_common = |word: &String| {
+        let word = std::slice::from_ref(word);
+        named_colours::requested(word, |_| false).is_some() || ALL.iter().any(|all| all.longest_phrase(word).is_some())
+    };
+    omma_common::words::asked(text).into_iter().filter(is_common).collect()
 }
 
 /// The words that a model knows.

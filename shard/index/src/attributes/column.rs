@@ -1,10 +1,7 @@
 //! The values of one attribute, with their rows.
 
 use std::cmp::Ordering;
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 
-use omma_common::attribute_keys::{StringDigest, string_digest};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, RangeCondition};
 use roaring::RoaringBitmap;
@@ -12,6 +9,7 @@ use roaring::RoaringBitmap;
 use super::bounds::{Bounds, Float, Scalar, Time};
 use super::ordered::Ordered;
 use super::posting::Posting;
+use super::texts::Texts;
 
 /// All values of one attribute.
 #[derive(Clone, Default)]
@@ -20,8 +18,7 @@ pub(super) struct Column {
     pub(super) present: Posting,
     pub(super) falses: Posting,
     pub(super) trues: Posting,
-    /// Rows by string, which may be one of a list.
-    pub(super) strings: HashMap<StringDigest, Posting>,
+    pub(super) texts: Texts,
     pub(super) integers: Ordered<i64>,
     pub(super) floats: Ordered<Float>,
     pub(super) times: Ordered<Time>,
@@ -32,10 +29,7 @@ impl Column {
         self.present.insert(row);
         match &value.kind {
             None => {}
-            Some(Kind::StringValue(text)) => self.strings.entry(string_digest(text)).or_default().insert(row),
-            Some(Kind::StringListValue(list)) => {
-                list.values.iter().for_each(|text| self.strings.entry(string_digest(text)).or_default().insert(row));
-            }
+            Some(Kind::StringValue(_) | Kind::StringListValue(_)) => self.texts.insert(row, value),
             Some(Kind::BoolValue(false)) => self.falses.insert(row),
             Some(Kind::BoolValue(true)) => self.trues.insert(row),
             Some(Kind::IntegerValue(n)) => self.integers.insert(*n, row),
@@ -44,20 +38,12 @@ impl Column {
         }
     }
 
-    /// Undoes [`Column::insert`]. A row without this value loses no string, but may lose another number or time.
+    /// Undoes [`Column::insert`]. A row without this value may lose some of its words, or another number or time.
     pub(super) fn remove(&mut self, row: u32, value: &AttributeValue) {
         self.present.remove(row);
-        let mut remove_string = |text: &String| {
-            if let Entry::Occupied(mut rows) = self.strings.entry(string_digest(text))
-                && !rows.get_mut().remove(row)
-            {
-                rows.remove();
-            }
-        };
         match &value.kind {
             None => {}
-            Some(Kind::StringValue(text)) => remove_string(text),
-            Some(Kind::StringListValue(list)) => list.values.iter().for_each(remove_string),
+            Some(Kind::StringValue(_) | Kind::StringListValue(_)) => self.texts.remove(row, value),
             Some(Kind::BoolValue(false)) => drop(self.falses.remove(row)),
             Some(Kind::BoolValue(true)) => drop(self.trues.remove(row)),
             Some(Kind::IntegerValue(n)) => self.integers.remove(*n, row),
@@ -70,7 +56,7 @@ impl Column {
     pub(super) fn remove_all(&mut self, rows: &RoaringBitmap) -> bool {
         self.falses.remove_all(rows);
         self.trues.remove_all(rows);
-        self.strings.retain(|_, own| own.remove_all(rows));
+        self.texts.map_rows(|row| Some(row).filter(|row| !rows.contains(*row)));
         self.integers.remove_all(rows);
         self.floats.remove_all(rows);
         self.times.remove_all(rows);
@@ -84,9 +70,7 @@ impl Column {
     /// The rows with an equal value. `rows`: greater than any row, also below.
     pub(super) fn equal_to(&self, value: &AttributeValue, rows: usize) -> RoaringBitmap {
         match &value.kind {
-            Some(Kind::StringValue(text)) => {
-                self.strings.get(&string_digest(text)).map(Posting::to_rows).unwrap_or_default()
-            }
+            Some(Kind::StringValue(text)) => self.texts.equal_to(text),
             Some(Kind::BoolValue(false)) => self.falses.to_rows(),
             Some(Kind::BoolValue(true)) => self.trues.to_rows(),
             _ => Scalar::of(value).map(|s| self.between(&Bounds::equal_to(s), rows)).unwrap_or_default(),
@@ -109,7 +93,7 @@ impl Column {
     pub(super) fn renumber(&mut self, new_rows: &[Option<u32>]) -> bool {
         self.falses.renumber(new_rows);
         self.trues.renumber(new_rows);
-        self.strings.retain(|_, rows| rows.renumber(new_rows));
+        self.texts.map_rows(|row| *new_rows.get(row as usize)?);
         self.integers.renumber(new_rows);
         self.floats.renumber(new_rows);
         self.times.renumber(new_rows);
@@ -118,8 +102,8 @@ impl Column {
 
     /// Allocated bytes.
     pub(super) fn memory_bytes(&self) -> usize {
-        let sets = [&self.present, &self.falses, &self.trues].into_iter().chain(self.strings.values());
-        super::table_bytes(&self.strings)
+        let sets = [&self.present, &self.falses, &self.trues].into_iter();
+        self.texts.memory_bytes()
             + sets.map(Posting::memory_bytes).sum::<usize>()
             + self.integers.memory_bytes()
             + self.floats.memory_bytes()

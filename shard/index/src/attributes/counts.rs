@@ -18,7 +18,7 @@ use super::{AttributeIndex, Selection};
 pub enum CountedValue {
     /// This one.
     Known(AttributeValue),
-    /// A string, which the index does not store: the record of this key has it. See [`CountedValue::text_in`].
+    /// A string, which the index may not store whole: the record of this key has it. See [`CountedValue::text_in`].
     StringOf(u64, StringDigest),
 }
 
@@ -26,12 +26,7 @@ impl CountedValue {
     /// The string, from the attribute's value in that record.
     pub fn text_in<'a>(&self, value: &'a AttributeValue) -> Option<&'a str> {
         let Self::StringOf(_, wanted) = self else { return None };
-        let strings = match &value.kind {
-            Some(Kind::StringValue(text)) => std::slice::from_ref(text),
-            Some(Kind::StringListValue(list)) => &list.values,
-            _ => return None,
-        };
-        strings.iter().find(|text| string_digest(text) == *wanted).map(String::as_str)
+        omma_common::words::strings(value).iter().find(|text| string_digest(text) == *wanted).map(String::as_str)
     }
 
     fn tie_break(&self) -> TieBreak {
@@ -73,9 +68,9 @@ fn column_counts(
     keys: &super::keys::Keys,
 ) -> impl Iterator<Item = (CountedValue, u64)> {
     let rows = &selection.rows;
-    let strings = column.strings.iter().filter_map(|(text, posting)| {
-        let (count, first) = posting.among(rows);
-        first.map(|row| (CountedValue::StringOf(keys.key(row), *text), count))
+    let strings = column.texts.strings.from(&[]).filter_map(|(key, own)| {
+        let (count, first) = own.among(rows);
+        first.map(|row| (CountedValue::StringOf(keys.key(row), super::texts::digest(key)), count))
     });
     let count = |row: u32| rows.contains(row);
     let booleans = [(false, &column.falses), (true, &column.trues)]

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use omma_common::words::{self, ID};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter};
@@ -28,6 +29,14 @@ pub fn matches(filter: &Filter, id: &str, attributes: &BTreeMap<String, Attribut
         Some(Condition::Ids(c)) => c.ids.iter().any(|wanted| wanted == id),
         Some(Condition::Exists(c)) => attributes.contains_key(&c.attribute),
         Some(Condition::Within(circle)) => super::places::matches(circle, attributes),
+        Some(Condition::Contains(c)) if c.attribute == ID => words::contain([id].into_iter(), &c.text),
+        Some(Condition::Contains(c)) => {
+            attributes.get(&c.attribute).is_some_and(|own| words::contain(words::indexed(own), &c.text))
+        }
+        Some(Condition::BeginsWith(c)) if c.attribute == ID => id.starts_with(&c.text),
+        Some(Condition::BeginsWith(c)) => {
+            attributes.get(&c.attribute).into_iter().flat_map(words::strings).any(|own| own.starts_with(&c.text))
+        }
         Some(Condition::AllOf(list)) => list.filters.iter().all(|part| matches(part, id, attributes)),
         Some(Condition::AnyOf(list)) => list.filters.iter().any(|part| matches(part, id, attributes)),
         Some(Condition::Not(part)) => !matches(part, id, attributes),

@@ -1,7 +1,7 @@
-//! The attribute index of one collection in one replica: finds the records that satisfy a filter.
+//! The attribute index of one collection in one replica: finds the records that satisfy a filter, or have some words.
 //!
-//! Each record is a row, numbered in the order of insertion, and keeps it when its attributes change. Each attribute is a [`column::Column`]: bitmaps of the rows with a string or
-//! bool, and sorted lists of numbers and timestamps with their rows. Removed rows stay in these until [`compact()`] runs; results only
+//! Each record is a row, numbered in the order of insertion, and keeps it when its attributes change. Each attribute is a [`column::Column`]: the rows of each string, word
+//! and bool, and sorted lists of numbers and timestamps with their rows. Removed rows stay in these until [`compact()`] runs; results only
 //! have rows that are in the bitmap `living`. The index knows keys, ids and attributes only: no stores, vectors or Raft.
 //!
 //! [`matches()`] evaluates a filter for a single record, and must agree with the index.
@@ -10,6 +10,7 @@ mod bounds;
 mod column;
 mod compact;
 mod counts;
+mod dictionary;
 #[doc(hidden)]
 pub mod fuzzing;
 mod ids;
@@ -21,6 +22,8 @@ mod places;
 mod posting;
 mod selection;
 mod stored;
+mod texts;
+mod tiers;
 mod update;
 
 #[cfg(test)]
@@ -38,6 +41,7 @@ use ids::Ids;
 use keys::Keys;
 pub use matches::matches;
 use omma_common::attribute_keys::value_key;
+use omma_common::words::ID;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter};
 pub use order::{INSERTION, Inserted, Order, PageOptions, SortKey};
@@ -102,6 +106,11 @@ impl AttributeIndex {
                 Some(column) => column.insert(row, value),
                 None => self.columns.entry(name.clone()).or_default().insert(row, value),
             }
+        }
+        if !id.is_empty() {
+            let column = self.columns.entry(ID.to_owned()).or_default();
+            column.texts.insert_id(row, id);
+            column.present.insert(row);
         }
         if let Some(inserted) = inserted {
             let column = self.columns.entry(INSERTION.to_owned()).or_default();
@@ -220,6 +229,15 @@ impl AttributeIndex {
             Some(Condition::Range(c)) => column(&c.attribute).map(|f| f.within(c, count)).unwrap_or_default(),
             Some(Condition::Exists(c)) => column(&c.attribute).map(Column::present).unwrap_or_default(),
             Some(Condition::Within(circle)) => places::rows(circle, column),
+            Some(Condition::Contains(c)) => {
+                column(&c.attribute).map(|f| f.texts.containing(&c.text)).unwrap_or_default()
+            }
+            Some(Condition::BeginsWith(c)) if c.attribute == ID => {
+                self.living.iter().filter(|row| self.ids.get(*row).starts_with(c.text.as_bytes())).collect()
+            }
+            Some(Condition::BeginsWith(c)) => {
+                column(&c.attribute).map(|f| f.texts.beginning_with(&c.text)).unwrap_or_default()
+            }
             Some(Condition::AllOf(list)) => {
                 let mut all = self.living.clone();
                 for part in &list.filters {

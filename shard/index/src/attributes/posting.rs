@@ -91,13 +91,16 @@ impl Posting {
         match self {
             Self::One(_) => 0,
             Self::Many(rows) if rows.is_empty() => 0,
-            Self::Many(rows) => {
-                // A list has room for at least four containers of 40 bytes, and each is an allocation of its own.
-                let containers = rows.statistics().n_containers as usize;
-                containers.next_power_of_two().max(4) * 40 + containers * ALLOCATION_BYTES + rows.serialized_size()
-            }
+            Self::Many(rows) => bitmap_bytes(rows),
         }
     }
+}
+
+/// The bytes that a bitmap with some rows has allocated.
+pub(super) fn bitmap_bytes(rows: &RoaringBitmap) -> usize {
+    // A list has room for at least four containers of 40 bytes, and each is an allocation of its own.
+    let containers = rows.statistics().n_containers as usize;
+    containers.next_power_of_two().max(4) * 40 + containers * ALLOCATION_BYTES + rows.serialized_size()
 }
 
 /// Replaces rows by their new numbers, and drops rows without one. The order stays.

@@ -7,6 +7,7 @@ use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::{
     AttributeValue, EqualsCondition, ExistsCondition, Filter, FilterList, InCondition, RangeCondition, StringList,
+    TextCondition,
 };
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -14,7 +15,6 @@ use rand::seq::IndexedRandom;
 
 /// Few names and few values, near each other, so that filters hit.
 fn value(rng: &mut StdRng) -> AttributeValue {
-    let text = |rng: &mut StdRng| ["", "red", "green", "Red"].choose(rng).unwrap().to_string();
     let kind = match rng.random_range(0..8) {
         0 | 1 => Kind::StringValue(text(rng)),
         2 => Kind::StringListValue(StringList { values: (0..rng.random_range(0..3)).map(|_| text(rng)).collect() }),
@@ -27,6 +27,11 @@ fn value(rng: &mut StdRng) -> AttributeValue {
     AttributeValue { kind: Some(kind) }
 }
 
+fn text(rng: &mut StdRng) -> String {
+    let long = |end: &str| format!("{}{end}", "red ".repeat(40));
+    [String::new(), "red".into(), "green".into(), "Red".into(), long("green"), long("re")].choose(rng).unwrap().clone()
+}
+
 fn name(rng: &mut StdRng) -> String {
     ["a", "b", "c"].choose(rng).unwrap().to_string()
 }
@@ -36,7 +41,7 @@ pub(crate) fn attributes(rng: &mut StdRng) -> BTreeMap<String, AttributeValue> {
 }
 
 pub(crate) fn filter(rng: &mut StdRng, depth: usize) -> Filter {
-    let kinds = if depth == 0 { 5 } else { 8 };
+    let kinds = if depth == 0 { 6 } else { 9 };
     let parts = |rng: &mut StdRng| FilterList {
         filters: (0..rng.random_range(1..4)).map(|_| filter(rng, depth - 1)).collect(),
     };
@@ -58,8 +63,12 @@ pub(crate) fn filter(rng: &mut StdRng, depth: usize) -> Filter {
             };
             Condition::Range(RangeCondition { attribute, lower, upper })
         }
-        5 => Condition::AllOf(parts(rng)),
-        6 => Condition::AnyOf(parts(rng)),
+        5 => {
+            let own = TextCondition { attribute, text: ["re", "red", "green red"].choose(rng).unwrap().to_string() };
+            if rng.random() { Condition::Contains(own) } else { Condition::BeginsWith(own) }
+        }
+        6 => Condition::AllOf(parts(rng)),
+        7 => Condition::AnyOf(parts(rng)),
         _ => Condition::Not(Box::new(filter(rng, depth - 1))),
     };
     Filter::from(condition)

@@ -4,7 +4,6 @@
 use std::io::{Read, Write};
 
 use bytes::Bytes;
-use omma_proto::internal::v1::stored_posting::Rows;
 use omma_proto::internal::v1::{StoredAttributes, StoredColumn, StoredPosting};
 use parking_lot::RwLock;
 use prost::Message;
@@ -13,10 +12,11 @@ use roaring::RoaringBitmap;
 use super::AttributeIndex;
 use super::bounds::Float;
 use super::column::Column;
+use super::dictionary::{Dictionary, Rows};
 use super::posting::Posting;
 
 /// An index of another format is built again from the records.
-const FORMAT: u32 = 4;
+const FORMAT: u32 = 5;
 /// Most rows or values in a piece.
 const PIECE: usize = if cfg!(test) { 50 } else { 1 << 16 };
 
@@ -130,14 +130,15 @@ fn write_bitmap(rows: &RoaringBitmap) -> Bytes {
 fn pieces(column: &Column) -> impl Iterator<Item = StoredColumn> {
     let [present, falses, trues] =
         [&column.present, &column.falses, &column.trues].map(|rows| write_bitmap(&rows.to_rows()));
-    let mut strings = column.strings.iter().map(|(digest, rows)| {
-        let rows =
-            if let Posting::One(row) = rows { Rows::Row(*row) } else { Rows::Bitmap(write_bitmap(&rows.to_rows())) };
-        StoredPosting { digest: digest.to_vec().into(), rows: Some(rows) }
-    });
+    let posting = |(key, rows): (&[u8], Rows)| match rows {
+        Rows::Few(_) => StoredPosting { key: key.to_vec().into(), rows: rows.iter().collect(), bitmap: Bytes::new() },
+        Rows::Many(many) => StoredPosting { key: key.to_vec().into(), rows: Vec::new(), bitmap: write_bitmap(many) },
+    };
+    let [mut strings, mut words] = [&column.texts.strings, &column.texts.words].map(|own| own.from(&[]).map(posting));
     let (mut integers, mut floats, mut times) = (column.integers.all(), column.floats.all(), column.times.all());
     let values = std::iter::from_fn(move || {
         let mut piece = StoredColumn { strings: strings.by_ref().take(PIECE).collect(), ..StoredColumn::default() };
+        piece.words = words.by_ref().take(PIECE).collect();
         (piece.integers, piece.integer_rows) = integers.by_ref().take(PIECE).unzip();
         (piece.floats, piece.float_rows) = floats.by_ref().take(PIECE).map(|(value, row)| (value.0, row)).unzip();
         let times = times.by_ref().take(PIECE).map(|((seconds, nanos), row)| (seconds, nanos as u32, row));
@@ -171,14 +172,23 @@ fn read_column(column: &mut Column, stored: StoredColumn, rows: u32) -> Result<(
     column.floats.append(stored.floats.into_iter().map(Float).zip(stored.float_rows));
     let times = stored.seconds.into_iter().zip(stored.nanos.into_iter().map(|nanos| nanos as i32));
     column.times.append(times.zip(stored.time_rows));
-    for posting in stored.strings {
-        let digest = posting.digest[..].try_into().map_err(|_| damaged("a string's digest is truncated"))?;
-        let rows = match posting.rows {
-            Some(Rows::Row(row)) if row < rows => Posting::One(row),
-            Some(Rows::Bitmap(bytes)) => bitmap(&bytes)?,
-            _ => return Err(damaged("a row does not exist")),
-        };
-        column.strings.insert(digest, rows);
+    read_postings(&mut column.texts.strings, stored.strings, rows)?;
+    read_postings(&mut column.texts.words, stored.words, rows)
+}
+
+fn read_postings(dictionary: &mut Dictionary, postings: Vec<StoredPosting>, count: u32) -> Result<(), StoredError> {
+    for StoredPosting { key, mut rows, bitmap } in postings {
+        if !bitmap.is_empty() {
+            rows = RoaringBitmap::deserialize_from(&bitmap[..])
+                .map_err(damaged)?
+                .iter()
+                .take(count as usize + 1)
+                .collect();
+        }
+        let are_valid = rows.is_sorted_by(|a, b| a < b) && rows.last().is_some_and(|last| *last < count);
+        if !are_valid || !dictionary.push(&key, &rows) {
+            return Err(damaged("a row does not exist, or keys are out of order"));
+        }
     }
     Ok(())
 }

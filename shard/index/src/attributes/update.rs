@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use omma_common::words::ID;
 use omma_proto::v1::AttributeValue;
 use roaring::RoaringBitmap;
 
@@ -34,7 +35,7 @@ impl AttributeIndex {
     pub fn clear(&mut self, keys: impl Iterator<Item = u64>) {
         let rows: RoaringBitmap = keys.filter_map(|key| self.keys.row_of(key)).collect();
         if !rows.is_empty() {
-            self.columns.retain(|name, column| name == INSERTION || column.remove_all(&rows));
+            self.columns.retain(|name, column| name == INSERTION || name == ID || column.remove_all(&rows));
         }
     }
 

@@ -144,6 +144,21 @@ impl Snapshot {
         self.images().attributes(doc)
     }
 
+    /// The `most` selected documents with the least ids, of those that the read may return and that `is_wanted`.
+    pub(crate) fn first_by_id(
+        &self,
+        selection: &Selection,
+        most: usize,
+        is_wanted: impl Fn(DocId) -> bool,
+    ) -> Vec<DocId> {
+        let is_wanted = |doc, id: &str| is_wanted(doc) && self.wants(id);
+        self.moment
+            .indexes
+            .iter()
+            .flat_map(|own| own.attributes.read().first_by_id(selection, most, is_wanted))
+            .collect()
+    }
+
     /// The documents that satisfy a filter by now, which may be after the snapshot.
     pub(crate) fn select_now(&self, filter: &Filter) -> Result<Option<Selection>, StateError> {
         let Some(indexes) = &self.moment.indexes else { return Ok(None) };

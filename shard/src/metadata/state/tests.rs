@@ -105,6 +105,7 @@ fn an_update_changes_one_collection_once() {
             name: "a".into(),
             expiry_attribute: Some("end".into()),
             picture_url: None,
+            text_attributes: None,
             keep_gps: false,
             default_field: None,
         })

@@ -1,0 +1,32 @@
+"""The result of counting the values of an attribute."""
+
+from __future__ import annotations
+
+import warnings
+from typing import TYPE_CHECKING
+
+from omma._proto import api_pb2 as pb
+from omma._tables import to_frame
+from omma._values import Value, from_proto
+
+if TYPE_CHECKING:
+    import pandas
+
+
+class Facet(list[tuple[Value, int]]):
+    """The values of an attribute with their number of images, the most frequent first."""
+
+    truncated: bool = False
+    """Whether the attribute has more values."""
+
+    def to_pandas(self) -> pandas.DataFrame:
+        """Returns the columns `value` and `count`. Warns if the attribute has more values. Requires pandas."""
+        if self.truncated:
+            warnings.warn(f"these are only the {len(self):,} most frequent values: see limit=", stacklevel=2)
+        return to_frame(({"": {"value": value, "count": count}} for value, count in self), ["value", "count"])
+
+    @staticmethod
+    def _from_proto(counts: pb.AttributeCounts) -> Facet:
+        facet = Facet((from_proto(count.value), count.image_count) for count in counts.values)
+        facet.truncated = counts.truncated
+        return facet

@@ -1,0 +1,140 @@
+//! What it is worth that the texts of an image have words of a query, and which words these are.
+//!
+//! Each word of the query has a weight. An image gets a share of that for its best match, and its score is the square of its share of
+//! all weights: one word of a long sentence says next to nothing. docs/quality.md has the measurements.
+
+use omma_proto::internal::v1::{Word, Words};
+use omma_proto::v1::{AttributeValue, TextFit, TextMatch};
+
+use super::{FOLDER, ID, fit, indexed, is_unspaced, strings, written};
+use crate::file_attributes::Attributes;
+
+/// The share of a perfect match.
+const FULL: u32 = 20;
+/// Scores have so many steps.
+const STEPS: u32 = 32;
+/// Images with fewer steps do not match.
+const LEAST_STEPS: u32 = 4;
+/// A string of more bytes has everyday words by chance.
+const LONG_BYTES: usize = 256;
+/// Most words of a [`TextMatch`], and most bytes of each.
+const MOST_SHOWN: (usize, usize) = (8, 128);
+
+/// Whether all values of an attribute have everyday words by chance.
+pub fn is_path(attribute: &str) -> bool {
+    [ID, FOLDER].contains(&attribute)
+}
+
+/// Whether this value has.
+pub fn is_long(value: &AttributeValue) -> bool {
+    strings(value).iter().any(|text| text.len() > LONG_BYTES)
+}
+
+/// Stands in for the rarity of a word, which would differ between shard groups, and change with each write.
+fn weight(word: &Word) -> u32 {
+    let (length, first) = (word.text.chars().count() as u32, word.text.chars().next().unwrap_or_default());
+    match length {
+        _ if is_unspaced(first) => 4,
+        1 => 1,
+        2 if first.is_numeric() => 4,
+        _ if first.is_numeric() => 12,
+        _ => (length - 1).min(5) * if word.is_common { 1 } else { 2 },
+    }
+}
+
+/// What a match of one word brings. `is_casual`: it is in a path, or in a long text.
+pub fn points(word: &Word, fit: TextFit, is_casual: bool) -> u32 {
+    let share = match (fit, word.is_common, is_casual) {
+        (TextFit::Exact, _, false) => FULL,
+        (TextFit::Exact, false, true) => 19,
+        (TextFit::Exact, true, true) => 13,
+        (TextFit::Prefix, false, _) => 16,
+        (TextFit::Prefix, true, false) => 11,
+        (TextFit::Prefix, true, true) => 8,
+        (TextFit::Typo, ..) => 14,
+        (TextFit::Unspecified, ..) => 0,
+    };
+    share * weight(word)
+}
+
+/// The points of an image that has all `words` perfectly.
+pub fn most_points(words: &[Word]) -> u32 {
+    FULL * words.iter().map(weight).sum::<u32>()
+}
+
+/// The score of an image with so many of the `most` points: more than 0, up to 1. `None` if they are too few.
+pub fn of_points(points: u32, most: u32) -> Option<f32> {
+    let steps = (u64::from(STEPS) * u64::from(points).pow(2)).checked_div(u64::from(most).pow(2))?;
+    (steps >= u64::from(LEAST_STEPS)).then_some(steps as f32 / STEPS as f32)
+}
+
+/// The score of an image, and where it matches. This defines what the index must find.
+pub fn of_image(query: &Words, id: &str, attributes: &Attributes) -> Option<(f32, Vec<TextMatch>)> {
+    let (id, mut best, mut matches) = (omma_proto::attributes::string(id), vec![0; query.words.len()], Vec::new());
+    for name in &query.attributes {
+        let Some(value) = (if name == ID { Some(&id) } else { attributes.get(name) }) else { continue };
+        let is_casual = is_path(name) || is_long(value);
+        // For each word of the query, the best fit and where that is.
+        let mut found: Vec<Option<(TextFit, &str)>> = vec![None; query.words.len()];
+        for part in indexed(value).flat_map(|text| text.split(|c: char| c.is_whitespace() || c == '/')) {
+            written(part, |word| {
+                for (asked, known) in query.words.iter().zip(&mut found) {
+                    let better = fit(asked, word).filter(|fit| known.is_none_or(|(known, _)| *fit < known));
+                    *known = better.map(|fit| (fit, part)).or(*known);
+                }
+            });
+        }
+        let mut own = TextMatch { attribute: if name == ID { "id" } else { name }.to_owned(), ..TextMatch::default() };
+        for ((asked, best), found) in query.words.iter().zip(&mut best).zip(found) {
+            let Some((fit, part)) = found else { continue };
+            *best = points(asked, fit, is_casual).max(*best);
+            own.fit = own.fit.max(fit.into());
+            let part = part[..part.floor_char_boundary(MOST_SHOWN.1)].to_owned();
+            if !own.words.contains(&part) && own.words.len() < MOST_SHOWN.0 {
+                own.words.push(part);
+            }
+        }
+        // An id usually has its folder.
+        let is_known = |known: &TextMatch| name == FOLDER && own.words.iter().all(|word| known.words.contains(word));
+        if !own.words.is_empty() && !matches.iter().any(is_known) {
+            matches.push(own);
+        }
+    }
+    Some((of_points(best.iter().sum(), most_points(&query.words))?, matches))
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_proto::attributes::{string, strings};
+
+    use super::*;
+    use crate::words::{SEARCHED, asked};
+
+    fn of(text: &str) -> Option<(f32, Vec<TextMatch>)> {
+        const COMMON: [&str; 8] = ["a", "dog", "on", "the", "beach", "asleep", "sofa", "sun"];
+        let word = |text: String| Word { is_common: COMMON.contains(&text.as_str()), text, is_quoted: false };
+        let query =
+            Words { words: asked(text).into_iter().map(word).collect(), attributes: SEARCHED.map(Into::into).into() };
+        let attributes = [
+            ("keywords", strings(["Félix", "sunset"])),
+            ("folder", string("2019/Oberdorf")),
+            ("brand", string("Acme")),
+        ];
+        of_image(&query, "2019/Oberdorf/dog_0417.jpg", &attributes.map(|(name, value)| (name.to_owned(), value)).into())
+    }
+
+    #[test]
+    fn better_matches_score_higher() {
+        let scores =
+            ["felix", "dog_0417", "feli", "felxi", "dog", "sun", "felix on the beach"].map(|text| of(text).unwrap().0);
+        assert!(scores[0] == 1.0 && scores.is_sorted_by(|a, b| a > b), "{scores:?}");
+        assert_eq!([of("a dog asleep on the sofa"), of("acme"), of("")], [None, None, None]);
+    }
+
+    #[test]
+    fn a_match_says_what_is_written() {
+        let shown = |one: TextMatch| format!("{} {} {:?}", one.attribute, one.words.join("+"), one.fit());
+        let matches = Vec::from_iter(of("oberdorf 0417 felxi").unwrap().1.into_iter().map(shown));
+        assert_eq!(matches, ["id Oberdorf+dog_0417.jpg Exact", "keywords Félix Typo"]);
+    }
+}

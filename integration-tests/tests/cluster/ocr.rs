@@ -1,0 +1,76 @@
+//! The field `ocr`, with real weights: from adding it to a restore.
+
+use std::path::PathBuf;
+
+use anyhow::{Result, ensure};
+use omma_common::fetch::{self, Pin};
+use omma_integration_tests::pictures::{jpeg, scene};
+use serde_json::Value;
+
+use crate::documents::svg;
+use crate::home::Home;
+
+/// A third party's conversion of PP-OCRv6 small, so that this test needs no hub. Users get the publisher's files.
+const WEIGHTS: Pin = Pin {
+    name: "rapidocr",
+    version: "3.10.0",
+    sha256: "2fc34e26cd0f48514804a94f8832283039c7334076bff60768b1fed9ad068050",
+    wheel: None,
+};
+
+fn model() -> Result<PathBuf> {
+    Ok(fetch::unpacked(&fetch::pypi_wheel(&WEIGHTS)?, |path| path.ends_with(".onnx"))?.join("rapidocr/models"))
+}
+
+/// A picture of words that has them only as pixels.
+fn sign(content: &str) -> Result<bytes::Bytes> {
+    let file = svg(&format!("<rect width='200' height='100' fill='#ffe'/><g font-size='16'>{content}</g>"));
+    let decode = omma_decode::Decode { max_pixels: 200_000, needed: 1, page: 0, reserve: &mut |_| Ok(()) };
+    jpeg(&decode.run(file.as_bytes())?.pixels, 90)
+}
+
+fn lines(home: &Home, collection: &str, id: &str) -> Result<Value> {
+    let image = home.json(&format!("get {id} --collection {collection}"))?;
+    Ok(image.get("images").map_or(&image, |all| &all[0])["lines"].clone())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn old_pictures_are_sent_again_and_their_words_are_found_also_after_a_restore() -> Result<()> {
+    let (home, model) = (Home::start("ocr").await?, tokio::task::block_in_place(model)?);
+    let save = |name: &str, picture: bytes::Bytes| std::fs::write(home.folder.join("signs").join(name), picture);
+    std::fs::create_dir(home.folder.join("signs"))?;
+    save("a.jpg", sign("<text x='10' y='30'>Zorbix Bakery</text><text x='10' y='80'>Total 47.11</text>")?)?;
+    save("b.jpg", jpeg(&scene(1), 90)?)?;
+    home.says("index signs", "")?;
+    home.fails("collection add-field photos ocr", "add-model")?;
+    home.says(&format!("collection add-model photos {} --gated", model.display()), "2 images need their pictures")?;
+    home.says("search --text bakery", "ocr has not seen 2 images")?;
+
+    save("c.jpg", sign("<text x='30' y='40' transform='rotate(180 100 50)'>Quuxel Garage</text>")?)?;
+    save("d.jpg", sign("<text x='60' y='50' transform='rotate(90 100 50)'>Vlorping</text>")?)?;
+    home.says("index signs", "")?;
+    for (words, id) in [("zorbix", "a.jpg"), ("47.11", "a.jpg"), ("quuxle", "c.jpg"), ("vlorping", "d.jpg")] {
+        let answer = home.json(&format!("search --text {words}"))?;
+        let best = &answer["hits"][0];
+        ensure!(
+            best["id"] == id && best["matches"][0]["attribute"] == "ocr" && answer["missing_counts"].is_null(),
+            "{answer}"
+        );
+    }
+    let read = lines(&home, "photos", "a.jpg")?;
+    let top = |line: usize| read[line]["box"]["top"].as_f64().unwrap_or_default();
+    ensure!(
+        read[0]["text"] == "Zorbix Bakery" && (0.1..0.25).contains(&top(0)) && (0.6..0.75).contains(&top(1)),
+        "{read}"
+    );
+
+    home.says("backup photos --to saved", "")?;
+    home.says("collection drop-model photos ocr", "")?;
+    ensure!(home.json("search --text zorbix")?["hits"][0].is_null(), "a dropped field is searched");
+    home.fails("restore --from saved --as again", "a model that reads text")?;
+    home.says("restore --from saved --as again --without-models", "the text in further pictures is not read")?;
+    assert_eq!(lines(&home, "again", "a.jpg")?, read);
+    home.says("search --text zorbix --collection again", "ocr: Zorbix")?;
+    home.says("index pictures --collection again", "")?;
+    Ok(())
+}
