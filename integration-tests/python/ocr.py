@@ -12,7 +12,7 @@ import sys
 import time
 from typing import Any
 
-import rapidocr  # type: ignore[import-not-found]
+import rapidocr.ch_ppocr_det.utils  # type: ignore[import-not-found]
 
 import omma
 from quality import fresh, store
@@ -53,14 +53,18 @@ def main() -> None:
     address, pid, *folders = sys.argv[1:]
     rapidocr.ch_ppocr_det.utils.DetPreProcess.resize = resized
     reference = rapidocr.RapidOCR(params=SETTINGS)
-    print("| pictures | lines | equal | Omma's further lines | seconds a picture: Omma, with all else of a put | reference |")
+    print("| pictures | lines | equal | Omma's further lines | seconds a picture: Omma | reference |")
     with omma.connect(address) as db:
         for folder in map(pathlib.Path, folders):
             files, images = sorted(folder.iterdir()), fresh(db, "ocr")
-            images.add_model(pathlib.Path(rapidocr.__file__).with_name("models"))
-            before = seconds(pid)
+            # What a put costs anyway is subtracted.
+            start = seconds(pid)
             store(images, ((file.name, file) for file in files))
-            own_time, before = seconds(pid) - before, time.process_time()
+            without, images = seconds(pid) - start, fresh(db, "ocr")
+            images.add_model(pathlib.Path(rapidocr.__file__).with_name("models"))
+            start = seconds(pid)
+            store(images, ((file.name, file) for file in files))
+            own_time, before = seconds(pid) - start - without, time.process_time()
             theirs = collections.Counter((file.name, text.strip()) for file in files for text in reference(file).txts or ())
             their_time = time.process_time() - before
             ours = collections.Counter((file.name, line.text) for file in files for line in images.get(file.name).lines)

@@ -26,7 +26,7 @@ async fn each_page_is_found_by_its_words_and_no_document_is_spare_unless_it_is_i
         let best = &home.json(&format!("search --text {words}"))?["hits"][0];
         ensure!(best["id"] == id && best["matches"][0]["attribute"] == "text", "{words}: {best}");
     }
-    home.says("duplicates find", "")?;
+    home.says("duplicates", "")?;
     let groups = home.json("duplicates list")?.to_string();
     ensure!(groups.contains("with notes.svg") && !groups.contains("\"verdict\":\"spare\""), "{groups}");
     Ok(())

@@ -162,7 +162,7 @@ async fn a_hidden_copy_is_found_by_a_name_that_only_it_has() -> Result<()> {
     let home = Home::start("hidden_name").await?;
     std::fs::copy(home.folder.join("pictures/1.jpg"), home.folder.join("pictures/Zorbix.jpg"))?;
     home.says("index pictures", "")?;
-    home.says("duplicates find", "")?;
+    home.says("duplicates", "")?;
     home.says("duplicates hide Zorbix.jpg", "")?;
     home.says("search --text zorbix", "id: Zorbix.jpg")?;
     ensure!(!home.says("search --text jpg -k 99", "1.jpg")?.contains("Zorbix"), "a name that both have shows the copy");

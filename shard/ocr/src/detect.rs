@@ -85,20 +85,16 @@ impl Map {
     /// The lines, in a picture of this size.
     fn lines(&self, (width, height): (u32, u32)) -> Vec<Quad> {
         let place = |at: f32, own_side: usize, side: u32| {
-            (at.round() * side as f32 / own_side as f32).round().clamp(0.0, side as f32 - 1.0)
+            (at / own_side as f32 * side as f32).round_ties_even().clamp(0.0, side as f32 - 1.0)
         };
         let line = |core: Rectangle| {
             let margin = GROWTH * core.area() / (2.0 * core.sides().iter().sum::<f32>());
-            Quad(
-                core.grown(margin)
-                    .quad()
-                    .0
-                    .map(|[x, y]| [place(x, self.width, width), place(y, self.height(), height)]),
-            )
+            let Quad(corners) = core.quad().offset(margin)?.quad();
+            Some(Quad(corners.map(|[x, y]| [place(x, self.width, width), place(y, self.height(), height)])))
         };
         let cores =
             self.cores().filter_map(Rectangle::around).filter(|core| core.sides().iter().all(|side| *side >= MIN_SIDE));
-        let lines = cores.take(MAX_CORES).filter(|core| self.mean_within(*core) >= OF_CORE).map(line);
+        let lines = cores.take(MAX_CORES).filter(|core| self.mean_within(*core) >= OF_CORE).filter_map(line);
         in_reading_order(lines.filter(|line| line.size().0.min(line.size().1) > MIN_SIDE as u32).collect())
     }
 }

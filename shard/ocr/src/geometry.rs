@@ -104,10 +104,36 @@ impl Quad {
         (distance(a, b).max(distance(c, d)) as u32, distance(a, d).max(distance(b, c)) as u32)
     }
 
-    /// The point at these shares of its width and height.
+    /// The rectangle around all that is within `margin` of it, on the grid of pixels: its corners are cut to whole numbers, and each
+    /// becomes an arc of whole-numbered points. PP-OCR does so, and one pixel more or less changes what is read of poor print.
+    pub(crate) fn offset(self, margin: f32) -> Option<Rectangle> {
+        /// How far a chord may be from its arc, in pixels.
+        const TOLERANCE: f32 = 0.25;
+        // A whole number may have become a little less.
+        let corners = self.0.map(|corner| corner.map(|at| (at + 1e-3).trunc()));
+        let outward = |edge: usize| {
+            let [x, y] = minus(corners[(edge + 1) % 4], corners[edge % 4]);
+            (-x).atan2(y)
+        };
+        let step = 2.0 * (1.0 - TOLERANCE / margin.max(1.0)).acos();
+        let arc = |corner: usize| {
+            let (from, to, [x, y]) = (outward(corner + 3), outward(corner), corners[corner]);
+            let steps = ((to - from).rem_euclid(std::f32::consts::TAU) / step).round().max(1.0) as u16;
+            let angles = (0..steps).map(move |count| from + f32::from(count) * step).chain([to]);
+            angles.map(move |angle| [(x + margin * angle.cos()).round(), (y + margin * angle.sin()).round()])
+        };
+        Rectangle::around((0..4).flat_map(arc).collect())
+    }
+
+    /// The point at these shares of its width and height, in perspective (Heckbert 1989, "Fundamentals of texture mapping", 2.2.3).
     pub(crate) fn at(self, across: f32, down: f32) -> Point {
-        let between = |a: Point, b: Point, share: f32| [0, 1].map(|at| a[at] + (b[at] - a[at]) * share);
-        between(between(self.0[0], self.0[1], across), between(self.0[3], self.0[2], across), down)
+        let ([a, b, c, d], cross) = (self.0, |a: Point, b: Point| a[0] * b[1] - a[1] * b[0]);
+        let (right, bottom, skew) = (minus(b, c), minus(d, c), minus(minus(a, b), minus(d, c)));
+        let [g, h] = [cross(skew, bottom), cross(right, skew)].map(|own| own / cross(right, bottom));
+        // A triangle, as at the edge of a picture, has no perspective.
+        let [g, h] = if g + h > -1.0 && g > -1.0 && h > -1.0 && (g + h).is_finite() { [g, h] } else { [0.0; 2] };
+        let along = |at: usize| (b[at] - a[at]) * (1.0 + g) * across + (d[at] - a[at]) * (1.0 + h) * down;
+        [0, 1].map(|at| a[at] + along(at) / (g * across + h * down + 1.0))
     }
 
     /// The least and the greatest coordinates.

@@ -4,6 +4,9 @@ use omma_encoder::RgbImage;
 
 use crate::geometry::Quad;
 
+/// Linear interpolation has weights of 11 bits.
+const ONE: u32 = 1 << 11;
+
 /// The planes blue, green and red of a picture that is resized to `size` by linear interpolation. Each row has `stride` numbers, of which
 /// those after the picture are 0. A level from 0 to 1 loses the `mean` of its plane, and is divided by its `deviation`.
 pub(crate) fn planes(
@@ -15,8 +18,9 @@ pub(crate) fn planes(
 ) -> Vec<f32> {
     let taps = |side: u32, new_side: usize| {
         let tap = |at: usize| {
-            let place = ((at as f32 + 0.5) * side as f32 / new_side as f32 - 0.5).clamp(0.0, side as f32 - 1.0);
-            (place as u32, (place as u32 + 1).min(side - 1), place.fract())
+            let place =
+                (((at as f64 + 0.5) * f64::from(side) / new_side as f64 - 0.5) as f32).clamp(0.0, side as f32 - 1.0);
+            (place as u32, (place as u32 + 1).min(side - 1), (place.fract() * ONE as f32).round_ties_even() as u32)
         };
         Vec::from_iter((0..new_side).map(tap))
     };
@@ -25,9 +29,11 @@ pub(crate) fn planes(
         for (x, &(left, right, across)) in columns.iter().enumerate() {
             let corners = [(left, above), (right, above), (left, below), (right, below)].map(|at| picture[at].0);
             for plane in 0..3 {
-                let [a, b, c, d] = corners.map(|pixel| f32::from(pixel[2 - plane]));
-                let level = (a + (b - a) * across) * (1.0 - down) + (c + (d - c) * across) * down;
-                planes[(plane * height + y) * stride + x] = (level / 255.0 - mean[plane]) / deviation[plane];
+                let [a, b, c, d] = corners.map(|pixel| u32::from(pixel[2 - plane]));
+                let row =
+                    |left: u32, right: u32, share: u32| (((left * (ONE - across) + right * across) >> 4) * share) >> 16;
+                let level = (row(a, b, ONE - down) + row(c, d, down) + 2) >> 2;
+                planes[(plane * height + y) * stride + x] = (level as f32 / 255.0 - mean[plane]) / deviation[plane];
             }
         }
     }
