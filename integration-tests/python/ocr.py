@@ -63,7 +63,9 @@ def main() -> None:
             without, images = seconds(pid) - start, fresh(db, "ocr")
             images.add_model(pathlib.Path(rapidocr.__file__).with_name("models"))
             start = seconds(pid)
-            store(images, ((file.name, file) for file in files))
+            # One at a time, as the reference: two threads of one core slow each other down.
+            for file in files:
+                images.put(file.name, file)
             own_time, before = seconds(pid) - start - without, time.process_time()
             theirs = collections.Counter((file.name, text.strip()) for file in files for text in reference(file).txts or ())
             their_time = time.process_time() - before

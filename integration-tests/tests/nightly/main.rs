@@ -14,3 +14,4 @@ mod probes;
 mod quality;
 mod restart_100k;
 mod update_cost;
+mod words_cost;

@@ -81,7 +81,7 @@ async fn graph_metrics(cluster: &Cluster) -> Result<Vec<f64>> {
 }
 
 /// The sum over all processes.
-async fn metric(cluster: &Cluster, name: &str) -> Result<f64> {
+pub(crate) async fn metric(cluster: &Cluster, name: &str) -> Result<f64> {
     let mut samples = Vec::new();
     for port in cluster.admin_ports() {
         samples.extend(admin::metrics(port).await?);

@@ -1,0 +1,110 @@
+//! Compares searches that also look at the titles of a million images with the same searches that do not.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use futures::{StreamExt, TryStreamExt, stream};
+use omma_client::attributes::string;
+use omma_client::{CollectionOptions, Omma, SearchOptions, image_from_embedding, query};
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::note;
+use omma_integration_tests::vectors::{generator, seed, unit_vector};
+use omma_proto::v1::{EmbedInput, Field, LoadModelRequest, Query};
+use rand::RngExt;
+use rand::rngs::StdRng;
+
+use crate::update_cost::metric;
+
+const MODEL: &str = "efficientnet-lite0-512";
+const PATIENCE: Duration = Duration::from_secs(3600);
+const THINGS: &str = "dog cat kettle lamp chair table guitar piano bicycle ship train sofa jacket shoe hat clock camera bottle \
+                      umbrella backpack pizza banana castle bridge";
+const KINDS: &str = "small large old new wooden classic modern soft heavy handmade cheap";
+
+fn pick<'a>(words: &'a str, rng: &mut StdRng) -> (usize, &'a str) {
+    let all = Vec::from_iter(words.split(' ').enumerate());
+    all[rng.random_range(0..all.len())]
+}
+
+/// One of 100,000 made-up words, whose frequencies follow Zipf's law.
+fn name(rng: &mut StdRng) -> String {
+    let digits = format!("{:05}", 100_000f64.powf(rng.random()) as u32);
+    digits
+        .bytes()
+        .map(|digit| ["ka", "lo", "mi", "zu", "re", "vin", "tor", "bex", "qua", "sy"][usize::from(digit - b'0')])
+        .collect()
+}
+
+/// What an image shows, and its title: such as "Kalomizure wooden lamp, kakarelomi 48213".
+fn title(seed: u64, n: u64) -> (usize, String) {
+    let rng = &mut generator(seed, n);
+    let ((at, thing), (_, kind)) = (pick(THINGS, rng), pick(KINDS, rng));
+    (at, format!("{} {kind} {thing}, {} {}", name(rng), name(rng), rng.random_range(10_000..100_000)))
+}
+
+async fn fill(cluster: &Cluster, omma: &Omma, seed: u64, count: u64) -> Result<()> {
+    let inputs = THINGS.split(' ').map(|thing| EmbedInput { text: thing.into(), ..Default::default() });
+    let mut things = Vec::new();
+    for result in omma.embed("c", inputs.collect(), "").await?.1 {
+        things.push(result?.embedding.context("no embedding")?.values);
+    }
+    let looks = Vec::from_iter((0..1000).map(|n| unit_vector(&mut generator(!seed, n), things[0].len())));
+    let image = |n: u64| {
+        let ((thing, title), rng) = (title(seed, n), &mut generator(seed ^ 1, n));
+        let ([a, b, c], share) =
+            ([(); 3].map(|()| &looks[rng.random_range(0..looks.len())]), rng.random_range(0.1..0.6));
+        let values = (0..a.len()).map(|at| share * things[thing][at] + a[at] + 0.6 * b[at] + 0.4 * c[at]);
+        let mut image = image_from_embedding(format!("shop/{}/IMG_{n:07}.jpg", n % 500), values.collect());
+        image.attributes.insert("title".into(), string(title));
+        image
+    };
+    let client = cluster.client()?;
+    let puts = stream::iter(0..count / 250)
+        .map(|at| client.store("c", (at * 250..at * 250 + 250).map(image).collect(), PATIENCE));
+    puts.buffer_unordered(2).try_for_each(async |_| Ok(())).await?;
+    let is_indexed = async |cluster: &Cluster, _| {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        ensure!(metric(cluster, "omma_index_unindexed_images").await? == 0.0);
+        Ok(())
+    };
+    cluster.wait_until("all is indexed", PATIENCE, is_indexed).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "measures, for a quarter of an hour"]
+async fn looking_at_titles_costs_at_most_half_as_much_again() -> Result<()> {
+    let count = std::env::var("OMMA_IMAGES").map_or(Ok(1_000_000), |count| count.parse())?;
+    let (seed, cluster) = (seed("words_cost"), &Cluster::start(ClusterOptions::single("words_cost")).await?);
+    let omma = &Omma::connect(cluster.address()?).await?;
+    cluster.client()?.models().load_model(LoadModelRequest { model: MODEL.into(), ..Default::default() }).await?;
+    let fields = vec![Field { model: MODEL.into(), ..Field::default() }];
+    omma.create_collection_with("c", CollectionOptions { fields, ..Default::default() }).await?;
+    fill(cluster, omma, seed, count).await?;
+
+    let kinds: [(&str, fn(&[&str]) -> String); 6] = [
+        ("a thing", |title| title[2].into()),
+        ("a kind of thing", |title| title[1..3].join(" ")),
+        ("a name and a thing", |title| format!("{} {}", title[0], title[2])),
+        ("that with a typing error", |title| format!("{} {}", &title[0][1..], title[2])),
+        ("a whole title", |title| title.join(" ")),
+        ("a sentence", |title| format!("a {} in the garden behind a house", title[2])),
+    ];
+    note!("| {count} images, searched by | CPU ms without titles | with them |");
+    let mut sums = [0.0; 2];
+    for (kind, text) in kinds {
+        let mut own = [0.0; 2];
+        for (round, (at, weight)) in (0..4).zip([(0, 0.0), (1, 1.0), (1, 1.0), (0, 0.0)]) {
+            let before = metric(cluster, "omma_process_cpu_seconds_total").await?;
+            for n in 0..50 {
+                let text = text(&Vec::from_iter(title(seed, round * 50 + n).1.split(' ')));
+                let query = Query { text_weight: Some(weight), ..query::text(text, 10) };
+                ensure!(omma.search("c", query, &SearchOptions::default()).await?.hits.len() == 10);
+            }
+            own[at] += 10.0 * (metric(cluster, "omma_process_cpu_seconds_total").await? - before);
+        }
+        note!("| {kind} | {:.1} | {:.1} |", own[0], own[1]);
+        sums = [sums[0] + own[0], sums[1] + own[1]];
+    }
+    ensure!(sums[1] <= 1.5 * sums[0], "{sums:?}");
+    Ok(())
+}
