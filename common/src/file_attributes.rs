@@ -25,7 +25,7 @@ pub const MAX_BYTES: usize = 32 << 10;
 /// When the picture was taken.
 pub const TAKEN: &str = "taken";
 /// What a PDF or an SVG has as text rather than as pixels.
-pub const TEXT: &str = "text";
+pub const TEXT: &str = "page_text";
 const YEAR: &str = "year";
 /// The things in the picture, of which its regions are made.
 pub const BOXES: &str = "boxes";

@@ -201,7 +201,9 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     if answer.hits.is_empty() {
         let why = match (token.is_empty(), answer.fields.is_empty() && !answer.unknown_words.is_empty()) {
             (false, _) => "There are no more hits.".to_owned(),
-            (true, true) => "The model knows nothing that these words name, and no image is called so.".to_owned(),
+            (true, true) => {
+                "The model knows nothing that these words name, and no hit has them in its texts.".to_owned()
+            }
             (true, false) => nothing_found::reason(&omma, collection, &query, &options).await,
         };
         let for_programs = || {

@@ -838,6 +838,7 @@ type Reading struct {
 	// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01".
 	Date string `protobuf:"bytes,1,opt,name=date,proto3" json:"date,omitempty"`
 	// The filter on the attribute taken that they have become, as a text. Empty if no image is of that time: they have stayed words.
+	// Images with these words in one of their texts pass, too.
 	Filter string `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	// With a filter: the words that are left. If the query has nothing else, all images of that time are hits, with the score 1.
 	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
@@ -934,7 +935,7 @@ type Hit struct {
 	// See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search.
 	Thumbnail []byte `protobuf:"bytes,11,opt,name=thumbnail,proto3" json:"thumbnail,omitempty"`
 	// Where its texts have words of the query, if that has raised its score. A search looks at the id, at the attributes folder,
-	// title, caption, keywords and text, at those of Collection.text_attributes, and at fields of the kind TEXT.
+	// title, caption, keywords and page_text, at those of Collection.text_attributes, and at fields of the kind TEXT.
 	Matches       []*TextMatch `protobuf:"bytes,12,rep,name=matches,proto3" json:"matches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

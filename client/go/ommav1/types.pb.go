@@ -412,7 +412,7 @@ type Image struct {
 	// picture again.
 	NeedsPicture bool `protobuf:"varint,9,opt,name=needs_picture,json=needsPicture,proto3" json:"needs_picture,omitempty"`
 	// What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
-	// quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG text; of DICOM modality, body_part
+	// quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG page_text; of DICOM modality, body_part
 	// and series; place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if
 	// the sender has named them. Filters, counts and orders use each one that attributes does not have.
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,10,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

@@ -962,6 +962,8 @@ export interface components {
              * @default
              */
             tenant?: string;
+            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            text_attributes?: string[];
             /**
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
@@ -1150,7 +1152,7 @@ export interface components {
             truncated?: boolean;
             /** @description Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it. */
             unknown_attributes?: string[];
-            /** @description Words of the query that the model does not know. They were ignored. If nothing else is left to search for, there are no hits. */
+            /** @description Words of the query that the model does not know, and that the texts of no hit match. */
             unknown_words?: string[];
         };
         BeginBackupResponse: {
@@ -1336,6 +1338,8 @@ export interface components {
              * @default
              */
             tenant?: string;
+            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            text_attributes?: string[];
             /**
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
@@ -1476,6 +1480,8 @@ export interface components {
              * @default
              */
             tenant?: string;
+            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            text_attributes?: string[];
             /**
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
@@ -1647,6 +1653,8 @@ export interface components {
              * @default
              */
             tenant?: string;
+            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            text_attributes?: string[];
             /**
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
@@ -1863,6 +1871,8 @@ export interface components {
              * @default false
              */
             background?: boolean;
+            /** @description For text that a model reads: pictures in whose thumbnail it sees none are not read. That is much quicker, and misses small text. */
+            gated?: boolean;
             /**
              * Format: uint32
              * @description Output only. Never reused within the collection.
@@ -1905,6 +1915,8 @@ export interface components {
              *       - "regions": the model of the input embeds parts of the picture. Searches by the input also compare these, and the best
              *         one counts. They cannot be named in a query, and are dropped with their input.
              *       - "projection": it maps the embeddings of the input. Queries are those of the input, also embeddings, and pass through it.
+             *       - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_picture. A collection
+             *         has at most one such field.
              *       - Another source of the shard nodes, which needs no further settings. The error for an unknown one lists them.
              * @default
              */
@@ -1934,9 +1946,10 @@ export interface components {
          *     - "keywords": The same with a list of strings.
          *     - "attributes": Attributes with names of their own.
          *     - "bytes": Bytes without an index.
+         *     - "text": Lines of text with their places. Filters know them as one string, by the field's name, and searches look for their words there.
          * @enum {string}
          */
-        FieldKind: "unspecified" | "vector" | "multi_vector" | "number" | "keywords" | "attributes" | "bytes";
+        FieldKind: "unspecified" | "vector" | "multi_vector" | "number" | "keywords" | "attributes" | "bytes" | "text";
         /**
          * @description Whether the images from before a field was added have got its values.
          *     - "backfilling": Not yet. Only searches that name the field use it.
@@ -2082,6 +2095,8 @@ export interface components {
              * @default
              */
             tenant?: string;
+            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            text_attributes?: string[];
             /**
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
@@ -2124,22 +2139,27 @@ export interface components {
             };
             /** @description Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match. */
             etag: string;
-            /** @description The values of its fields of the kinds NUMBER and KEYWORDS, by their names. Its colours are among them, as omma.colours. */
+            /** @description The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names. Its colours are among them, as omma.colours. */
             fields?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
              * @description What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
-             *     quality, traits, title, caption, keywords, rating, has_place, page and pages; of DICOM modality, body_part and series;
-             *     place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if the sender has
-             *     named them. Filters, counts and orders use each one that attributes does not have.
+             *     quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG page_text; of DICOM modality, body_part
+             *     and series; place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if
+             *     the sender has named them. Filters, counts and orders use each one that attributes does not have.
              */
             file_attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /** @description Chosen by the caller: 1 to 256 bytes of UTF-8 without control characters. Compared byte by byte. */
             id: string;
-            /** @description The image lacks a field that is computed from its picture, and has no thumbnail to compute it from: put its picture again. */
+            /** @description The lines of its fields of the kind TEXT, in the order of reading. */
+            lines?: components["schemas"]["TextLine"][];
+            /**
+             * @description The image lacks a field that is computed from its picture, and that needs more than its thumbnail, if it has one: put its
+             *     picture again.
+             */
             needs_picture?: boolean;
             /**
              * @description A small JPEG of the picture, with a shorter side of at most 512 pixels, mostly 256. Only returned on request. Empty
@@ -2254,6 +2274,11 @@ export interface components {
             };
             id: string;
             /**
+             * @description Where its texts have words of the query, if that has raised its score. A search looks at the id, at the attributes folder,
+             *     title, caption, keywords and page_text, at those of Collection.text_attributes, and at fields of the kind TEXT.
+             */
+            matches?: components["schemas"]["TextMatch"][];
+            /**
              * Format: float
              * @description The score on a scale that is the same for all models and queries: 0 to 1. Images that match have 0.5 or more, unrelated
              *     ones about 0.05, and verified ones 1. An embedding as a target counts as a picture's. Absent if the model is not
@@ -2264,7 +2289,7 @@ export interface components {
              * Format: float
              * @description Cosine similarity to the query: -1 to 1. What is a good score depends on the model and on the kind of query. Where several
              *     scores are fused, a region counts a little less than its cosine, and so does an image without the colours that the words
-             *     name. If they name nothing but colours, it is 1.
+             *     name. If they name nothing but colours, it is 1. Matches raise it, also above 1.
              */
             score: number;
             /** @description The plain cosine by each field that has scored the image, also by regions. Empty if the search has used only one field. */
@@ -2305,22 +2330,27 @@ export interface components {
             };
             /** @description Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match. */
             etag: string;
-            /** @description The values of its fields of the kinds NUMBER and KEYWORDS, by their names. Its colours are among them, as omma.colours. */
+            /** @description The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names. Its colours are among them, as omma.colours. */
             fields?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
              * @description What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
-             *     quality, traits, title, caption, keywords, rating, has_place, page and pages; of DICOM modality, body_part and series;
-             *     place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if the sender has
-             *     named them. Filters, counts and orders use each one that attributes does not have.
+             *     quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG page_text; of DICOM modality, body_part
+             *     and series; place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if
+             *     the sender has named them. Filters, counts and orders use each one that attributes does not have.
              */
             file_attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
             /** @description Chosen by the caller: 1 to 256 bytes of UTF-8 without control characters. Compared byte by byte. */
             id: string;
-            /** @description The image lacks a field that is computed from its picture, and has no thumbnail to compute it from: put its picture again. */
+            /** @description The lines of its fields of the kind TEXT, in the order of reading. */
+            lines?: components["schemas"]["TextLine"][];
+            /**
+             * @description The image lacks a field that is computed from its picture, and that needs more than its thumbnail, if it has one: put its
+             *     picture again.
+             */
             needs_picture?: boolean;
             /**
              * @description A small JPEG of the picture, with a shorter side of at most 512 pixels, mostly 256. Only returned on request. Empty
@@ -2583,12 +2613,13 @@ export interface components {
              */
             node_count: number;
         };
-        /** @description A model that turns pictures, and perhaps words, into embeddings. */
+        /** @description A model that turns pictures, and perhaps words, into embeddings; or one that reads the text in pictures. */
         Model: {
             /** @description Ordered by path. Empty for a built-in model, and for the one that the shard nodes were started with. */
             files: components["schemas"]["ModelFile"][];
             /** @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit. */
             name: string;
+            /** @description For a model that reads text, only an id that begins with "omma-text-". */
             vector_space?: components["schemas"]["VectorSpace"];
         };
         /** @description One file of a model's folder. */
@@ -2992,8 +3023,13 @@ export interface components {
             picture?: string;
             /** @description Up to 16 targets, which are added up by their weights. */
             terms?: components["schemas"]["Term"][];
-            /** @description Words that describe the images. */
+            /** @description What the images show, what is written in them, or what they are called. */
             text?: string;
+            /**
+             * Format: float
+             * @description How much it counts that the texts of an image have the query's words: 0 to 100. Absent: 1.
+             */
+            text_weight?: number;
             /**
              * @description Compares only whole images, even if the collection has regions.
              * @default false
@@ -3009,7 +3045,10 @@ export interface components {
         Reading: {
             /** @description The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". */
             date: string;
-            /** @description The filter on the attribute taken that they have become, as a text. Empty if no image is of that time: they have stayed words. */
+            /**
+             * @description The filter on the attribute taken that they have become, as a text. Empty if no image is of that time: they have stayed words.
+             *     Images with these words in one of their texts pass, too.
+             */
             filter: string;
             /** @description What follows "without", "no", "not" or "except". Models find just that, so give it as a term with a negative weight instead. */
             negated: string;
@@ -3189,6 +3228,8 @@ export interface components {
              * @default
              */
             tenant?: string;
+            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            text_attributes?: string[];
             /**
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
@@ -3298,7 +3339,7 @@ export interface components {
             truncated: boolean;
             /** @description Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it. */
             unknown_attributes?: string[];
-            /** @description Words of the query that the model does not know. They were ignored. If nothing else is left to search for, there are no hits. */
+            /** @description Words of the query that the model does not know, and that the texts of no hit match. */
             unknown_words: string[];
         };
         /** @description Duration of each step, measured by the coordinator. */
@@ -3347,9 +3388,10 @@ export interface components {
          *     - "no_thumbnail": Put its picture again. Until then, only identical images are found as its duplicates.
          *     - "no_embedding": It lacks the field whose index names the candidates for duplicates.
          *     - "unusable": The field cannot be computed from what is stored. For duplicates: its thumbnail and that of a candidate cannot be compared.
+         *     - "needs_picture": The field needs more than a thumbnail: put its picture again.
          * @enum {string}
          */
-        SkipReason: "unspecified" | "no_thumbnail" | "no_embedding" | "unusable";
+        SkipReason: "unspecified" | "no_thumbnail" | "no_embedding" | "unusable" | "needs_picture";
         /** @description An image that a job cannot deal with. */
         SkippedImage: {
             id: string;
@@ -3429,6 +3471,28 @@ export interface components {
              */
             weight?: number;
         };
+        /**
+         * @description How well a word fits that of a query; the best comes first.
+         *     - "exact": They differ at most in case and accents. Words in quotation marks only match so.
+         *     - "prefix": It begins with the query's word, or is its singular.
+         *     - "typo": One letter is missing, added or wrong, or two are swapped.
+         * @enum {string}
+         */
+        TextFit: "unspecified" | "exact" | "prefix" | "typo";
+        /** @description A line of text in a picture. */
+        TextLine: {
+            box?: components["schemas"]["BoundingBox"];
+            text: string;
+        };
+        /** @description The words of a query in one text of an image. */
+        TextMatch: {
+            /** @description Name of the attribute or field; "id" for the image's id. */
+            attribute: string;
+            /** @description That of the word that fits least. */
+            fit: components["schemas"]["TextFit"];
+            /** @description As they are written there, each up to the next space or slash: at most 8. */
+            words: string[];
+        };
         UndrainNodeResponse: {
             node_id: string;
         };
@@ -3506,6 +3570,8 @@ export interface components {
              * @default
              */
             tenant?: string;
+            /** @description Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches. */
+            text_attributes?: string[];
             /**
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
@@ -4101,6 +4167,11 @@ export interface operations {
                      * @default
                      */
                     tenant?: string;
+                    /**
+                     * @description See Collection.text_attributes.
+                     * @default []
+                     */
+                    text_attributes?: string[];
                     /** @description Short for one entry of fields with this vector space. */
                     vector_space?: components["schemas"]["VectorSpace"];
                     /**
@@ -4179,6 +4250,11 @@ export interface operations {
         requestBody?: {
             content: {
                 "application/json": {
+                    /**
+                     * @description Empties Collection.text_attributes first.
+                     * @default false
+                     */
+                    clear_text_attributes?: boolean;
                     /** @description See Collection.default_field. The field may still be backfilling: searches then miss images. Absent: unchanged. */
                     default_field?: string;
                     /** @description See Collection.expiry_attribute. Empty: images no longer expire. Absent: unchanged. */
@@ -4192,6 +4268,11 @@ export interface operations {
                     picture_url?: string;
                     /** @description Hands the collection to another tenant, which only an admin of all collections may do. Absent: unchanged. */
                     tenant?: string;
+                    /**
+                     * @description Replaces Collection.text_attributes; that holds for all images at once. Empty: unchanged.
+                     * @default []
+                     */
+                    text_attributes?: string[];
                 };
             };
         };
@@ -5552,6 +5633,7 @@ export interface operations {
                 min_score?: number;
                 page_token?: string;
                 text?: string;
+                text_weight?: number;
                 without_regions?: boolean;
             };
             header?: {
@@ -5607,6 +5689,7 @@ export interface operations {
                 min_score?: number;
                 page_token?: string;
                 text?: string;
+                text_weight?: number;
                 without_regions?: boolean;
             };
             header?: {

@@ -91,6 +91,11 @@ pub fn contains(attribute: impl Into<String>, text: impl Into<String>) -> Filter
     of(Condition::Contains(TextCondition { attribute: attribute.into(), text: text.into() }))
 }
 
+/// One of the attributes [`contains`] the words.
+pub fn any_contains(attributes: &[String], words: &str) -> Filter {
+    any_of(attributes.iter().map(|name| contains(name, words)))
+}
+
 /// A string of the attribute begins with the text. An empty name means the image's id.
 pub fn begins_with(attribute: impl Into<String>, text: impl Into<String>) -> Filter {
     of(Condition::BeginsWith(TextCondition { attribute: attribute.into(), text: text.into() }))

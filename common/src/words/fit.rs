@@ -13,11 +13,22 @@ const LEAST_OF_TYPO: usize = 4;
 /// How well `written` fits the word of a query, if at all.
 pub fn fit(asked: &Word, written: &str) -> Option<TextFit> {
     match asked.text.as_str() {
-        text if text == written => Some(TextFit::Exact),
+        text if text == written || asked.compounds.iter().any(|own| own == written) => Some(TextFit::Exact),
         text if (is_prefix(asked) && written.starts_with(text)) || singular(asked) == Some(written) => {
             Some(TextFit::Prefix)
         }
         text => (may_be_mistyped(asked) && is_one_error(text, written)).then_some(TextFit::Typo),
+    }
+}
+
+/// Lets neighbours among the words of a query also match as one word. OCR often misses a space, and many names of files have none.
+pub fn add_compounds(words: &mut [Word]) {
+    for second in 1..words.len() {
+        let pair = &mut words[second - 1..=second];
+        if pair.iter().all(|word| !word.is_quoted && word.text.len() > 1 && is_spelt(&word.text)) {
+            let compound = format!("{}{}", pair[0].text, pair[1].text);
+            pair.iter_mut().for_each(|word| word.compounds.push(compound.clone()));
+        }
     }
 }
 

@@ -10,7 +10,7 @@ mod split;
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
-pub use self::fit::{fit, is_prefix, may_be_mistyped, singular};
+pub use self::fit::{add_compounds, fit, is_prefix, may_be_mistyped, singular};
 pub use self::split::{MAX_WORD_BYTES, asked, is_unspaced, written};
 use crate::limits::MAX_INDEXED_TEXT_BYTES;
 
@@ -28,6 +28,11 @@ pub fn strings(value: &AttributeValue) -> &[String] {
         Some(Kind::StringListValue(list)) => &list.values,
         _ => &[],
     }
+}
+
+/// The integer that this word of a query matches. Article numbers are often stored so.
+pub fn integer(word: &str) -> Option<i64> {
+    word.parse().ok()
 }
 
 /// Those parts of the [`strings`] of a value whose words count.

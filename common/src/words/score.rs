@@ -4,9 +4,10 @@
 //! all weights: one word of a long sentence says next to nothing. docs/quality.md has the measurements.
 
 use omma_proto::internal::v1::{Word, Words};
+use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, TextFit, TextMatch};
 
-use super::{FOLDER, ID, fit, indexed, is_unspaced, strings, written};
+use super::{FOLDER, ID, fit, indexed, integer, is_unspaced, strings, written};
 use crate::file_attributes::Attributes;
 
 /// The share of a perfect match.
@@ -76,6 +77,10 @@ pub fn of_image(query: &Words, id: &str, attributes: &Attributes) -> Option<(f32
         let is_casual = is_path(name) || is_long(value);
         // For each word of the query, the best fit and where that is.
         let mut found: Vec<Option<(TextFit, &str)>> = vec![None; query.words.len()];
+        if let Some(Kind::IntegerValue(own)) = value.kind {
+            let equal = query.words.iter().zip(&mut found).filter(|(asked, _)| integer(&asked.text) == Some(own));
+            equal.for_each(|(asked, known)| *known = Some((TextFit::Exact, &asked.text)));
+        }
         for part in indexed(value).flat_map(|text| text.split(|c: char| c.is_whitespace() || c == '/')) {
             written(part, |word| {
                 for (asked, known) in query.words.iter().zip(&mut found) {
@@ -108,13 +113,14 @@ mod tests {
     use omma_proto::attributes::{string, strings};
 
     use super::*;
-    use crate::words::{SEARCHED, asked};
+    use crate::words::{SEARCHED, add_compounds, asked};
 
     fn of(text: &str) -> Option<(f32, Vec<TextMatch>)> {
         const COMMON: [&str; 8] = ["a", "dog", "on", "the", "beach", "asleep", "sofa", "sun"];
-        let word = |text: String| Word { is_common: COMMON.contains(&text.as_str()), text, is_quoted: false };
-        let query =
+        let word = |text: String| Word { is_common: COMMON.contains(&text.as_str()), text, ..Word::default() };
+        let mut query =
             Words { words: asked(text).into_iter().map(word).collect(), attributes: SEARCHED.map(Into::into).into() };
+        add_compounds(&mut query.words);
         let attributes = [
             ("keywords", strings(["Félix", "sunset"])),
             ("folder", string("2019/Oberdorf")),
@@ -128,6 +134,7 @@ mod tests {
         let scores =
             ["felix", "dog_0417", "feli", "felxi", "dog", "sun", "felix on the beach"].map(|text| of(text).unwrap().0);
         assert!(scores[0] == 1.0 && scores.is_sorted_by(|a, b| a > b), "{scores:?}");
+        assert_eq!(of("sun set").unwrap().0, 1.0);
         assert_eq!([of("a dog asleep on the sofa"), of("acme"), of("")], [None, None, None]);
     }
 

@@ -44,19 +44,29 @@ pub fn asked(text: &str) -> Vec<String> {
     words
 }
 
-/// `with_singles`: each unspaced character is a word, too, so that a query of one finds it.
-fn split(text: &str, with_singles: bool, mut each: impl FnMut(&str)) {
+/// `is_written`: each unspaced character is a word, too, so that a query of one finds it.
+fn split(text: &str, is_written: bool, mut each: impl FnMut(&str)) {
     let text = folded(text);
     let mut emit = |word: &str| each(&word[..word.floor_char_boundary(MAX_WORD_BYTES)]);
-    // Where the latest number begins and ends.
-    let (mut start, mut number) = (0, None);
+    // Where the latest number and the latest letters begin and end.
+    let (mut start, mut number, mut letters) = (0, None, None);
     while let Some(first) = text[start..].chars().next() {
         let own = class(first);
         let end = text[start..].find(|c| class(c) != own).map_or(text.len(), |length| start + length);
         let run = &text[start..end];
         match own {
             Class::Sign => {}
-            Class::Letter => emit(run),
+            Class::Letter => {
+                emit(run);
+                // A T-shirt is also a tshirt.
+                if let Some((from, to)) = letters.replace((start, end))
+                    && is_written
+                    && to - from <= 2
+                    && &text[to..start] == "-"
+                {
+                    emit(&[&text[from..to], run].concat());
+                }
+            }
             Class::Digit => {
                 emit(run);
                 // A price is more than its two numbers.
@@ -71,7 +81,7 @@ fn split(text: &str, with_singles: bool, mut each: impl FnMut(&str)) {
                 let mut previous = None;
                 for (at, c) in run.char_indices() {
                     let after = at + c.len_utf8();
-                    if with_singles || run.len() == c.len_utf8() {
+                    if is_written || run.len() == c.len_utf8() {
                         emit(&run[at..after]);
                     }
                     previous.replace(at).into_iter().for_each(|before| emit(&run[before..after]));
@@ -136,7 +146,8 @@ mod tests {
     }
 
     #[test]
-    fn a_part_of_an_unspaced_text_is_found() {
+    fn joined_words_and_parts_of_an_unspaced_text_are_found() {
+        assert!(contain(["A T-Shirt"].into_iter(), "tshirt"));
         let has = |wanted| contain(["我的猫在睡觉"].into_iter(), wanted);
         assert!(has("猫") && has("睡觉") && has("猫在睡") && !has("觉睡") && !has("狗") && !has("!"));
     }

@@ -5,23 +5,24 @@ use std::sync::Arc;
 use omma_common::duplicates::stand_ins::{Vacancies, asks_for_hidden, conditions_on_hidden};
 use omma_common::duplicates::state::HIDDEN;
 use omma_common::error::ApiError;
-use omma_common::filter::{all_of, exists};
+use omma_common::filter::{all_of, any_contains, exists};
 use omma_common::limits::MAX_JOB_FILTER_BYTES;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1::Filter;
+use omma_proto::v1::filter::Condition;
 use prost::Message;
 
 use super::list;
 use crate::router::GroupReader;
 use crate::scatter::vacancies::KnownVacancies;
-use crate::validate::filter::attributes;
+use crate::validate::filter::{attributes, leaves};
 
 /// The attributes under which people file pictures.
 const FILING: [&str; 5] = ["folder", "keywords", "rating", "title", "caption"];
 
 /// Asks all groups, and remembers the result. With `allow_partial`, the images of those that do not answer stand in for none.
 pub(crate) async fn refresh(reader: GroupReader<'_>, allow_partial: bool) -> Result<Arc<KnownVacancies>, ApiError> {
-    let groups = ask(reader, None, allow_partial).await?;
+    let groups = ask(reader, None, None, allow_partial).await?;
     let digest = groups.iter().fold(0u64, |sum, group| sum.wrapping_add(group.digest));
     let known = Arc::new(KnownVacancies { digest, vacancies: Vacancies::of(groups.iter()) });
     reader.context.coordinator.vacancies.set(reader.collection.entry.uid, Arc::clone(&known));
@@ -31,30 +32,50 @@ pub(crate) async fn refresh(reader: GroupReader<'_>, allow_partial: bool) -> Res
 async fn ask(
     reader: GroupReader<'_>,
     filter: Option<Filter>,
+    words: Option<&node::Words>,
     allow_partial: bool,
 ) -> Result<Vec<node::GetStandInsResponse>, ApiError> {
     let mut groups = Vec::new();
-    for (_, answer) in reader.all(&node::GetStandInsRequest { filter, ..Default::default() }, allow_partial).await? {
+    for (_, answer) in reader
+        .all(&node::GetStandInsRequest { filter, words: words.cloned(), ..Default::default() }, allow_partial)
+        .await?
+    {
         groups.extend(answer.map(Some).or_else(|error| if allow_partial { Ok(None) } else { Err(error) })?);
     }
     Ok(groups)
 }
 
-/// For a search by what people have filed pictures under, or by the words that `naming` asks for: the pictures that have no stand-in
+/// For a search by what people have filed pictures under, or by `words`: the pictures that have no stand-in
 /// among those images. Else an album or a name would lose a photo whose kept copy lies elsewhere. `None` for other searches, and if there are none.
 pub(crate) async fn within(
     reader: GroupReader<'_>,
     filter: Option<&Filter>,
-    naming: Option<Filter>,
+    words: Option<&node::Words>,
     allow_partial: bool,
 ) -> Result<Option<Vacancies>, ApiError> {
-    let is_by_filing = |filter: &&Filter| attributes(filter, false).iter().any(|name| FILING.contains(&name.as_str()));
-    let named = naming.map(|naming| all_of(filter.into_iter().cloned().chain([naming])));
+    if filter.is_some_and(asks_for_hidden) {
+        return Ok(None);
+    }
+    let mut selections = Vec::from_iter(filter.filter(|own| is_by_filing(own)).map(|own| (Some(own.clone()), None)));
+    if let Some(words) = words {
+        // The stand-in may have some of the words, and only the copy all.
+        let text = Vec::from_iter(words.words.iter().map(|word| word.text.as_str())).join(" ");
+        let with_all = all_of(filter.into_iter().cloned().chain([any_contains(&words.attributes, &text)]));
+        selections.extend([(Some(with_all), None), (filter.cloned(), Some(words))]);
+    }
     let mut vacancies = Vacancies::default();
-    for filter in filter.filter(is_by_filing).cloned().into_iter().chain(named).filter(|own| !asks_for_hidden(own)) {
-        vacancies = vacancies.union(&Vacancies::of(ask(reader, Some(filter), allow_partial).await?.iter()));
+    for (filter, words) in selections {
+        vacancies = vacancies.union(&Vacancies::of(ask(reader, filter, words, allow_partial).await?.iter()));
     }
     Ok(Some(vacancies).filter(|vacancies| *vacancies != Vacancies::default()))
+}
+
+fn is_by_filing(filter: &Filter) -> bool {
+    let is_by_text = |(leaf, is_negated): (&Condition, bool)| {
+        !is_negated && matches!(leaf, Condition::Contains(_) | Condition::BeginsWith(_))
+    };
+    leaves(filter).into_iter().any(is_by_text)
+        || attributes(filter, false).iter().any(|name| FILING.contains(&name.as_str()))
 }
 
 /// `filter`, with its conditions on being hidden holding only for images that are.

@@ -109,7 +109,7 @@ pub(crate) async fn execute(
     for (plan, ranking) in plans.iter().zip(&mut rankings).filter(|(plan, _)| report.has_hidden && !plan.include_hidden)
     {
         let asking = GroupReader { context: &for_groups(reader, options), ..reader };
-        let within = hidden::within(asking, plan.query.filter.as_ref(), words::naming(plan), options.allow_partial);
+        let within = hidden::within(asking, plan.query.filter.as_ref(), words::of(plan), options.allow_partial);
         if let Some(within) = Box::pin(within).await? {
             let within = within.union(&reader.context.coordinator.vacancies.get(reader.collection.entry.uid).vacancies);
             let again = Box::pin(retrieve(reader, std::slice::from_ref(plan), options, &within)).await?.0;
@@ -255,7 +255,7 @@ fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, opti
         missing_counts: used
             .iter()
             .copied()
-            .chain(schema.added().filter(|field| field.is_text() && omma_common::plan::words_of(&plan.query).is_some()))
+            .chain(schema.added().filter(|field| field.is_text() && words::of(plan).is_some()))
             .filter_map(|field| Some((field.name.clone(), *report.missing_counts.get(&field.id)?)))
             .collect(),
         ..Default::default()
@@ -272,7 +272,11 @@ async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], found: &mut [Fou
         Vec::from_iter(empty.filter_map(|(plan, found)| Some((plan.query.filter.as_ref()?, &mut found.response))));
     let hints = unknown_attributes::hints(reader, &Vec::from_iter(unmet.iter().map(|(filter, _)| *filter))).await;
     for (filter, response) in unmet {
-        let needed = filter::attributes(filter, false);
+        let mut needed = filter::attributes(filter, false);
+        // A date is looked for in all texts, and nobody has asked for those.
+        if response.reading.as_ref().is_some_and(|reading| !reading.filter.is_empty()) {
+            words::searched(reader.collection).iter().for_each(|name| _ = needed.remove(name));
+        }
         let own = |names: &[String]| names.iter().filter(|name| needed.contains(*name)).cloned().collect();
         (response.unknown_attributes, response.mistyped_attributes) = (own(&hints.unknown), own(&hints.mistyped));
     }

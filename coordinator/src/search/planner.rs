@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use omma_common::error::{ApiError, Reason};
-use omma_common::filter::all_of;
+use omma_common::filter::{all_of, any_contains, any_of};
 use omma_common::schema::FieldView;
 use omma_common::{duplicates, plan};
 use omma_proto::internal::v1::{Collapse, GroupQuery, ScoreScale};
@@ -14,7 +14,7 @@ use super::choose::choose;
 use super::encode::{Encoded, TermEncoder};
 use super::plan::Stage;
 use super::stages::{Diversify, Verify};
-use super::words::TextQuery;
+use super::words::{self, TextQuery};
 use super::{Plan, Threshold, reading, retrievers};
 use crate::router::GroupReader;
 use crate::validate::{self, QueryTerm, filter};
@@ -27,6 +27,10 @@ pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query)
     let mut terms = validate::terms(path, query, &reader.context.coordinator.limits)?;
     let (reading, period) = Box::pin(reading::read(reader, &mut terms)).await;
     let text_weight = validate::text_weight(&format!("{path}.text_weight"), query.text_weight)?;
+    // Scans and screenshots have no time of taking, and IMG_2019 may have another.
+    let written = reading.iter().filter(|_| text_weight > 0.0).map(|reading| reading::as_written(&reading.date));
+    let written = written.map(|date| any_contains(&words::searched(reader.collection), date));
+    let period = period.map(|taken| any_of(written.chain([taken])));
     Ok(Plan { reading, ..of_terms(reader, path, query, terms, period, text_weight).await? })
 }
 
@@ -45,14 +49,7 @@ async fn of_terms(
     text_weight: f32,
 ) -> Result<Plan, ApiError> {
     let (limits, at) = (&reader.context.coordinator.limits, |name: &str| format!("{path}.{name}"));
-    let filter = filter::read(&at("filter"), query.filter.as_ref())?;
-    if let Some(filter) = &filter {
-        // Its parameters can make it much larger than its message.
-        reader
-            .context
-            .memory
-            .reserve(filter.encoded_len() + filter::listed(filter) * size_of::<pb::AttributeValue>())?;
-    }
+    let filter = read_filter(reader, &at("filter"), query)?;
     let k = validate::k(&at("k"), query.k, limits)?;
     let min_score = validate::min_score(&at("min_score"), query.min_score)?;
     let min_relevance = validate::min_relevance(&at("min_relevance"), query.min_relevance)?;
@@ -102,6 +99,13 @@ async fn of_terms(
     let diversify = Diversify::new(encoded.first().map_or(fields[0].0, |first| first.field), k, diversity);
     let stages = [verify.map(boxed), Some(boxed(threshold)), diversify.map(boxed)];
     Ok(Plan { k, stages: stages.into_iter().flatten().collect(), include_hidden: query.include_hidden, ..plan })
+}
+
+fn read_filter(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<pb::Filter>, ApiError> {
+    let Some(filter) = filter::read(path, query.filter.as_ref())? else { return Ok(None) };
+    // Its parameters can make it much larger than its message.
+    reader.context.memory.reserve(filter.encoded_len() + filter::listed(&filter) * size_of::<pb::AttributeValue>())?;
+    Ok(Some(filter))
 }
 
 /// The retrievers of what the models have made of the `terms`, and of their `words`; none if nothing is left to search for.

@@ -6,7 +6,7 @@ use omma_common::filter::parse;
 use omma_proto::v1::term::Target;
 use omma_proto::v1::{Filter, Reading};
 
-use self::period::Period;
+use self::period::{Period, WITHIN};
 use crate::reads::unknown_attributes::has_any;
 use crate::router::GroupReader;
 use crate::validate::QueryTerm;
@@ -14,6 +14,9 @@ use crate::validate::QueryTerm;
 const NEGATIONS: [&str; 4] = ["without", "no", "not", "except"];
 /// Words at which what is negated ends.
 const JOINTS: [&str; 8] = ["and", "but", "with", "in", "on", "at", "from", "near"];
+/// Words that say nothing beside a date.
+const FILLERS: [&str; 12] =
+    ["all", "my", "our", "the", "taken", "photo", "photos", "picture", "pictures", "pics", "image", "images"];
 const QUOTES: [char; 6] = ['"', '“', '”', '„', '«', '»'];
 
 /// A word as it was typed.
@@ -57,6 +60,13 @@ pub(super) async fn read(reader: GroupReader<'_>, terms: &mut Vec<QueryTerm>) ->
     (Some(reading), Some(filter))
 }
 
+/// The words of a date as a name or a receipt may have them.
+pub(super) fn as_written(date: &str) -> &str {
+    date.split_once(' ')
+        .filter(|(first, _)| WITHIN.contains(&first.to_lowercase().as_str()))
+        .map_or(date, |(_, rest)| rest)
+}
+
 /// The parts of a text, each with whether it is in quotation marks.
 pub(super) fn quoted_parts(text: &str) -> impl Iterator<Item = (&str, bool)> {
     text.split(QUOTES).zip([false, true].into_iter().cycle())
@@ -70,6 +80,9 @@ fn of_text(text: &str) -> Reading {
         return Reading { negated: negated(&words), ..Reading::default() };
     };
     let date = joined(&Vec::from_iter(words.drain(place)));
+    if words.iter().all(|word| FILLERS.contains(&word.plain().as_str())) {
+        words.clear();
+    }
     Reading { date, filter, text: joined(&words), negated: negated(&words) }
 }
 
@@ -109,6 +122,7 @@ mod tests {
             ("Snow in March 2022, at night", ["in March 2022", "Snow at night", ""]),
             ("a \"1967 Mustang\" since 2020", ["since 2020", "a \"1967 Mustang\"", ""]),
             ("a man without a hat on a bench 2021", ["2021", "a man without a hat on a bench", "a hat"]),
+            ("my photos from 2019", ["from 2019", "", ""]),
             ("no people, sunny", ["", "", "people"]),
             ("a “no smoking 2019” sign", ["", "", ""]),
             ("say no", ["", "", ""]),

@@ -24,7 +24,7 @@ async fn each_page_is_found_by_its_words_and_no_document_is_spare_unless_it_is_i
     home.says("index papers", "")?;
     for (words, id) in [("zorbix", "bills.pdf"), ("47,11", "bills.pdf#page=2"), ("vlorp", "logo.svg")] {
         let best = &home.json(&format!("search --text {words}"))?["hits"][0];
-        ensure!(best["id"] == id && best["matches"][0]["attribute"] == "text", "{words}: {best}");
+        ensure!(best["id"] == id && best["matches"][0]["attribute"] == "page_text", "{words}: {best}");
     }
     home.says("duplicates", "")?;
     let groups = home.json("duplicates list")?.to_string();

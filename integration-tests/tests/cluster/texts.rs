@@ -3,17 +3,20 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use omma_client::attributes::{string, strings};
+use omma_client::attributes::{integer, string, strings};
 use omma_client::{
-    CollectionChanges, ListOptions, Omma, SearchOptions, attribute_update, filter, image_from_picture, query,
+    CollectionChanges, CollectionOptions, ListOptions, Omma, SearchOptions, attribute_update, filter,
+    image_from_picture, query,
 };
 use omma_common::error::Reason;
 use omma_common::{plan, words};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::pictures::{draw, png};
 use omma_integration_tests::replicas;
+use omma_proto::attributes::parse_timestamp;
 use omma_proto::internal::v1::{Word, Words};
-use omma_proto::v1::{Hit, NewImage, Query, TextFit, VectorSpace};
+use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::{AttributeValue, Hit, NewImage, Query, TextFit, VectorSpace};
 
 use crate::backup::Backups;
 use crate::home::Home;
@@ -164,7 +167,38 @@ async fn a_hidden_copy_is_found_by_a_name_that_only_it_has() -> Result<()> {
     home.says("index pictures", "")?;
     home.says("duplicates", "")?;
     home.says("duplicates hide Zorbix.jpg", "")?;
-    home.says("search --text zorbix", "id: Zorbix.jpg")?;
+    let omma = home.client().await?;
+    let filtered = Query { filter: Some(filter::parse("id contains 'zorbix'")?), ..query::text("a ship", 1) };
+    let by_words = ["zorbix", "zorb", "zorbiz", "zorbix ship", "zorbix.jpg"].map(|text| query::text(text, 1));
+    for query in by_words.into_iter().chain([filtered]) {
+        let found = hits(&omma, "photos", query.clone()).await?;
+        ensure!(found.first().is_some_and(|hit| hit.id == "Zorbix.jpg"), "{query:?}: {found:?}");
+    }
     ensure!(!home.says("search --text jpg -k 99", "1.jpg")?.contains("Zorbix"), "a name that both have shows the copy");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_other_meaning_of_a_word_hides_the_image_that_has_it() -> Result<()> {
+    let cluster = Cluster::shared().await?;
+    let omma = Omma::connect(cluster.address()?).await?;
+    let options = CollectionOptions { text_attributes: vec!["sku".into()], ..Default::default() };
+    omma.create_collection_with("meanings", options).await?;
+    let mut all = images()?;
+    all[0].attributes.insert(
+        "taken".into(),
+        AttributeValue { kind: parse_timestamp("2019-05-01T00:00:00Z").map(Kind::TimestampValue) },
+    );
+    all[1].id = "Vlorp 2019/scan.png".into();
+    all[2].attributes.insert("sku".into(), integer(48213));
+    all[3].attributes.insert("title".into(), string("Black Friday SUMMERSALE"));
+    cluster.client()?.store("meanings", all.clone(), PATIENCE).await?;
+    for (text, at) in [("vlorp 2019", 1), ("vlorp in 2019", 1), ("48213", 2), ("black", 3), ("summer sale", 3)] {
+        let found = hits(&omma, "meanings", query::text(text, 1)).await?;
+        ensure!(found.first().is_some_and(|hit| hit.id == all[at].id), "{text}: {found:?}");
+    }
+    assert_eq!(hits(&omma, "meanings", query::text("photos from 2019", 9)).await?.len(), 2);
+    let nothing = omma.search("meanings", query::text("quuxel 2019", 9), &SearchOptions::default()).await?;
+    ensure!(nothing.hits.is_empty() && nothing.unknown_attributes.is_empty(), "{nothing:?}");
     Ok(())
 }

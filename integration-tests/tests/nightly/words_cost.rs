@@ -21,6 +21,9 @@ const THINGS: &str = "dog cat kettle lamp chair table guitar piano bicycle ship 
                       umbrella backpack pizza banana castle bridge";
 const KINDS: &str = "small large old new wooden classic modern soft heavy handmade cheap";
 
+/// Makes the text of a query of the words of a title.
+type Text = fn(&[&str]) -> String;
+
 fn pick<'a>(words: &'a str, rng: &mut StdRng) -> (usize, &'a str) {
     let all = Vec::from_iter(words.split(' ').enumerate());
     all[rng.random_range(0..all.len())]
@@ -81,7 +84,7 @@ async fn looking_at_titles_costs_at_most_half_as_much_again() -> Result<()> {
     omma.create_collection_with("c", CollectionOptions { fields, ..Default::default() }).await?;
     fill(cluster, omma, seed, count).await?;
 
-    let kinds: [(&str, fn(&[&str]) -> String); 6] = [
+    let kinds: [(&str, Text); 6] = [
         ("a thing", |title| title[2].into()),
         ("a kind of thing", |title| title[1..3].join(" ")),
         ("a name and a thing", |title| format!("{} {}", title[0], title[2])),

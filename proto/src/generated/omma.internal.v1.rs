@@ -143,6 +143,9 @@ pub struct Word {
     /// Only this very word matches.
     #[prost(bool, tag = "3")]
     pub is_quoted: bool,
+    /// It and a neighbour without the space between them. These match as it does.
+    #[prost(string, repeated, tag = "4")]
+    pub compounds: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for Word {
     const NAME: &'static str = "Word";
@@ -7681,6 +7684,9 @@ pub struct GetStandInsRequest {
     /// Only the images that satisfy it count.
     #[prost(message, optional, tag = "6")]
     pub filter: ::core::option::Option<super::super::v1::Filter>,
+    /// If present: of these, only those whose texts match.
+    #[prost(message, optional, tag = "7")]
+    pub words: ::core::option::Option<Words>,
 }
 impl ::prost::Name for GetStandInsRequest {
     const NAME: &'static str = "GetStandInsRequest";

@@ -145,7 +145,7 @@ pub struct Image {
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub needs_picture: bool,
     /// What its file knows, as far as it does: taken, taken_source, year, camera, exposure, software, width, height, format, bytes,
-    /// quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG text; of DICOM modality, body_part
+    /// quality, traits, title, caption, keywords, rating, has_place, page and pages; of PDF and SVG page_text; of DICOM modality, body_part
     /// and series; place.latitude and place.longitude with Collection.keep_gps; and folder, boxes, link, missing and file_digest, if
     /// the sender has named them. Filters, counts and orders use each one that attributes does not have.
     #[prost(btree_map = "string, message", tag = "10")]
@@ -840,6 +840,7 @@ pub struct Reading {
     #[prost(string, tag = "1")]
     pub date: ::prost::alloc::string::String,
     /// The filter on the attribute taken that they have become, as a text. Empty if no image is of that time: they have stayed words.
+    /// Images with these words in one of their texts pass, too.
     #[prost(string, tag = "2")]
     pub filter: ::prost::alloc::string::String,
     /// With a filter: the words that are left. If the query has nothing else, all images of that time are hits, with the score 1.
@@ -921,7 +922,7 @@ pub struct Hit {
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub thumbnail: ::prost::alloc::vec::Vec<u8>,
     /// Where its texts have words of the query, if that has raised its score. A search looks at the id, at the attributes folder,
-    /// title, caption, keywords and text, at those of Collection.text_attributes, and at fields of the kind TEXT.
+    /// title, caption, keywords and page_text, at those of Collection.text_attributes, and at fields of the kind TEXT.
     #[prost(message, repeated, tag = "12")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub matches: ::prost::alloc::vec::Vec<TextMatch>,

@@ -77,10 +77,10 @@ impl ShardApi {
         request: GetStandInsRequest,
         deadline: Deadline,
     ) -> BudgetedResult<GetStandInsResponse> {
-        let GetStandInsRequest { header, consistency, min_applied_index, slots, client, filter } = request;
+        let GetStandInsRequest { header, consistency, min_applied_index, slots, client, filter, words } = request;
         let read = self.begin_read(header, Some(barrier(consistency, min_applied_index)), client, deadline).await?;
         blocking(move || {
-            let found = stand_ins::of_group(&read.state, &read.header, Some(&slot_set(&slots)), filter)
+            let found = stand_ins::of_group(&read.state, &read.header, Some(&slot_set(&slots)), filter, words)
                 .map_err(|e| read.error(e))?;
             let mut budget = ResponseBudget::new(&read.node, client);
             budget.take(&found)?;

@@ -172,9 +172,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 keep_gps: changes.keep_gps,
                 default_field: changes.default_model,
                 tenant: changes.tenant,
-                text_attributes: changes
-                    .text_attributes
-                    .map(|all| all.into_iter().filter(|name| !name.is_empty()).collect()),
+                text_attributes: changes.text_attributes.as_deref().map(names),
             };
             let changed = omma.update_collection(&name, changes).await?;
             match regions {
@@ -218,8 +216,14 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         picture_url: args.picture_url.unwrap_or_default(),
         expiry_attribute: args.expiry_attribute.unwrap_or_default(),
         tenant: args.tenant.unwrap_or_default(),
-        text_attributes: args.text_attributes,
+        text_attributes: names(&args.text_attributes),
     };
     let made = omma.create_collection_with(&args.name, options).await?;
     context.output.result(|| json!(made), || describe(&made, 0))
+}
+
+/// The names of a list with commas, each once.
+fn names(parts: &[String]) -> Vec<String> {
+    let names = parts.iter().map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
+    std::collections::BTreeSet::from_iter(names).into_iter().collect()
 }

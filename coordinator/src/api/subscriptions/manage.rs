@@ -121,7 +121,8 @@ async fn compared(reader: GroupReader<'_>, query: &pb::Query) -> Result<Subscrip
     let (collection, plan) =
         (reader.collection, search::plan_literally(reader, QUERY, query).await.map_err(of_request)?);
     if let Some(word) = plan.unknown_words.first() {
-        return Err(ApiError::field("text", format!("has a word that the model does not know: {word:.40?}")));
+        let advice = "a subscription compares what pictures show, so ask for names and texts with a filter such as keywords contains '…'";
+        return Err(ApiError::field("text", format!("has a word that the model does not know: {word:.40?}; {advice}")));
     }
     let only_colours = || ApiError::field("text", "names nothing but colours: name a thing, too");
     let (signal, Knn { field_id, embedding }) = plan.compared().next().ok_or_else(only_colours)?;

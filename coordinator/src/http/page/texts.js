@@ -2,7 +2,7 @@
 import { copy, el } from './ui.js';
 
 /** @type {Record<string, string>} */
-const CALLED = { id: 'name', ocr: 'text' };
+const CALLED = { id: 'name', ocr: 'text', page_text: 'text' };
 
 /** "keywords: Felix"; empty for a hit whose texts do not match.
  * @param {Partial<Hit>} hit */

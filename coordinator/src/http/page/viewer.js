@@ -97,8 +97,8 @@ export class Viewer {
     for (const [name, value] of Object.entries(own)) facts.append(fact(name, readable(value)));
     // A whole text would leave no room for the picture.
     const read = lines.map(({ text }) => text).join('\n');
-    const ofFile = Object.fromEntries(Object.entries(all).filter(([name, value]) => !(name in own) && name !== 'text' && value !== read));
-    const text = 'text' in own ? read : `${all.text ?? read}`;
+    const ofFile = Object.fromEntries(Object.entries(all).filter(([name, value]) => !(name in own) && name !== 'page_text' && value !== read));
+    const text = `${all.page_text ?? read}`;
     if (text) sure($('.name', this.dialog)).append(el('button', { className: 'plain', onclick: () => copy(text) }, 'Copy the text'));
     if (read) lay(lines);
     for (const [name, text] of told(ofFile)) facts.append(fact(name, text));

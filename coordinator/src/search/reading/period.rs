@@ -19,6 +19,8 @@ const MONTHS: [&str; 12] = [
     "november",
     "december",
 ];
+/// The words before a date that change nothing.
+pub(super) const WITHIN: [&str; 6] = ["in", "on", "of", "from", "during", "between"];
 /// Other numbers are no years of photos.
 const YEARS: RangeInclusive<u32> = 1900..=2099;
 
@@ -56,10 +58,7 @@ impl Period {
             "since" => (format!("{TAKEN} >= {first}"), true),
             "after" => (format!("{TAKEN} > {last}"), true),
             "not" | "except" | "without" => return None,
-            word => (
-                format!("{TAKEN} >= {first} and {TAKEN} <= {last}"),
-                ["in", "on", "of", "from", "during", "between"].contains(&word),
-            ),
+            word => (format!("{TAKEN} >= {first} and {TAKEN} <= {last}"), WITHIN.contains(&word)),
         };
         place.start -= usize::from(has_preposition);
         (!["not", "except"].contains(&before(&place))).then_some(Self { place, filter })

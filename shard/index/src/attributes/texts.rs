@@ -83,7 +83,7 @@ impl Texts {
         let singular = words::singular(asked).and_then(get);
         let mistyped = words::may_be_mistyped(asked).then(|| self.one_error_from(text));
         [
-            (TextFit::Exact, union(get(text))),
+            (TextFit::Exact, union(asked.compounds.iter().chain([text]).filter_map(|word| get(word)))),
             (TextFit::Prefix, union(longer.into_iter().flatten().chain(singular))),
             (TextFit::Typo, union(mistyped.into_iter().flatten())),
         ]

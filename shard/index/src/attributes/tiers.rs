@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BinaryHeap};
 
-use omma_common::words::score;
+use omma_common::words::{integer, score};
 use omma_proto::internal::v1::{Word, Words};
+use omma_proto::v1::TextFit;
 use roaring::RoaringBitmap;
 
 use super::{AttributeIndex, Selection};
@@ -54,11 +55,20 @@ impl AttributeIndex {
         tiers
     }
 
+    /// The records of all [`AttributeIndex::tiers`].
+    pub fn matching(&self, query: &Words) -> Selection {
+        let rows = self.tiers(query).into_iter().fold(RoaringBitmap::new(), |all, (_, tier)| all | tier.rows);
+        Selection { rows, keys: self.keys.clone(), numbering: self.numbering }
+    }
+
     /// The living rows that match one word, by the points of their best match.
     fn by_points(&self, word: &Word, attributes: &[String]) -> ByPoints {
         let mut found = ByPoints::new();
         for (name, column) in attributes.iter().filter_map(|name| self.columns.get_key_value(name)) {
-            for (fit, rows) in column.texts.fitting(word).into_iter().filter(|(_, rows)| !rows.is_empty()) {
+            let equal = integer(&word.text)
+                .map(|own| (TextFit::Exact, column.integers.within(self.keys.len(), |n| n.cmp(&own))));
+            for (fit, rows) in column.texts.fitting(word).into_iter().chain(equal).filter(|(_, rows)| !rows.is_empty())
+            {
                 let casual = if score::is_path(name) { rows.clone() } else { column.texts.long() & &rows };
                 *found.entry(score::points(word, fit, false)).or_default() |= rows - &casual;
                 *found.entry(score::points(word, fit, true)).or_default() |= casual;
@@ -109,13 +119,20 @@ mod tests {
     use crate::attributes::fuzzing::exported;
 
     /// Few letters, so that words are often near each other.
-    const TEXT: &str = "(([abé]{1,5}s?|[01]{1,4}|猫{1,2}|0[.,]01)[ /_]?){0,4}";
+    const TEXT: &str = "(([abé]{1,5}s?|[01]{1,4}|猫{1,2}|0[.,]01)[ /_-]?){0,4}";
 
     fn attributes() -> impl Strategy<Value = Attributes> {
-        (TEXT, prop::collection::vec(TEXT, 0..3), any::<bool>()).prop_map(|(title, keywords, is_long)| {
-            let title = string(title + &" ".repeat(if is_long { 300 } else { 0 }));
-            [("title".to_owned(), title), ("keywords".to_owned(), strings(keywords))].into()
-        })
+        (TEXT, prop::collection::vec(TEXT, 0..3), any::<bool>(), 0..12i64).prop_map(
+            |(title, keywords, is_long, number)| {
+                let title = string(title + &" ".repeat(if is_long { 300 } else { 0 }));
+                [
+                    ("title".to_owned(), title),
+                    ("keywords".to_owned(), strings(keywords)),
+                    ("caption".to_owned(), omma_proto::attributes::integer(number)),
+                ]
+                .into()
+            },
+        )
     }
 
     proptest! {
@@ -138,8 +155,9 @@ mod tests {
             let restored = AttributeIndex::restore(&exported(&index)[..]).unwrap();
             for (text, bits) in queries {
                 let has = |at: usize| bits >> (at % 32 * 2) & 3;
-                let word = |(at, text)| Word { text, is_common: has(at) == 0, is_quoted: has(at) == 1 };
-                let words = words::asked(&text).into_iter().enumerate().map(word).collect();
+                let word = |(at, text)| Word { text, is_common: has(at) == 0, is_quoted: has(at) == 1, ..Word::default() };
+                let mut words = Vec::from_iter(words::asked(&text).into_iter().enumerate().map(word));
+                words::add_compounds(&mut words);
                 let query = Words { words, attributes: words::SEARCHED.map(Into::into).into() };
                 let scored = living.iter().filter_map(|(key, id, own)| Some((*key, score::of_image(&query, id, own)?.0)));
                 let expected = Vec::from_iter(scored);

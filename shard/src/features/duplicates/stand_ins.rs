@@ -4,23 +4,25 @@ use omma_common::duplicates::state::{GROUP, HIDDEN, PICTURE, STAND_IN};
 use omma_common::filter::{all_of, exists};
 use omma_common::schema::built_in::DUPLICATES;
 use omma_common::slot::SlotSet;
-use omma_proto::internal::v1::{GetStandInsResponse, GroupRequestHeader};
+use omma_proto::internal::v1::{GetStandInsResponse, GroupRequestHeader, Words};
 use omma_proto::v1::Filter;
 
 use crate::group::state_machine::StateError;
 use crate::images::{Expiry, ImageState, Selecting, Snapshot, image_count_of};
 
 /// The pictures that the hidden images of `slots` refer to, and those that the others can stand in for. Only images that
-/// satisfy `filter` count.
+/// satisfy `filter` count, and with `words` only those that match them.
 pub(crate) fn of_group(
     state: &ImageState,
     header: &GroupRequestHeader,
     slots: Option<&SlotSet>,
     filter: Option<Filter>,
+    words: Option<Words>,
 ) -> Result<GetStandInsResponse, StateError> {
     let expiry = Expiry::of(header);
     let (snapshot, ([wanted, present], expired)) = state.snapshot_with(header.collection_uid, slots, |now| {
         let members = now.select(&all_of(filter.into_iter().chain([exists(GROUP)])), expiry.as_ref());
+        let members = words.as_ref().map(|words| now.index.matching(words).intersection(&members)).unwrap_or(members);
         ([STAND_IN, PICTURE].map(|attribute| now.index.integers(attribute, &members)), expired(now, expiry.as_ref()))
     })?;
     Ok(GetStandInsResponse { wanted, present, digest: digest(&snapshot, expired) })

@@ -45,7 +45,7 @@ pub(crate) fn parsing_bytes(file: &[u8]) -> u64 {
 /// A drawing with its `text`, which is not in its pixels for sure, and with its `title`.
 pub(super) fn drawn(pixels: RgbImage, text: &str, title: &str) -> Decoded {
     let mut decoded = Decoded::of(pixels).with("document", true);
-    for (name, text, most) in [("text", text, MAX_TEXT_BYTES), ("title", title, 256)] {
+    for (name, text, most) in [("page_text", text, MAX_TEXT_BYTES), ("title", title, 256)] {
         let line = |line: &str| {
             Vec::from_iter(line.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty()))
                 .join(" ")

@@ -11,7 +11,7 @@ use hayro::hayro_interpret::{
 };
 use hayro::hayro_syntax::page::Page;
 use hayro::hayro_syntax::{LoadPdfError, Pdf};
-use hayro::kurbo::{BezPath, Point, Rect};
+use hayro::kurbo::{BezPath, Point, Rect, Vec2};
 use hayro::vello_cpu::color::palette::css::WHITE;
 use hayro::{PixmapSettings, RenderCache, RenderSettings};
 use image::RgbImage;
@@ -98,6 +98,34 @@ struct Text {
     so_far: String,
     /// Where the next glyph of the same word would be.
     next: Point,
+    /// Where the latest letters begin in `so_far`, if they are read from the right.
+    reversed_from: Option<usize>,
+}
+
+impl Text {
+    /// `gap`: from the glyph back to where the one before it has ended, in the size of its font.
+    fn add(&mut self, letters: &str, gap: Vec2) {
+        let is_lower = |letter: Option<char>| letter.is_some_and(char::is_lowercase);
+        let is_hyphenated = || self.so_far.strip_suffix(['-', '‐']).is_some_and(|word| is_lower(word.chars().last()));
+        match gap {
+            _ if self.so_far.is_empty() => {}
+            _ if gap.y.abs() > 0.5 && is_hyphenated() && is_lower(letters.chars().next()) => _ = self.so_far.pop(),
+            _ if gap.y.abs() > 0.5 => self.so_far.push('\n'),
+            // Kerning goes back a little.
+            _ if gap.x < -SPACE || gap.x > 1.0 => self.so_far.push(' '),
+            _ => {}
+        }
+        // Hebrew and Arabic are mostly drawn from the left, too.
+        let is_reversed = letters.chars().all(|c| {
+            matches!(c, '\u{590}'..='\u{7bf}' | '\u{fb1d}'..='\u{fdff}' | '\u{fe70}'..='\u{fefc}') && !c.is_numeric()
+        });
+        let at = self
+            .reversed_from
+            .filter(|_| is_reversed && gap.x.abs() <= SPACE && gap.y.abs() <= 0.5)
+            .unwrap_or(self.so_far.len());
+        self.so_far.insert_str(at, letters);
+        self.reversed_from = is_reversed.then_some(at);
+    }
 }
 
 impl<'a> Device<'a> for Text {
@@ -106,16 +134,9 @@ impl<'a> Device<'a> for Text {
             let Some(meaning) = glyph.as_unicode().filter(|_| self.so_far.len() < MAX_TEXT_BYTES) else { continue };
             let transform = props.transform * glyph.transform();
             let gap = (transform.inverse() * self.next).to_vec2() / EM;
-            match gap {
-                _ if self.so_far.is_empty() => {}
-                _ if gap.y.abs() > 0.5 => self.so_far.push('\n'),
-                // Kerning goes back a little.
-                _ if gap.x < -SPACE || gap.x > 1.0 => self.so_far.push(' '),
-                _ => {}
-            }
             match meaning {
-                BfString::Char(one) => self.so_far.push(one),
-                BfString::String(several) => self.so_far.push_str(&several),
+                BfString::Char(one) => self.add(one.encode_utf8(&mut [0; 4]), gap),
+                BfString::String(several) => self.add(&several, gap),
             }
             let advance = match &**glyph {
                 Glyph::Outline(own) => own.advance_width(),
@@ -131,4 +152,22 @@ impl<'a> Device<'a> for Text {
     fn pop_clip(&mut self) {}
     fn push_transparency_group(&mut self, _: f32, _: Option<SoftMask<'a>>, _: BlendMode, _: bool, _: bool) {}
     fn pop_transparency_group(&mut self) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_are_put_together_as_they_are_read() {
+        let (mut text, mut gap) = (Text::default(), Vec2::ZERO);
+        for letter in "photo-\nsynthesis Anna-\nLena םולש 12".chars() {
+            match letter {
+                '\n' => gap = Vec2::new(9.0, 1.2),
+                ' ' => gap = Vec2::new(-0.3, 0.0),
+                _ => text.add(&letter.to_string(), std::mem::take(&mut gap)),
+            }
+        }
+        assert_eq!(text.so_far, "photosynthesis Anna-\nLena שלום 12");
+    }
 }

@@ -10,6 +10,7 @@ use resvg::usvg::{Font, FontData, FontKey, FontResolver, Group, ImageHrefResolve
 use super::drawing::{MAX_TEXT_BYTES, drawn, parsing_bytes};
 use crate::decode::{Decode, Decoded, opaque};
 use crate::error::{DecodeError, damaged, short};
+use crate::facts;
 use crate::format::Format;
 
 /// The root element must begin within so many bytes.
@@ -57,8 +58,9 @@ impl Decode<'_> {
             }),
         };
         let options = Options { max_depth: MAX_DEPTH, ..Options::default() };
-        let tree = Tree::from_data(file, &options, &Resolvers { image_href, font: &OneFont })
-            .map_err(|e| damaged("SVG", short(&e)))?;
+        let tree =
+            Tree::from_data(facts::decoded(file).as_bytes(), &options, &Resolvers { image_href, font: &OneFont })
+                .map_err(|e| damaged("SVG", short(&e)))?;
         if names_file.load(Ordering::Relaxed) {
             let problem = "the SVG shows another file or address, which is never opened: embed that picture in it";
             return Err(DecodeError::Unsupported(problem.to_owned()));

@@ -19,8 +19,8 @@ fn each_page_of_a_pdf_has_its_own_pixels_and_words() {
     let [first, second] = [0, 1].map(|page| decode(&file, page).unwrap());
     assert_eq!([first.pixels[(20, 20)].0, first.pixels[(200, 20)].0], [[255, 0, 0], [255; 3]]);
     assert!(second.pixels.pixels().filter(|pixel| pixel.0[1] < 100).count() > 200, "no letters are drawn");
-    assert!(!first.facts.contains_key("text") && first.facts["format"] == "PDF" && first.facts["pages"] == 2);
-    assert_eq!([&second.facts["text"], &second.facts["title"]], ["Invoice 4711\nTotal scanned", "Bills"]);
+    assert!(!first.facts.contains_key("page_text") && first.facts["format"] == "PDF" && first.facts["pages"] == 2);
+    assert_eq!([&second.facts["page_text"], &second.facts["title"]], ["Invoice 4711\nTotal scanned", "Bills"]);
     assert!(decode(&file, 2).is_err() && decode(b"%PDF-1.7 and nothing", 0).is_err());
 }
 
@@ -31,7 +31,7 @@ fn an_svg_has_its_shapes_and_words() {
         0,
     )
     .unwrap();
-    assert_eq!((picture.pixels[(20, 20)].0, &picture.facts["text"]), ([0, 0, 255], &"Café".into()));
+    assert_eq!((picture.pixels[(20, 20)].0, &picture.facts["page_text"]), ([0, 0, 255], &"Café".into()));
     assert!(picture.pixels.pixels().filter(|pixel| pixel.0 == [0; 3]).count() > 100, "no letters are drawn");
 }
 
