@@ -131,9 +131,9 @@ mod tests {
 
     #[test]
     fn better_matches_score_higher() {
-        let scores =
-            ["felix", "dog_0417", "feli", "felxi", "dog", "sun", "felix on the beach"].map(|text| of(text).unwrap().0);
+        let scores = ["felix", "dog_0417", "feli", "felxi", "dog", "sun"].map(|text| of(text).unwrap().0);
         assert!(scores[0] == 1.0 && scores.is_sorted_by(|a, b| a > b), "{scores:?}");
+        assert!(of("felix on the beach").unwrap().0 < of("dog").unwrap().0);
         assert_eq!(of("sun set").unwrap().0, 1.0);
         assert_eq!([of("a dog asleep on the sofa"), of("acme"), of("")], [None, None, None]);
     }

@@ -121,11 +121,14 @@ fn without_types(line: &str) -> String {
     around.map_or_else(|| line.to_owned(), |(before, after)| format!("{before}{}", without_types(after)))
 }
 
-/// Also leaves out the spaces around `=` and after commas, up to where a line may begin a quoted text or a pattern.
+/// Also leaves out the spaces around some signs, up to where a line may begin a quoted text or a pattern.
 fn compact_script(source: &str) -> String {
     let line = |line: &str| {
         let (code, rest) = line.split_at(line.find(['\'', '"', '`', '/']).unwrap_or(line.len()));
-        code.replace(" = ", "=").replace(", ", ",") + rest
+        [" = ", ", ", " => ", " {", "{ ", " }"]
+            .iter()
+            .fold(code.to_owned(), |code, sign| code.replace(*sign, sign.trim()))
+            + rest
     };
     compact(source).split_inclusive('\n').map(line).collect()
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use omma_common::error::ApiError;
 use omma_common::file_attributes;
-use omma_common::limits::MAX_ATTRIBUTE_NAME_BYTES;
+use omma_common::limits::{MAX_ATTRIBUTE_NAME_BYTES, MAX_ATTRIBUTES};
 use omma_common::schema::update::{byte_count, list_string_count};
 use omma_common::schema::{FieldView, Schema, built_in};
 use omma_proto::v1::AttributeValue;
@@ -48,6 +48,7 @@ pub(super) fn attributes(
 
 /// Checks the attributes of an image's file.
 pub(super) fn of_file(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
+    at_most(field, ["has", "entries"], attributes.len(), "file attributes", MAX_ATTRIBUTES)?;
     let bytes = byte_count(attributes);
     at_most(field, ["is", "bytes large"], bytes, "file attribute bytes", file_attributes::MAX_BYTES)?;
     attributes.iter().try_for_each(|(name, value)| {

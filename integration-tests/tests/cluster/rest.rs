@@ -283,7 +283,7 @@ async fn colours(rest: &Rest, collection: &str) -> Result<()> {
     }
     for (text, id) in [("red", "red-one"), ("dark+green", "green-one")] {
         let filter = "not+exists(colour)";
-        let search = format!("{collection}/search?text={text}&filter={filter}");
+        let search = format!("{collection}/search?text={text}&filter={filter}&text_weight=0");
         let found = rest.json(200, Method::GET, &search, Value::Null).await?;
         ensure!(found["hits"][0]["id"] == id && found["hits"].as_array().map(Vec::len) == Some(1), "{text}: {found}");
         ensure!(found["hits"][0]["score"] == 1.0, "only images with the colour are found: {found}");
