@@ -9,7 +9,7 @@ use omma_client::{CollectionOptions, Omma, SearchOptions, image_from_embedding, 
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::note;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
-use omma_proto::v1::{EmbedInput, Field, LoadModelRequest, Query};
+use omma_proto::v1::{EmbedInput, Field, Query};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
@@ -79,7 +79,7 @@ async fn looking_at_titles_costs_at_most_half_as_much_again() -> Result<()> {
     let count = std::env::var("OMMA_IMAGES").map_or(Ok(1_000_000), |count| count.parse())?;
     let (seed, cluster) = (seed("words_cost"), &Cluster::start(ClusterOptions::single("words_cost")).await?);
     let omma = &Omma::connect(cluster.address()?).await?;
-    cluster.client()?.models().load_model(LoadModelRequest { model: MODEL.into(), ..Default::default() }).await?;
+    omma.load_model(MODEL, &[], |_| {}).await?;
     let fields = vec![Field { model: MODEL.into(), ..Field::default() }];
     omma.create_collection_with("c", CollectionOptions { fields, ..Default::default() }).await?;
     fill(cluster, omma, seed, count).await?;
