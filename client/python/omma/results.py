@@ -230,7 +230,7 @@ class Gallery(list[_Record]):
         It has each of these columns for which some record has a value:
 
         - `id` and `thumbnail`;
-        - of hits: `score`, `relevance`, `seed_id`, `box`, `verified`, `matched`, and `score_NAME` for each of several fields;
+        - of hits: `score`, `relevance`, `seed_id`, `box`, `verified`, `matched`, and `score_NAME` for several fields;
         - of images: `embedding`, or `embedding_NAME` for each of several fields;
         - the attributes, the computed fields, and the attributes of the files. One whose name is taken is in a column such
           as `attribute_id` or `file_width`.

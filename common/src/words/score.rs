@@ -3,6 +3,8 @@
 //! Each word of the query has a weight. An image gets a share of that for its best match, and its score is the square of its share of
 //! all weights: one word of a long sentence says next to nothing. docs/quality.md has the measurements.
 
+use std::cmp::Reverse;
+
 use omma_proto::internal::v1::{Word, Words};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, TextFit, TextMatch};
@@ -69,28 +71,36 @@ pub fn of_points(points: u32, most: u32) -> Option<f32> {
     (steps >= u64::from(LEAST_STEPS)).then_some(steps as f32 / STEPS as f32)
 }
 
+/// For each of the `words`, its best fit in a value, and the part that has it. Of equal parts, that with the most of the words wins.
+fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(TextFit, &'a str)>> {
+    if let Some(Kind::IntegerValue(own)) = value.kind {
+        let equal =
+            |asked: &'a Word| (integer(&asked.text) == Some(own)).then_some((TextFit::Exact, asked.text.as_str()));
+        return words.iter().map(equal).collect();
+    }
+    let (mut best, mut fitting) = (vec![None; words.len()], Vec::new());
+    for part in indexed(value).flat_map(|text| text.split(|c: char| c.is_whitespace() || c == '/')) {
+        written(part, |word| {
+            fitting.extend(words.iter().enumerate().filter_map(|(at, asked)| Some((at, fit(asked, word)?))))
+        });
+        let count = Reverse(fitting.len());
+        for (at, fit) in fitting.drain(..) {
+            if best[at].is_none_or(|(known, _)| (fit, count) < known) {
+                best[at] = Some(((fit, count), part));
+            }
+        }
+    }
+    best.into_iter().map(|found| found.map(|((fit, _), part)| (fit, part))).collect()
+}
+
 /// The score of an image, and where it matches. This defines what the index must find.
 pub fn of_image(query: &Words, id: &str, attributes: &Attributes) -> Option<(f32, Vec<TextMatch>)> {
     let (id, mut best, mut matches) = (omma_proto::attributes::string(id), vec![0; query.words.len()], Vec::new());
     for name in &query.attributes {
         let Some(value) = (if name == ID { Some(&id) } else { attributes.get(name) }) else { continue };
         let is_casual = is_path(name) || is_long(value);
-        // For each word of the query, the best fit and where that is.
-        let mut found: Vec<Option<(TextFit, &str)>> = vec![None; query.words.len()];
-        if let Some(Kind::IntegerValue(own)) = value.kind {
-            let equal = query.words.iter().zip(&mut found).filter(|(asked, _)| integer(&asked.text) == Some(own));
-            equal.for_each(|(asked, known)| *known = Some((TextFit::Exact, &asked.text)));
-        }
-        for part in indexed(value).flat_map(|text| text.split(|c: char| c.is_whitespace() || c == '/')) {
-            written(part, |word| {
-                for (asked, known) in query.words.iter().zip(&mut found) {
-                    let better = fit(asked, word).filter(|fit| known.is_none_or(|(known, _)| *fit < known));
-                    *known = better.map(|fit| (fit, part)).or(*known);
-                }
-            });
-        }
         let mut own = TextMatch { attribute: if name == ID { "id" } else { name }.to_owned(), ..TextMatch::default() };
-        for ((asked, best), found) in query.words.iter().zip(&mut best).zip(found) {
+        for ((asked, best), found) in query.words.iter().zip(&mut best).zip(best_parts(&query.words, value)) {
             let Some((fit, part)) = found else { continue };
             *best = points(asked, fit, is_casual).max(*best);
             own.fit = own.fit.max(fit.into());
@@ -143,5 +153,7 @@ mod tests {
         let shown = |one: TextMatch| format!("{} {} {:?}", one.attribute, one.words.join("+"), one.fit());
         let matches = Vec::from_iter(of("oberdorf 0417 felxi").unwrap().1.into_iter().map(shown));
         assert_eq!(matches, ["id Oberdorf+dog_0417.jpg Exact", "keywords Félix Typo"]);
+        let words = Vec::from_iter(asked("47.11").into_iter().map(|text| Word { text, ..Word::default() }));
+        assert_eq!(best_parts(&words, &string("11.20 47.11")), [Some((TextFit::Exact, "47.11")); 3]);
     }
 }

@@ -91,7 +91,8 @@ class CollectionFields(CollectionCalls):
         job = await (jobs.wait(job_id, progress=progress) if wait else jobs.get(job_id))
         if wait and job.skipped:
             advice = "ingest their pictures again; the job then goes on by itself"
-            warnings.warn(f"{job.field} has not seen {job.skipped:,} images, for which no thumbnail will do: {advice}", stacklevel=3)
+            unseen = f"{job.field} has not seen {job.skipped:,} images, for which no thumbnail will do"
+            warnings.warn(f"{unseen}: {advice}", stacklevel=3)
         return job
 
     async def add_field(

@@ -11,7 +11,7 @@ declare namespace Rest {
   type Value = string | number | bigint | boolean | string[] | { time: string };
   type Attributes = Record<string, Value>;
   /** Those that the page knows by name. There are more. */
-  type FileAttributes = Partial<Record<'camera' | 'folder' | 'format', string>> & { taken?: { time: string }, missing?: boolean }
+  type FileAttributes = Partial<Record<'camera' | 'folder' | 'format', string>> & { taken?: { time: string }, missing?: boolean, 'omma.colours'?: string[] }
     & Partial<Record<'year' | 'width' | 'height' | 'bytes' | 'page' | 'pages' | 'place.latitude' | 'place.longitude', number>>;
 
   interface Field { name: string; id: number; kind: string; source: string; model: string; state: string }

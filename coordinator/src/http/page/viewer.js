@@ -10,11 +10,11 @@ const fact = (name, text) => el('div', {}, el('dt', {}, name), el('dd', {}, text
 
 /** What a file knows, as people read it.
  * @param {Rest.FileAttributes} attributes */
-function told({ taken, camera, folder, year, format, width, height, bytes, page, pages, 'place.latitude': north, 'place.longitude': east, ...rest }) {
+function told({ taken, camera, folder, year, format, width, height, bytes, page, pages, 'omma.colours': colours, 'place.latitude': north, 'place.longitude': east, ...rest }) {
   const size = bytes && (bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} KB` : `${(bytes / 1e6).toFixed(1)} MB`);
   const file = [format, width && height && `${width} × ${height}`, size, pages && `page ${page} of ${pages}`].filter(Boolean).join(', ');
   const place = north != null && east != null && `${north.toFixed(4)}, ${east.toFixed(4)}`;
-  const known = Object.entries({ taken, camera, folder, place, ...rest, file }).filter(([, value]) => value);
+  const known = Object.entries({ taken, camera, folder, place, colours, ...rest, file }).filter(([, value]) => value);
   return known.map(([name, value]) => [name[0].toUpperCase() + name.slice(1).replace('_', ' '), readable(sure(value))]);
 }
 
