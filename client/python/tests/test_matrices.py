@@ -37,7 +37,8 @@ def test_pictures_and_texts_are_embedded_without_storing(db: omma.Client, photos
     photos.ingest((name, PHOTOS / f"{name}.jpg") for name in ("cat", "cup"))
     stored = photos.embeddings().matrix
     assert photos.embed(PHOTOS / "cat.jpg") @ stored[0] > 0.999 and len(photos) == 2
-    assert photos.embed(text="a cat") @ stored[0] == pytest.approx(photos.search(text="a cat")[0].score, abs=1e-3)
+    seen = photos.search(text="a cat", text_weight=0)[0]
+    assert photos.embed(text="a cat") @ stored[0] == pytest.approx(seen.score, abs=1e-3)
     assert (photos.embed_many(texts=["a cat"] * 64 + ["a cup"]) @ stored.T).argmax(axis=1).tolist() == [0] * 64 + [1]
     with pytest.raises(errors.InvalidArgumentError, match="Input 1 failed"):
         photos.embed_many([draw(1), b"no picture"])
