@@ -4,7 +4,7 @@
 //! Images whose texts match get a bonus, so the best of them are looked for separately, for each size of it.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use omma_common::ids::FieldId;
@@ -21,6 +21,8 @@ use crate::images::{DocId, Nearest, Scope, Snapshot};
 
 /// Candidates that each of several signals brings besides twice the number of hits.
 const SPARE_CANDIDATES: usize = 64;
+/// More than a sum of scores is rounded by.
+const ROUNDING: f32 = 1e-4;
 
 /// An image that a retriever has found.
 pub(super) struct Candidate {
@@ -72,44 +74,56 @@ impl<'a> Search<'a> {
 
     /// The `limit` best images of `scope` by the fusion, the best first.
     pub(super) fn best(&self, scope: &Scope, limit: usize) -> Result<Vec<Candidate>, StateError> {
-        let mut best = self.near(scope, limit)?;
-        let seen = best.iter().map(|one| fusion::without_bonus(&self.fusion, &one.scores).value);
+        let Some((bonus, at)) = self.fusion.bonus.map(|bonus| (bonus, bonus.retriever as usize)) else {
+            return self.near(scope, limit, None).map(|all| all.into_iter().take(limit).collect());
+        };
+        let worst = |best: &[Candidate]| best.get(limit.max(1) - 1).map(|worst| worst.fused.value);
+        let mut tiers = self.selected.tiers(scope, at).peekable();
+        let mut best =
+            tiers.next().map_or(Ok(Vec::new()), |(matched, tier)| self.of_tier(at, matched, &tier, limit))?;
+        // If enough images match best, few others can be among the hits, and the rest need not be read.
+        let next = tiers.peek().map_or(0.0, |(matched, _)| *matched);
+        let least = worst(&best).map(|worst| worst - bonus.weight * next - ROUNDING);
+        let least =
+            least.filter(|least| *least > self.fusion.signals.iter().map(|own| own.weight * own.baseline).sum());
+        let near = self.near(scope, limit, least)?;
+        let seen = near.iter().map(|one| fusion::without_bonus(&self.fusion, &one.scores).value);
         let nearest = seen.fold(fusion::without_bonus(&self.fusion, &[]).value, f32::max);
-        for bonus in self.fusion.bonus.iter().map(|bonus| bonus.retriever as usize) {
-            for (matched, tier) in self.selected.tiers(scope, bonus) {
-                let worst = best.get(limit.max(1) - 1).map(|worst| worst.fused.value);
-                if worst.is_some_and(|worst| worst > fusion::with_bonus(&self.fusion, nearest, matched)) {
-                    break;
-                }
-                let mut own = self.near(&tier, limit)?;
-                if own.len() < limit {
-                    // The others lack the embedding. A name must find them all the same.
-                    let others =
-                        self.first_by_id(bonus, matched, &tier, limit, |doc| own.iter().all(|one| one.doc != doc))?;
-                    own.extend(
-                        others
-                            .into_iter()
-                            .map(|one| Candidate { fused: fusion::fuse(&self.fusion, &one.scores), ..one }),
-                    );
-                }
-                best.extend(own);
-                sort(&mut best);
-                best.dedup_by_key(|one| one.doc);
+        merge(&mut best, near);
+        for (matched, tier) in tiers {
+            if worst(&best).is_some_and(|worst| worst > fusion::with_bonus(&self.fusion, nearest, matched)) {
+                break;
             }
+            merge(&mut best, self.of_tier(at, matched, &tier, limit)?);
         }
         best.truncate(limit);
         Ok(best)
     }
 
-    /// At least the `limit` best images of `scope` by the signals, in the order of the whole fusion.
-    fn near(&self, scope: &Scope, limit: usize) -> Result<Vec<Candidate>, StateError> {
+    /// At least the `limit` best of the images to which the retriever of the bonus gives the score `matched`, the best first.
+    fn of_tier(&self, at: usize, matched: f32, tier: &Scope, limit: usize) -> Result<Vec<Candidate>, StateError> {
+        let mut own = self.near(tier, limit, None)?;
+        if own.len() < limit {
+            // The others lack the embedding. A name must find them all the same.
+            let others = self.first_by_id(at, matched, tier, limit, |doc| own.iter().all(|one| one.doc != doc))?;
+            let fused = |one: Candidate| Candidate { fused: fusion::fuse(&self.fusion, &one.scores), ..one };
+            merge(&mut own, others.into_iter().map(fused).collect());
+        }
+        Ok(own)
+    }
+
+    /// At least the `limit` best images of `scope` by the signals, in the order of the whole fusion. Those that these give less than
+    /// `least` may be left out.
+    fn near(&self, scope: &Scope, limit: usize, least: Option<f32>) -> Result<Vec<Candidate>, StateError> {
         let (signals, boost) = (&self.fusion.signals, self.fusion.boost.map(|boost| boost as usize));
+        // With several signals, one can make up for another.
+        let floor = |signal: &Signal| least.filter(|_| signals.len() == 1).map(|least| least / signal.weight);
         let depth = if signals.len() > 1 { 2 * limit + SPARE_CANDIDATES } else { limit };
         // So boosted images are found even if many others are equally near, and the others still follow.
         let boosted = boost.and_then(|boost| self.selected.tiers(scope, boost).next()).map(|(_, boosted)| boosted);
         let mut found = BTreeMap::new();
         for scope in std::iter::once(scope).chain(&boosted) {
-            signals.iter().try_for_each(|signal| self.gather(signal, scope, depth, &mut found))?;
+            signals.iter().try_for_each(|signal| self.gather(signal, scope, depth, floor(signal), &mut found))?;
         }
         let inputs = signals.iter().flat_map(|signal| &signal.inputs).map(|input| input.retriever as usize);
         let bonus = self.fusion.bonus.map(|bonus| bonus.retriever as usize);
@@ -119,15 +133,15 @@ impl<'a> Search<'a> {
         Ok(best)
     }
 
-    /// Adds the `depth` best images by one signal to those that were `found`.
+    /// Adds the `depth` best images by one signal to those that were `found`, as far as they reach the `floor`.
     fn gather(
         &self,
         signal: &Signal,
         scope: &Scope,
         depth: usize,
+        mut floor: Option<f32>,
         found: &mut BTreeMap<DocId, Candidate>,
     ) -> Result<(), StateError> {
-        let mut floor = None;
         for input in &signal.inputs {
             // Most of what a later input finds cannot be among the best, and need not be read.
             let (at, least) =
@@ -214,6 +228,14 @@ fn add(found: &mut BTreeMap<DocId, Candidate>, new: Candidate) {
 
 fn take_scores(known: &mut Candidate, new: Candidate) {
     known.scores.iter_mut().zip(new.scores).for_each(|(known, new)| *known = known.or(new));
+}
+
+/// Adds `more` to `best`, which then has each image once, the best first.
+fn merge(best: &mut Vec<Candidate>, more: Vec<Candidate>) {
+    best.extend(more);
+    sort(best);
+    let mut known = BTreeSet::new();
+    best.retain(|one| known.insert(one.doc));
 }
 
 /// By score, then by id.

@@ -6,8 +6,9 @@ use omma_common::boxes;
 use omma_common::embeddings::Embeddings;
 use omma_common::plan::{self, fusion};
 use omma_common::vector::to_bytes;
+use omma_common::words::{self, score};
 use omma_index::dot;
-use omma_proto::internal::v1::{Fusion, GroupHit, GroupQuery, PutRecord, Retriever, Signal};
+use omma_proto::internal::v1::{Bonus, Fusion, GroupHit, GroupQuery, PutRecord, Retriever, Signal, Word, Words};
 use omma_proto::v1::BoundingBox;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -135,4 +136,30 @@ fn several_fields_rank_by_the_weighted_sum_of_their_scores() {
     let retrievers = [plan::knn(FIRST, to_bytes(&first)), plan::knn(SECOND, to_bytes(&second))];
     let hits = state.find(fused(retrievers, [(0, 0.25), (1, 0.75)].map(signal).into(), 20), None).unwrap();
     assert_eq!(Vec::from_iter(hits.into_iter().map(|hit| (hit.id, hit.score))), expected[..20]);
+}
+
+#[test]
+fn words_add_to_the_score_whatever_their_weight_and_however_many_images_have_them() {
+    let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
+    let names = ["red kettle", "kettle", "red kettles", "kettel", "lamp", "lamp", "lamp"];
+    let images = Vec::from_iter((0..60).map(|n| (format!("{} {n}", names[rng.random_range(0..7)]), unit(rng))));
+    let state = open(&dir);
+    apply(&state, 1, put_in(schema(FIRST, &[FIRST]), images.iter().map(|(id, own)| embedded(id, own)).collect()));
+    let asked = words::asked("red kettle").into_iter().map(|text| Word { text, ..Word::default() });
+    let asked = Words { words: asked.collect(), attributes: vec![words::ID.to_owned()] };
+    for (k, weight) in [1, 3, 10, 99].into_iter().flat_map(|k| [0.01, 0.1, 0.5, 3.0].map(|weight| (k, weight))) {
+        let (embedding, signal) = (unit(rng), Signal { weight: 1.0, baseline: 0.0, inputs: vec![fusion::whole(0)] });
+        let mut query = fused([plan::knn(FIRST, to_bytes(&embedding)), plan::words(asked.clone())], vec![signal], k);
+        let all = query.fusion.get_or_insert_default();
+        all.bonus = Some(Bonus { retriever: 1, weight });
+        let score = |(id, own): &(String, Vec<f32>)| {
+            let (seen, matched) = (dot(&embedding, own), score::of_image(&asked, id, &BTreeMap::new()));
+            (id.clone(), matched.map_or(seen, |(matched, _)| fusion::with_bonus(all, seen, matched)))
+        };
+        let mut expected = Vec::from_iter(images.iter().map(score));
+        expected.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
+        expected.truncate(k);
+        let hits = state.find(query, None).unwrap().into_iter().map(|hit| (hit.id, hit.score));
+        assert_eq!(Vec::from_iter(hits), expected, "{k} {weight}");
+    }
 }
