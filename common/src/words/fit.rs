@@ -25,7 +25,7 @@ pub fn fit(asked: &Word, written: &str) -> Option<TextFit> {
 pub fn add_compounds(words: &mut [Word]) {
     for second in 1..words.len() {
         let pair = &mut words[second - 1..=second];
-        if pair.iter().all(|word| !word.is_quoted && word.text.len() > 1 && is_spelt(&word.text)) {
+        if pair.iter().all(|word| !word.is_quoted && word.text != "a" && is_spelt(&word.text)) {
             let compound = format!("{}{}", pair[0].text, pair[1].text);
             pair.iter_mut().for_each(|word| word.compounds.push(compound.clone()));
         }

@@ -58,11 +58,10 @@ fn split(text: &str, is_written: bool, mut each: impl FnMut(&str)) {
             Class::Sign => {}
             Class::Letter => {
                 emit(run);
-                // A T-shirt is also a tshirt.
+                // A T-shirt is also a tshirt. U+2010 is the hyphen at the end of a line, which may be part of the word or not.
                 if let Some((from, to)) = letters.replace((start, end))
                     && is_written
-                    && to - from <= 2
-                    && &text[to..start] == "-"
+                    && matches!((&text[to..start], to - from), ("-", ..=2) | ("\u{2010}", _))
                 {
                     emit(&[&text[from..to], run].concat());
                 }
@@ -147,7 +146,7 @@ mod tests {
 
     #[test]
     fn joined_words_and_parts_of_an_unspaced_text_are_found() {
-        assert!(contain(["A T-Shirt"].into_iter(), "tshirt"));
+        assert!(contain(["A T-Shirt", "photo\u{2010}synthesis"].into_iter(), "tshirt photosynthesis synthesis"));
         let has = |wanted| contain(["我的猫在睡觉"].into_iter(), wanted);
         assert!(has("猫") && has("睡觉") && has("猫在睡") && !has("觉睡") && !has("狗") && !has("!"));
     }

@@ -28,7 +28,7 @@ pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query)
     let (reading, period) = Box::pin(reading::read(reader, &mut terms)).await;
     let text_weight = validate::text_weight(&format!("{path}.text_weight"), query.text_weight)?;
     // Scans and screenshots have no time of taking, and IMG_2019 may have another.
-    let written = reading.iter().filter(|_| text_weight > 0.0).map(|reading| reading::as_written(&reading.date));
+    let written = reading.iter().filter(|_| text_weight > 0.0).filter_map(reading::as_written);
     let written = written.map(|date| any_contains(&words::searched(reader.collection), date));
     let period = period.map(|taken| any_of(written.chain([taken])));
     Ok(Plan { reading, ..of_terms(reader, path, query, terms, period, text_weight).await? })
@@ -56,6 +56,7 @@ async fn of_terms(
     let accuracy = validate::accuracy(&at("accuracy"), query.accuracy)?;
     let diversity = validate::diversity(&at("diversity"), query.diversity)?;
     let collapse = collapse(reader, path, query)?;
+    let filter = [filter, period.clone()].into_iter().flatten().reduce(|own, period| all_of([own, period]));
     if let ([], Some(period)) = (&terms[..], &period) {
         let all = GroupQuery { filter, collapse, ..plan::single(plan::condition(period.clone()), 0) };
         return Ok(Plan {
@@ -66,7 +67,6 @@ async fn of_terms(
             ..Plan::default()
         });
     }
-    let filter = [filter, period].into_iter().flatten().reduce(|own, period| all_of([own, period]));
     // Words find no more with regions, and their calibration is that of whole pictures.
     let with_regions =
         !query.without_regions && terms.iter().any(|term| term.weight > 0.0 && !matches!(term.target, Target::Text(_)));

@@ -60,11 +60,13 @@ pub(super) async fn read(reader: GroupReader<'_>, terms: &mut Vec<QueryTerm>) ->
     (Some(reading), Some(filter))
 }
 
-/// The words of a date as a name or a receipt may have them.
-pub(super) fn as_written(date: &str) -> &str {
-    date.split_once(' ')
-        .filter(|(first, _)| WITHIN.contains(&first.to_lowercase().as_str()))
-        .map_or(date, |(_, rest)| rest)
+/// The words of a date as a name or a receipt may have them. Their order does not count, so there are none for a month in numbers that
+/// is asked for alone: 2019-07 would list 2019-03-07.
+pub(super) fn as_written(Reading { date, text, .. }: &Reading) -> Option<&str> {
+    let rest = date.split_once(' ').filter(|(first, _)| WITHIN.contains(&first.to_lowercase().as_str()));
+    let date = rest.map_or(date.as_str(), |(_, rest)| rest);
+    let is_month = date.len() == "2019-07".len() && !date.contains(char::is_alphabetic);
+    Some(date).filter(|_| !is_month || !text.is_empty())
 }
 
 /// The parts of a text, each with whether it is in quotation marks.
@@ -129,6 +131,13 @@ mod tests {
         ] {
             let Reading { date, text: rest, negated, .. } = of_text(text);
             assert_eq!([date, rest, negated], expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_date_is_also_looked_for_as_words_unless_they_are_in_other_dates() {
+        for (text, expected) in [("Rome in 2019", Some("2019")), ("Rome 2019-07", Some("2019-07")), ("2019-07", None)] {
+            assert_eq!(as_written(&of_text(text)), expected);
         }
     }
 

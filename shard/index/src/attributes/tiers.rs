@@ -55,9 +55,13 @@ impl AttributeIndex {
         tiers
     }
 
-    /// The records of all [`AttributeIndex::tiers`].
-    pub fn matching(&self, query: &Words) -> Selection {
-        let rows = self.tiers(query).into_iter().fold(RoaringBitmap::new(), |all, (_, tier)| all | tier.rows);
+    /// The records of the [`AttributeIndex::tiers`] from the score `least` on.
+    pub fn matching(&self, query: &Words, least: f32) -> Selection {
+        let rows = self
+            .tiers(query)
+            .into_iter()
+            .filter(|(score, _)| *score >= least)
+            .fold(RoaringBitmap::new(), |all, (_, tier)| all | tier.rows);
         Selection { rows, keys: self.keys.clone(), numbering: self.numbering }
     }
 

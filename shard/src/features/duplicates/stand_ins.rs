@@ -10,6 +10,9 @@ use omma_proto::v1::Filter;
 use crate::group::state_machine::StateError;
 use crate::images::{Expiry, ImageState, Selecting, Snapshot, image_count_of};
 
+/// A name has a worse match by chance, such as "backup" for "back", and that is no reason to show a hidden copy.
+const LEAST_MATCH: f32 = 0.3;
+
 /// The pictures that the hidden images of `slots` refer to, and those that the others can stand in for. Only images that
 /// satisfy `filter` count, and with `words` only those that match them.
 pub(crate) fn of_group(
@@ -22,7 +25,10 @@ pub(crate) fn of_group(
     let expiry = Expiry::of(header);
     let (snapshot, ([wanted, present], expired)) = state.snapshot_with(header.collection_uid, slots, |now| {
         let members = now.select(&all_of(filter.into_iter().chain([exists(GROUP)])), expiry.as_ref());
-        let members = words.as_ref().map(|words| now.index.matching(words).intersection(&members)).unwrap_or(members);
+        let members = words
+            .as_ref()
+            .map(|words| now.index.matching(words, LEAST_MATCH).intersection(&members))
+            .unwrap_or(members);
         ([STAND_IN, PICTURE].map(|attribute| now.index.integers(attribute, &members)), expired(now, expiry.as_ref()))
     })?;
     Ok(GetStandInsResponse { wanted, present, digest: digest(&snapshot, expired) })

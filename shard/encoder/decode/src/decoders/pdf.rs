@@ -26,6 +26,8 @@ use crate::format::Format;
 const EM: f64 = 1000.0;
 /// A gap of more than this share of that separates words.
 const SPACE: f64 = 0.15;
+/// Joins the parts of a word on two lines. Searches find both the parts and the whole.
+const HYPHEN: char = '\u{2010}';
 
 fn open(file: &[u8]) -> Result<Pdf, DecodeError> {
     Pdf::new(file.to_vec()).map_err(|error| match error {
@@ -105,11 +107,14 @@ struct Text {
 impl Text {
     /// `gap`: from the glyph back to where the one before it has ended, in the size of its font.
     fn add(&mut self, letters: &str, gap: Vec2) {
-        let is_lower = |letter: Option<char>| letter.is_some_and(char::is_lowercase);
-        let is_hyphenated = || self.so_far.strip_suffix(['-', '‐']).is_some_and(|word| is_lower(word.chars().last()));
+        let is_hyphenated =
+            self.so_far.strip_suffix(['-', HYPHEN]).is_some_and(|word| word.ends_with(char::is_alphabetic));
         match gap {
             _ if self.so_far.is_empty() => {}
-            _ if gap.y.abs() > 0.5 && is_hyphenated() && is_lower(letters.chars().next()) => _ = self.so_far.pop(),
+            _ if gap.y.abs() > 0.5 && is_hyphenated => {
+                self.so_far.pop();
+                self.so_far.push(HYPHEN);
+            }
             _ if gap.y.abs() > 0.5 => self.so_far.push('\n'),
             // Kerning goes back a little.
             _ if gap.x < -SPACE || gap.x > 1.0 => self.so_far.push(' '),
@@ -161,13 +166,13 @@ mod tests {
     #[test]
     fn words_are_put_together_as_they_are_read() {
         let (mut text, mut gap) = (Text::default(), Vec2::ZERO);
-        for letter in "photo-\nsynthesis Anna-\nLena םולש 12".chars() {
+        for letter in "photo-\nsynthesis 4-\n5 םולש 12".chars() {
             match letter {
                 '\n' => gap = Vec2::new(9.0, 1.2),
                 ' ' => gap = Vec2::new(-0.3, 0.0),
                 _ => text.add(&letter.to_string(), std::mem::take(&mut gap)),
             }
         }
-        assert_eq!(text.so_far, "photosynthesis Anna-\nLena שלום 12");
+        assert_eq!(text.so_far, "photo\u{2010}synthesis 4-\n5 שלום 12");
     }
 }
