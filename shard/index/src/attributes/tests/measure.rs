@@ -120,21 +120,3 @@ fn measure_sets_of_keys_against_sets_of_rows() {
         }
     }
 }
-
-#[test]
-#[ignore = "measures"]
-fn measure_the_words() {
-    let count = 1_000_000;
-    for (what, words) in [("ids", 0), ("ids and titles of 6 words", 6), ("ids and texts of 100 words", 100)] {
-        let (mut rng, mut index) = (StdRng::seed_from_u64(1), AttributeIndex::default());
-        for n in 0..count {
-            // Zipf's law, with 200,000 words.
-            let mut word = || format!("{:o}", 200_000f64.powf(rng.random()) as u32 + 512);
-            let text = Vec::from_iter((0..words).map(|_| word())).join(" ");
-            let attributes = BTreeMap::from_iter((words > 0).then(|| ("title".into(), value(Kind::StringValue(text)))));
-            let id = format!("shop/{}/IMG_{n:07}.jpg", n % 500);
-            index.insert_image(n + 1, &id, Inserted { at: 0, tie_break: 0 }, &attributes);
-        }
-        println!("{what}: {:.0} bytes/record", index.memory_bytes() as f64 / count as f64);
-    }
-}
