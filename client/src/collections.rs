@@ -33,6 +33,8 @@ pub struct CollectionOptions {
     pub tenant: String,
     /// Further attributes in which searches look for their words: up to 8.
     pub text_attributes: Vec<String>,
+    /// The share of the ten nearest images that searches should find: 0.5 to 0.999. `None`: 0.97.
+    pub target_recall: Option<f64>,
 }
 
 /// Settings of a collection to change. Absent ones stay as they are.
@@ -50,6 +52,8 @@ pub struct CollectionChanges {
     pub tenant: Option<String>,
     /// Replaces [`CollectionOptions::text_attributes`].
     pub text_attributes: Option<Vec<String>>,
+    /// See [`CollectionOptions::target_recall`].
+    pub target_recall: Option<f64>,
 }
 
 impl Omma {
@@ -80,6 +84,7 @@ impl Omma {
             expiry_attribute: options.expiry_attribute,
             tenant: options.tenant,
             text_attributes: options.text_attributes,
+            target_recall: options.target_recall,
         };
         let send = |request| async move { self.collections().create_collection(request).await };
         let response = self.call("CreateCollection", request, send).await?;
@@ -111,8 +116,15 @@ impl Omma {
 
     /// Changes settings of a collection.
     pub async fn update_collection(&self, name: &str, changes: CollectionChanges) -> Result<Collection, ClientError> {
-        let CollectionChanges { expiry_attribute, picture_url, keep_gps, default_field, tenant, text_attributes } =
-            changes;
+        let CollectionChanges {
+            expiry_attribute,
+            picture_url,
+            keep_gps,
+            default_field,
+            tenant,
+            text_attributes,
+            target_recall,
+        } = changes;
         let request = UpdateCollectionRequest {
             collection: name.to_owned(),
             expiry_attribute,
@@ -122,6 +134,7 @@ impl Omma {
             tenant,
             clear_text_attributes: text_attributes.is_some(),
             text_attributes: text_attributes.unwrap_or_default(),
+            target_recall,
             request_id: new_request_id(),
         };
         let send = |request| async move { self.collections().update_collection(request).await };

@@ -83,6 +83,12 @@ pub const MAX_TEXT_LINES: usize = 512;
 pub const MAX_PREFIX_BYTES: usize = 128;
 /// Most further attributes in which the searches of a collection look for words, and the most bytes of each name.
 pub const MAX_TEXT_ATTRIBUTES: (usize, usize) = (8, 64);
+/// The recalls that a collection may ask for.
+pub const TARGET_RECALLS: std::ops::RangeInclusive<f64> = 0.5..=0.999;
+/// The recall of a collection that asks for none.
+pub const DEFAULT_TARGET_RECALL: f64 = 0.97;
+/// The highest accuracy of a search, with which that compares all images.
+pub const EXACT_ACCURACY: f32 = 100.0;
 /// Deepest nesting of a filter.
 pub const MAX_FILTER_DEPTH: usize = 8;
 /// Most conditions of a filter, including those that join others.

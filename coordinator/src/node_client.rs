@@ -140,6 +140,7 @@ requests! {
         Lookup recall_put(RecallPutRequest.header) -> RecallPutResponse;
         Lookup get_images(GetImagesRequest.header) -> GetImagesResponse;
         Read search_group(SearchGroupRequest.header) -> SearchGroupResponse;
+        Read search_groups(SearchGroupsRequest.header) -> SearchGroupsResponse;
         Read list_group(ListGroupRequest.header) -> ListGroupResponse;
         Read count_group(CountGroupRequest.header) -> CountGroupResponse;
         Write change_duplicates(ChangeDuplicatesRequest.header) -> ChangeDuplicatesResponse;

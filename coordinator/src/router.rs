@@ -3,7 +3,9 @@
 //! Calls to a leader follow a leader hint once, then refresh the map and back off, until the deadline.
 
 pub(crate) mod moves;
+mod together;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
@@ -185,10 +187,21 @@ async fn other_leader_elected(cluster: &ClusterCache, group: GroupId, node: Node
 pub(crate) trait ScatterRequest: NodeRequest {
     /// A copy with the fields that `reader` knows for `group`.
     fn for_group(&self, reader: &GroupReader<'_>, group: &Group) -> Self;
+
+    /// The answers of those `groups` for which one call of their `node` will do.
+    fn together(
+        &self,
+        _reader: GroupReader<'_>,
+        _map: &ClusterMap,
+        _node: &NodeClient,
+        _groups: &[&Group],
+    ) -> impl Future<Output = BTreeMap<GroupId, Self::Response>> + Send {
+        async { BTreeMap::new() }
+    }
 }
 
 macro_rules! scatter_requests {
-    ($($request:ty),*) => {
+    ($($request:ty $({ $($more:tt)* })?),*) => {
         $(impl ScatterRequest for $request {
             #[allow(clippy::needless_update, reason = "one request has nothing else")]
             fn for_group(&self, reader: &GroupReader<'_>, group: &Group) -> Self {
@@ -201,11 +214,23 @@ macro_rules! scatter_requests {
                     ..self.clone()
                 }
             }
+
+            $($($more)*)?
         })*
     };
 }
 
-scatter_requests!(SearchGroupRequest, ListGroupRequest, CountGroupRequest, GetStandInsRequest);
+scatter_requests!(ListGroupRequest, CountGroupRequest, GetStandInsRequest, SearchGroupRequest {
+    async fn together(
+        &self,
+        reader: GroupReader<'_>,
+        map: &ClusterMap,
+        node: &NodeClient,
+        groups: &[&Group],
+    ) -> BTreeMap<GroupId, Self::Response> {
+        together::search(reader, map, node, groups, self).await.unwrap_or_default()
+    }
+});
 
 /// The answer of each group, or why there is none.
 pub(crate) type Answers<T> = Vec<(GroupId, Result<T, ApiError>)>;
@@ -248,17 +273,47 @@ impl GroupReader<'_> {
                 true => RetryBudget::shared(deadline, asked.len()),
                 false => asked.iter().map(|_| RetryBudget::independent(deadline)).collect(),
             };
-            let calls = asked.into_iter().zip(budgets).map(|(group, budget)| async move {
+            let map = &map;
+            let nodes = together::by_node(self, map, asked.into_iter().zip(budgets));
+            let calls = nodes.into_iter().map(|(node, groups)| self.of_node(map, node, groups, request));
+            // If slots have moved, all groups are asked again, so that nobody waits for the others.
+            let mut answers = Vec::from_iter(try_join_all(calls).await?.into_iter().flatten());
+            answers.sort_by_key(|(group, _)| *group);
+            Ok(answers)
+        };
+        moves::repeat_if_moved(self.context, self.freshness.min_epoch(), send).await
+    }
+
+    /// Asks `node` for all its `groups` together, and then each of those that it has left out.
+    async fn of_node<R: ScatterRequest>(
+        self,
+        map: &ClusterMap,
+        node: Option<Arc<NodeClient>>,
+        groups: Vec<(&Group, RetryBudget)>,
+        request: &R,
+    ) -> Result<Answers<R::Response>, ApiError> {
+        let mut known = match node.filter(|_| groups.len() > 1) {
+            Some(node) => {
+                request.together(self, map, &node, &Vec::from_iter(groups.iter().map(|(group, _)| *group))).await
+            }
+            None => BTreeMap::new(),
+        };
+        let (mut answers, mut calls) = (Vec::new(), Vec::new());
+        for (group, budget) in groups {
+            if let Some(answer) = known.remove(&group.group_id) {
+                answers.push((group.group_id, Ok(answer)));
+                continue;
+            }
+            calls.push(async move {
                 let answer = self.one(group.group_id, budget, request.for_group(&self, group));
-                match deadline.run("the request to a shard group", answer).await.flatten() {
+                match self.context.deadline.run("the request to a shard group", answer).await.flatten() {
                     Err(moved) if moved.reason == Reason::SlotsMoved => Err(moved),
                     answer => Ok((group.group_id, answer)),
                 }
             });
-            // If slots have moved, all groups are asked again, so that nobody waits for the others.
-            try_join_all(calls).await
-        };
-        moves::repeat_if_moved(self.context, self.freshness.min_epoch(), send).await
+        }
+        answers.extend(try_join_all(calls).await?);
+        Ok(answers)
     }
 }
 

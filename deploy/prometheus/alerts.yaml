@@ -203,8 +203,8 @@ groups:
           summary: Searches find {{ $value | humanizePercentage }} of what an exact search finds
           description: Measured by repeating a share of the queries with an exact search.
           runbook: >-
-            After many deletions, wait until the graphs are rebuilt (omma_index_tombstones falls). If recall stays low, the
-            data is difficult for the graph's settings: report it with the collection's size and dimension.
+            `omma collection show` tells the target of each collection, and what its indexes have measured; `omma collection recall`
+            measures it again. `omma collection update --target-recall` raises it. Searches with an accuracy below 1 count, too.
 
   - name: omma-saturation
     rules:

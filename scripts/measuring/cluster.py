@@ -12,7 +12,8 @@ import sys
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
-RELEASE = ROOT / "target/release"
+# Another build, such as that of an earlier commit, can be measured instead.
+RELEASE = pathlib.Path(os.environ.get("OMMA_RELEASE", ROOT / "target/release"))
 WORK = ROOT / "target/measure"
 OMMA = RELEASE / "omma"
 BENCH = RELEASE / "omma-bench"

@@ -24,13 +24,15 @@ def fvecs(path):
     return numpy.ascontiguousarray(numbers.reshape(-1, dimension + 1)[:, 1:])
 
 
+def write_fvecs(path, rows):
+    """Writes an array in the format that `omma-bench` reads, and returns the path."""
+    numpy.hstack([numpy.full((len(rows), 1), rows.shape[1], numpy.int32).view(numpy.float32), rows.astype(numpy.float32)]).tofile(path)
+    return path
+
+
 def as_fvecs(path, copy):
-    """`path`, or if that is an array of NumPy, its `copy` in the format that `omma-bench` reads."""
-    if path.suffix != ".npy":
-        return path
-    rows = numpy.load(path).astype(numpy.float32)
-    numpy.hstack([numpy.full((len(rows), 1), rows.shape[1], numpy.int32).view(numpy.float32), rows]).tofile(copy)
-    return copy
+    """`path`, or if that is an array of NumPy, its `copy` as `.fvecs`."""
+    return write_fvecs(copy, numpy.load(path)) if path.suffix == ".npy" else path
 
 
 class Library:
@@ -41,7 +43,7 @@ class Library:
         # The hundredth of each row, as in `omma-bench`: those of the first one are scattered over all rows.
         self.hundredths = (numpy.arange(len(base), dtype=numpy.uint32) * numpy.uint32(2_654_435_761)).astype(numpy.uint64) * 100 >> 32
         # The K-th best score of each query: without a filter, and with each.
-        worst = lambda rows: numpy.partition(queries @ rows.T, -K, axis=1)[:, -K]
+        worst = lambda rows: numpy.hstack([numpy.partition(some @ rows.T, -K)[:, -K] for some in numpy.array_split(queries, 10)])
         self.worst = {name: worst(base[self.hundredths < below]) for name, below in {None: 100, **SHARES}.items()}
         begun = cpu()
         self.searches = self.build()
@@ -101,13 +103,14 @@ class Qdrant(Library):
         shard.optimize()
 
         def search(ef, where=None):
-            params = q.SearchParams(hnsw_ef=ef, quantization=q.QuantizationSearchParams(rescore=True, oversampling=10) if self.codes else None)
+            # It scores all its candidates again.
+            params = q.SearchParams(hnsw_ef=ef, quantization=q.QuantizationSearchParams(rescore=True, oversampling=ef / K) if self.codes else None)
             ask = lambda query: q.SearchRequest(q.Query.Nearest(query.tolist()), K, filter=where, params=params)
             return lambda query: [hit.id for hit in shard.search(ask(query))]
 
         where = lambda below: q.Filter(must=[q.FieldCondition("hundredth", range=q.RangeFloat(lt=below))])
         filtered = {name: search(128, where(below)) for name, below in SHARES.items()}
-        return {f"ef {ef}": search(ef) for ef in (32, 48, 64, 96, 128, 256)} | filtered
+        return {f"ef {ef}": search(ef) for ef in (32, 48, 64, 96, 128, 192, 256, 512)} | filtered
 
 
 class Faiss(Library):

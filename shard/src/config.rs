@@ -16,9 +16,7 @@ use crate::images::{ImagesConfig, RecordCache};
 use crate::memory::{MIN_MEMORY_MIB, Memory, MemoryShares};
 use crate::runtime::cores;
 use omma_encoder::{Device, EncoderConfig, ModelSource};
-use omma_index::{
-    DEFAULT_CODES_ABOVE_BYTES, DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, DEFAULT_PART_ROWS, Quantization,
-};
+use omma_index::{DEFAULT_CODES_ABOVE_BYTES, DEFAULT_EXACT_BELOW, DEFAULT_SEGMENT_ROWS, Quantization};
 
 /// Flags of a shard node.
 #[derive(Debug, Clone, clap::Args)]
@@ -77,23 +75,18 @@ pub struct ShardArgs {
     /// change rebuilds the graphs.
     #[arg(long)]
     pub quantization: Option<Quantization>,
-    /// Candidates that a search of an HNSW graph keeps (efSearch): more give better recall and take longer. A query's accuracy
-    /// multiplies them. The shard groups of a collection divide them among their graphs. A query for more hits than this keeps
-    /// as many as it asks for.
-    #[arg(long, default_value_t = DEFAULT_EXPANSION_SEARCH as u32, value_name = "CANDIDATES",
-          value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    pub ef_search: u32,
     /// Search a collection exactly, without its graph, while a group has fewer images of it than this.
     #[arg(long, default_value_t = DEFAULT_EXACT_BELOW, value_name = "IMAGES")]
     pub exact_search_below: usize,
-    /// Once it saves this much memory in one group, the index of a vector keeps only one bit for each number, and searches read
+    /// Once it saves this much memory in one group, the index of a vector keeps only two bits for each number, and searches read
     /// the embeddings of their best candidates from disk. While half of the node's memory is taken, a 32nd of this is enough.
     #[arg(long, default_value_t = DEFAULT_CODES_ABOVE_BYTES >> 20, value_name = "MIB")]
     pub codes_above_mib: usize,
-    /// Size of the first parts of an index, each of which has its own graph. Later ones are larger. Smaller parts need less
-    /// memory to be built, and make searches slower.
-    #[arg(long, default_value_t = DEFAULT_PART_ROWS as u32, value_name = "EMBEDDINGS", value_parser = clap::value_parser!(u32).range(1..))]
-    pub index_part_size: u32,
+    /// Size of the first segments of an index, each of which has its own graph. Later ones are up to eight times as large. Smaller
+    /// segments need less memory to be built, and make searches slower.
+    #[arg(long, alias = "index-part-size", default_value_t = DEFAULT_SEGMENT_ROWS as u32, value_name = "EMBEDDINGS",
+          value_parser = clap::value_parser!(u32).range(1..=1 << 23))]
+    pub index_segment_size: u32,
     /// Delay writes, and then refuse them, while more images than this, per collection and group, are waiting to enter the HNSW graph.
     #[arg(long, default_value_t = 75_000, value_name = "IMAGES")]
     pub max_unindexed: usize,
@@ -270,10 +263,10 @@ impl ShardArgs {
             images: ImagesConfig {
                 precision: self.quantization,
                 index_threads: cores() + 1,
-                expansion_search: self.ef_search as usize,
                 exact_below: self.exact_search_below,
                 codes_above_bytes: self.codes_above_mib.saturating_mul(1 << 20),
-                part_rows: self.index_part_size as usize,
+                segment_rows: self.index_segment_size as usize,
+                target_recalls: Default::default(),
                 memory: gauge,
                 disk_space: disk_space.clone(),
                 record_cache: RecordCache::new(cache_bytes),

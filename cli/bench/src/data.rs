@@ -40,8 +40,9 @@ pub(crate) struct DataArgs {
     /// Number of different queries.
     #[arg(long, value_name = "N", default_value_t = 500)]
     pub(crate) queries: usize,
-    /// Generate this share of the vectors, and of the queries, in other clusters. `ingest` then stores only these.
-    #[arg(long, value_name = "PERCENT", default_value_t = 0, conflicts_with_all = ["vectors", "pictures"])]
+    /// Generate this share of the vectors, and of the queries, in other clusters. `ingest` then stores only these rows,
+    /// also of a file.
+    #[arg(long, value_name = "PERCENT", default_value_t = 0, conflicts_with = "pictures")]
     pub(crate) replaced: i64,
     #[command(flatten)]
     recipe: Recipe,

@@ -83,6 +83,10 @@ class CollectionInfo:
     """Who is charged with the collection. Empty if it was created without credentials."""
     text_attributes: tuple[str, ...] = ()
     """Further attributes in which searches look for their words."""
+    target_recall: float = 0.97
+    """The share of the ten nearest images that searches should find."""
+    recalls: dict[str, float] = field(default_factory=dict, compare=False)
+    """The recall that the index of each field has measured, by the field's name; empty where `images` is None."""
     memory_bytes: int | None = field(default=None, compare=False)
     """Approximate memory of its indexes, ids and attributes, for one replica of each shard group; None where `images` is."""
 
@@ -105,6 +109,8 @@ class CollectionInfo:
             quantization=next((name for name, number in QUANTIZATIONS.items() if number == c.quantization), None),
             tenant=c.tenant,
             text_attributes=tuple(c.text_attributes),
+            target_recall=c.target_recall or CollectionInfo.target_recall,
+            recalls=dict(c.recalls),
             memory_bytes=c.memory_bytes if c.HasField("memory_bytes") else None,
         )
 

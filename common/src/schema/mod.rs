@@ -123,6 +123,9 @@ pub fn differences(actual: &Collection, wanted: &Collection) -> Vec<String> {
             digest: _,
             thumbnail_bytes: _,
             memory_bytes: _,
+            // It changes no image.
+            target_recall: _,
+            recalls: _,
         } = collection;
         let field = |field: FieldView| {
             let mut traits = vec![field.source.clone()];

@@ -129,6 +129,7 @@ mod tests {
             picture_url: None,
             text_attributes: vec!["name".into()],
             clear_text_attributes: false,
+            target_recall: Some(0.9),
             ..Default::default()
         });
         seed!(SetAliasRequest { alias: "live".into(), collection: "c".into(), ..Default::default() });

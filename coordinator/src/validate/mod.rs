@@ -76,6 +76,13 @@ pub(crate) fn text_attributes(field: &str, names: &[String]) -> Result<(), ApiEr
     })
 }
 
+/// Checks the recall that a collection asks for.
+pub(crate) fn target_recall(field: &str, recall: Option<f64>) -> Result<(), ApiError> {
+    let (least, most) = omma_common::limits::TARGET_RECALLS.into_inner();
+    let wrong = recall.filter(|recall| !(least..=most).contains(recall));
+    wrong.map_or(Ok(()), |wrong| Err(ApiError::field(field, format!("is {wrong}; {least} to {most} are allowed"))))
+}
+
 /// Checks the name of the attribute that says when images expire, which may be empty.
 pub(crate) fn expiry_attribute(field: &str, name: &str) -> Result<(), ApiError> {
     if omma_common::file_attributes::is_time(name) {

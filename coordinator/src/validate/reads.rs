@@ -63,7 +63,7 @@ pub(crate) fn text_weight(field: &str, weight: Option<f32>) -> Result<f32, ApiEr
 /// How thoroughly to search: a factor from 0.1 to 100.
 pub(crate) fn accuracy(field: &str, accuracy: Option<f32>) -> Result<Option<f32>, ApiError> {
     match accuracy {
-        Some(a) if !(0.1..=100.0).contains(&a) => {
+        Some(a) if !(0.1..=omma_common::limits::EXACT_ACCURACY).contains(&a) => {
             Err(ApiError::field(field, format!("is {a}; 0.1 to 100 are allowed, and 1 is usual")))
         }
         _ => Ok(accuracy),

@@ -119,6 +119,14 @@ impl ShardService for FakeNode {
         Ok(Response::new(node::SearchGroupResponse { hits, applied_index, ..Default::default() }))
     }
 
+    /// As an older node does, so that the coordinator asks for each group.
+    async fn search_groups(
+        &self,
+        _: Request<node::SearchGroupsRequest>,
+    ) -> Result<Response<node::SearchGroupsResponse>, Status> {
+        Err(Status::unimplemented("SearchGroups"))
+    }
+
     async fn encode_text(
         &self,
         _: Request<node::EncodeTextRequest>,
@@ -316,6 +324,7 @@ impl ShardService for FakeNode {
             digest: vec![1; 16].into(),
             thumbnail_bytes: 0,
             memory_bytes: 0,
+            recalls: Default::default(),
         });
         let encoder = pb::EncoderStatus { vector_space: state.metadata.encoder_space.clone(), ..Default::default() };
         Ok(Response::new(node::GetNodeStatusResponse {

@@ -49,6 +49,7 @@ mod picture_puts;
 mod placement;
 mod raft_log;
 mod real_models;
+mod recall;
 mod regions;
 mod relevance;
 mod renewal;

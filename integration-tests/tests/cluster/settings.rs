@@ -56,6 +56,7 @@ async fn images_are_not_found_once_their_time_has_passed() -> Result<()> {
         picture_url: None,
         text_attributes: Vec::new(),
         clear_text_attributes: false,
+        target_recall: None,
         ..Default::default()
     };
     client.collections().update_collection(request).await?;

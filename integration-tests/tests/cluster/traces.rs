@@ -85,15 +85,15 @@ fn search_is_whole(spans: &[Span], groups: usize) -> Result<()> {
     let public = child(spans, root, COORDINATOR, SEARCH)?;
     let call = child(spans, public, COORDINATOR, "omma.internal.v1.ShardService/EncodePicture")?;
     encoder_works(spans, child(spans, call, SHARD, "omma.internal.v1.ShardService/EncodePicture")?)?;
-    let calls = children(spans, public, "omma.internal.v1.ShardService/SearchGroup");
-    ensure!(calls.len() == groups, "{} of {groups} groups were asked", calls.len());
-    for call in calls {
-        let leader =
-            child(spans, within(call, public, COORDINATOR)?, SHARD, "omma.internal.v1.ShardService/SearchGroup")?;
-        for step in ["read barrier", "search"] {
-            child(spans, leader, SHARD, step)?;
+    let mut steps = [0, 0];
+    for method in ["omma.internal.v1.ShardService/SearchGroup", "omma.internal.v1.ShardService/SearchGroups"] {
+        for call in children(spans, public, method) {
+            let leader = child(spans, within(call, public, COORDINATOR)?, SHARD, method)?;
+            steps = [("read barrier", steps[0]), ("search", steps[1])]
+                .map(|(step, n)| n + children(spans, leader, step).len());
         }
     }
+    ensure!(steps[0] >= groups && steps[1] == groups, "{steps:?} of {groups} groups were asked");
     Ok(())
 }
 

@@ -94,7 +94,7 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
         "carry_over" | "missing_counts" | "scores" | "seed_id" | "verified" | "weights" => Some("crate::json::is_default"),
         "attributes" | "image_deleted" if message == "Event" => Some("crate::json::is_default"),
         "duplicates" | "dropped_fields" if message == "PutResult" => Some("crate::json::is_default"),
-        "gated" | "lines" | "matches" | "mistyped_attributes" | "text_attributes" => Some("crate::json::is_default"),
+        "gated" | "lines" | "matches" | "mistyped_attributes" | "recalls" | "text_attributes" => Some("crate::json::is_default"),
         "fields" if kind == "FieldsEntry" => Some("crate::json::is_default"),
         "effect" | "embeddings" | "needs_picture" | "thumbnail" | "unknown_attributes" => Some("crate::json::is_default"),
         _ => None,

@@ -1061,7 +1061,7 @@ impl ::prost::Name for RestoreCollection {
     }
 }
 /// Changes the settings that it has.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateCollection {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
@@ -1079,6 +1079,8 @@ pub struct UpdateCollection {
     /// Absent: unchanged.
     #[prost(message, optional, tag = "7")]
     pub text_attributes: ::core::option::Option<super::super::v1::StringList>,
+    #[prost(double, optional, tag = "8")]
+    pub target_recall: ::core::option::Option<f64>,
 }
 impl ::prost::Name for UpdateCollection {
     const NAME: &'static str = "UpdateCollection";
@@ -7634,6 +7636,71 @@ impl ::prost::Name for SearchGroupResponse {
         "/omma.internal.v1.SearchGroupResponse".into()
     }
 }
+/// A SearchGroupRequest for each of the groups.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SearchGroupsRequest {
+    /// That of any of the groups.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<GroupRequestHeader>,
+    #[prost(message, repeated, tag = "2")]
+    pub queries: ::prost::alloc::vec::Vec<GroupQuery>,
+    #[prost(enumeration = "super::super::v1::Consistency", tag = "3")]
+    pub consistency: i32,
+    #[prost(uint32, repeated, tag = "4")]
+    pub field_ids: ::prost::alloc::vec::Vec<u32>,
+    #[prost(fixed64, tag = "5")]
+    pub client: u64,
+    #[prost(message, repeated, tag = "6")]
+    pub groups: ::prost::alloc::vec::Vec<AskedGroup>,
+}
+impl ::prost::Name for SearchGroupsRequest {
+    const NAME: &'static str = "SearchGroupsRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.SearchGroupsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.SearchGroupsRequest".into()
+    }
+}
+/// What differs between the requests for several groups.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AskedGroup {
+    #[prost(uint32, tag = "1")]
+    pub group_id: u32,
+    #[prost(uint64, tag = "2")]
+    pub slots_index: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub slots: ::prost::alloc::vec::Vec<SlotRange>,
+    #[prost(uint64, tag = "4")]
+    pub min_applied_index: u64,
+}
+impl ::prost::Name for AskedGroup {
+    const NAME: &'static str = "AskedGroup";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.AskedGroup".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.AskedGroup".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SearchGroupsResponse {
+    /// By the ids of their groups. Each may lack hits that are not among the best of all of them, so that they only count together.
+    #[prost(btree_map = "uint32, message", tag = "1")]
+    pub answers: ::prost::alloc::collections::BTreeMap<u32, SearchGroupResponse>,
+}
+impl ::prost::Name for SearchGroupsResponse {
+    const NAME: &'static str = "SearchGroupsResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.SearchGroupsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.SearchGroupsResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ChangeDuplicatesRequest {
     #[prost(message, optional, tag = "1")]
@@ -8181,6 +8248,9 @@ pub struct CollectionCount {
     /// Of its indexes, approximately.
     #[prost(uint64, tag = "7")]
     pub memory_bytes: u64,
+    /// Of the indexes that have measured it, by the ids of their fields.
+    #[prost(btree_map = "uint32, float", tag = "8")]
+    pub recalls: ::prost::alloc::collections::BTreeMap<u32, f32>,
 }
 impl ::prost::Name for CollectionCount {
     const NAME: &'static str = "CollectionCount";
@@ -8647,6 +8717,33 @@ pub mod shard_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("omma.internal.v1.ShardService", "SearchGroup"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The same for several groups of this node, which share the effort. It leaves out those that it cannot answer for at once.
+        pub async fn search_groups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SearchGroupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SearchGroupsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.ShardService/SearchGroups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.ShardService", "SearchGroups"),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Finds copies of pictures in all groups. Any node can answer.
@@ -9283,6 +9380,14 @@ pub mod shard_service_server {
             tonic::Response<super::SearchGroupResponse>,
             tonic::Status,
         >;
+        /// The same for several groups of this node, which share the effort. It leaves out those that it cannot answer for at once.
+        async fn search_groups(
+            &self,
+            request: tonic::Request<super::SearchGroupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SearchGroupsResponse>,
+            tonic::Status,
+        >;
         /// Finds copies of pictures in all groups. Any node can answer.
         async fn match_pictures(
             &self,
@@ -9747,6 +9852,51 @@ pub mod shard_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SearchGroupSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.ShardService/SearchGroups" => {
+                    #[allow(non_camel_case_types)]
+                    struct SearchGroupsSvc<T: ShardService>(pub Arc<T>);
+                    impl<
+                        T: ShardService,
+                    > tonic::server::UnaryService<super::SearchGroupsRequest>
+                    for SearchGroupsSvc<T> {
+                        type Response = super::SearchGroupsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SearchGroupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShardService>::search_groups(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SearchGroupsSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

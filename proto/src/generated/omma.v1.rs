@@ -581,9 +581,8 @@ pub struct Query {
     /// Limits the hits for each value of an attribute, for example to one per product.
     #[prost(message, optional, tag = "9")]
     pub group_by: ::core::option::Option<GroupBy>,
-    /// How thoroughly to look, as a multiple of what is usual: 0.1 to 100. With 2, the index keeps twice as many
-    /// candidates: more of the nearest images are found, in up to twice the time. Absent: 1. Filters that few images
-    /// satisfy find all anyway.
+    /// How thoroughly to look, as a multiple of the effort that reaches Collection.target_recall: 0.1 to 100. With 2, more of the
+    /// nearest images are found, in up to twice the time. 100 compares all images, and so is an exact search. Absent: 1.
     #[prost(float, optional, tag = "10")]
     pub accuracy: ::core::option::Option<f32>,
     /// Leave out hits with a lower relevance: 0 to 1. With 0.5, only images that really match remain, and perhaps none.
@@ -4972,6 +4971,20 @@ pub struct Collection {
     #[serde(deserialize_with = "crate::json::list")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub text_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
+    /// search, and chooses the least effort that reaches this. Absent: 0.97.
+    #[prost(double, optional, tag = "19")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_recall: ::core::option::Option<f64>,
+    /// The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
+    /// present if one collection is read.
+    #[prost(btree_map = "string, double", tag = "20")]
+    #[serde(deserialize_with = "crate::json::map")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub recalls: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        f64,
+    >,
 }
 impl ::prost::Name for Collection {
     const NAME: &'static str = "Collection";
@@ -5028,6 +5041,9 @@ pub struct CreateCollectionRequest {
     #[prost(string, repeated, tag = "11")]
     #[serde(deserialize_with = "crate::json::list")]
     pub text_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See Collection.target_recall.
+    #[prost(double, optional, tag = "12")]
+    pub target_recall: ::core::option::Option<f64>,
 }
 impl ::prost::Name for CreateCollectionRequest {
     const NAME: &'static str = "CreateCollectionRequest";
@@ -5174,7 +5190,7 @@ impl ::prost::Name for DeleteCollectionResponse {
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateCollectionRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
@@ -5203,6 +5219,9 @@ pub struct UpdateCollectionRequest {
     /// Empties Collection.text_attributes first.
     #[prost(bool, tag = "9")]
     pub clear_text_attributes: bool,
+    /// See Collection.target_recall. The indexes follow within seconds for each million images. Absent: unchanged.
+    #[prost(double, optional, tag = "10")]
+    pub target_recall: ::core::option::Option<f64>,
 }
 impl ::prost::Name for UpdateCollectionRequest {
     const NAME: &'static str = "UpdateCollectionRequest";

@@ -6,7 +6,7 @@
 use std::hint::black_box;
 
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use omma_index::{IndexConfig, LiveIndex, Quantization, dot};
+use omma_index::{Hit, IndexConfig, IndexError, LiveIndex, Quantization, SearchOptions, dot};
 
 #[path = "../../benches/vectors/mod.rs"]
 mod vectors;
@@ -19,10 +19,17 @@ const K: usize = 10;
 /// Nothing is in the graph yet.
 fn index(vectors: &[Vec<f32>], quantization: Quantization) -> LiveIndex {
     // One thread, so that times are CPU times.
-    let config = IndexConfig { quantization, threads: 1, ..IndexConfig::new(DIMENSION) };
+    let config = IndexConfig { quantization, threads: 1, exact_below: 400, ..IndexConfig::new(DIMENSION) };
     let index = LiveIndex::new(config).expect("an index");
     vectors.iter().zip(1..).for_each(|(vector, key)| index.insert(key, vector));
     index
+}
+
+fn search(index: &LiveIndex, vectors: &[Vec<f32>], query: &[f32]) -> Vec<Hit> {
+    let exact = |keys: &[u64]| {
+        Ok::<_, IndexError>(keys.iter().map(|key| Some(dot(query, &vectors[*key as usize - 1]))).collect())
+    };
+    index.search(query, &SearchOptions::new(K), exact).expect("hits")
 }
 
 fn graph(c: &mut Criterion) {
@@ -36,13 +43,13 @@ fn graph(c: &mut Criterion) {
             b.iter_batched(|| index(&base[..500], quantization), link, BatchSize::PerIteration);
         });
         let index = index(base, quantization);
-        while index.link(1_000).expect("an insert") > 0 {}
+        while index.link(1_000).expect("an insert") {}
         let mut at = 0;
         group.sample_size(50).throughput(Throughput::Elements(1));
         group.bench_function(BenchmarkId::new("search", GRAPH), |b| {
             b.iter(|| {
                 at = (at + 1) % queries.len();
-                black_box(index.search(&queries[at], K).expect("hits"))
+                black_box(search(&index, base, &queries[at]))
             });
         });
         group.finish();
@@ -52,7 +59,7 @@ fn graph(c: &mut Criterion) {
 fn unindexed(c: &mut Criterion) {
     let all = clustered(2, 2_001, DIMENSION);
     let index = index(&all[1..], Quantization::I16);
-    c.bench_function("unindexed/search 2000", |b| b.iter(|| black_box(index.search(&all[0], K).expect("hits"))));
+    c.bench_function("unindexed/search 2000", |b| b.iter(|| black_box(search(&index, &all[1..], &all[0]))));
     c.bench_function("dot/512", |b| b.iter(|| black_box(dot(black_box(&all[0]), black_box(&all[1])))));
 }
 

@@ -58,6 +58,20 @@ impl Drop for ThrottleGuard {
     }
 }
 
+/// Splits `items` among up to `threads` threads, this one included, and runs `work` on each part.
+pub(super) fn in_parallel<T: Sync, R: Send>(items: &[T], threads: usize, work: impl Fn(&[T]) -> R + Sync) -> Vec<R> {
+    /// Fewer items are not worth another thread.
+    const MIN_ITEMS_PER_THREAD: usize = 4;
+    let part = items.len().div_ceil(threads.max(1)).max(MIN_ITEMS_PER_THREAD);
+    let (mine, others) = items.split_at(part.min(items.len()));
+    std::thread::scope(|scope| {
+        let running: Vec<_> = others.chunks(part).map(|part| scope.spawn(|| work(part))).collect();
+        let joined =
+            running.into_iter().map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        std::iter::once(work(mine)).chain(joined).collect()
+    })
+}
+
 /// Asked once, because the answer takes several files to read.
 pub(super) fn cores() -> usize {
     static CORES: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));

@@ -1,213 +1,183 @@
-//! Searches the rows of one part: through its graph, or by a scan.
+//! Searches all segments of an index together.
+//!
+//! Each [`source`] brings candidates with estimated scores. The search asks its caller for the exact scores of the best ones. The worst
+//! of its hits then draws a *line*: it reads each candidate that may reach the line, and widens each source by how many of its rows do.
+//! So a query whose scores lie close together gets more effort, and a segment that is far from the query gets little.
 
+pub(crate) mod effort;
+mod source;
+
+use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
-use omma_common::topk::rank;
+use self::effort::{Effort, Efforts};
+use self::source::{Candidate, Source, Target};
+use crate::IndexConfig;
+use crate::segment::Segment;
 
-use super::Candidate;
-use super::allow_list::{AllowList, SearchMethod, search_method};
-use super::beam_search::{Accept, BeamSearch, BestRows, Scored};
-use super::part::Part;
-use super::query::Query;
-use super::rows::View;
+/// Most candidates of codes that a search reads besides its hits; its accuracy multiplies this.
+const MAX_READS_OF_CODES: f32 = 2_000.0;
 
-/// A search of the graph passes through removed rows. Each costs about as much as comparing this many rows in order.
-const ROWS_PER_REJECTED: usize = 40;
+/// The keys that a search may return.
+pub trait AllowList: Sync {
+    /// Whether the search may return this key.
+    fn contains(&self, key: u64) -> bool;
 
-/// A search first expects this many rows of each key among the best, if keys have several.
-const LIKELY_ROWS_PER_KEY: usize = 3;
+    /// Number of keys in a range, in which the index has `of_keys`. A large number may be an estimate.
+    fn count(&self, within: RangeInclusive<u64>, of_keys: usize) -> usize;
 
-/// Sizes of a search.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct SearchSize {
-    /// Number of candidates to keep (HNSW's ef).
-    pub(super) ef: usize,
-    /// Number of keys to return.
-    pub(super) wanted: usize,
-    /// Least number of rows to keep, among which these keys should be.
-    pub(super) rows: usize,
+    /// Calls `each` once for each key in a range, ascending, with the record's position in the attribute index. Both indexes mostly have
+    /// the same records in the same order, so that the distance between two positions tells where the next key is.
+    fn for_each(&self, within: RangeInclusive<u64>, each: &mut dyn FnMut(usize, u64));
 }
 
-impl Part {
-    /// Returns the nearest live keys, best first; only those in `allowed`, if it is given.
-    pub(super) fn search(
-        &self,
-        embedding: &[f32],
-        size: SearchSize,
-        allowed: Option<&dyn AllowList>,
-    ) -> Vec<Candidate> {
-        let most = self.rows.view().most_per_key;
-        let with = |per_key: usize| {
-            self.search_once(embedding, SearchSize { rows: size.wanted.saturating_mul(per_key), ..size }, allowed)
-        };
-        let found = with(most.min(LIKELY_ROWS_PER_KEY));
-        if found.len() < size.wanted && most > LIKELY_ROWS_PER_KEY { with(most) } else { found }
-    }
+/// Options of a search.
+#[derive(Clone, Copy)]
+pub struct SearchOptions<'a> {
+    /// Number of hits.
+    pub k: usize,
+    /// Multiplies the effort that the index has chosen; 1 is the default. [`SearchOptions::EXACT`] compares all rows.
+    pub accuracy: f32,
+    /// The share (0 to 1) of all searched vectors that is in this index, at random. The caller keeps the `k` best of all, so that only
+    /// the first hits of a small share matter.
+    pub share: f32,
+    /// Return only these keys.
+    pub allowed: Option<&'a dyn AllowList>,
+    /// Keys that score less may be missing.
+    pub least: f32,
+    /// Most keys that it reads besides its hits because their scores are equal, or too close for the index to tell apart. Among more,
+    /// it chooses by age.
+    pub max_ties: usize,
+}
 
-    fn search_once(&self, embedding: &[f32], size: SearchSize, allowed: Option<&dyn AllowList>) -> Vec<Candidate> {
-        // Read before the view, so that no row is missed between the graph and the scan.
-        let indexed = self.graph.indexed_rows();
-        let view = self.rows.view();
-        let query = Query::new(&view, embedding);
-        let lives = |row: usize| !view.is_removed(row) && allowed.is_none_or(|allowed| allowed.contains(view.key(row)));
-        let accept: Option<Accept<'_>> = (allowed.is_some() || self.rows.removed() > 0).then_some(&lives);
-        let search = Search { part: self, view: &view, query: &query, size, accept };
-        let Some(allowed) = allowed else {
-            let removed = self.rows.removed().min(indexed);
-            let max_rejected = indexed / ROWS_PER_REJECTED;
-            let likely_rejected = size.ef * removed / (indexed - removed).max(1);
-            let by_graph = indexed >= self.config.exact_below && likely_rejected <= max_rejected;
-            let found = by_graph.then(|| search.search_graph(max_rejected)).flatten();
-            let scanned = if found.is_some() { indexed..view.len() } else { 0..view.len() };
-            let mut found = found.unwrap_or_default();
-            found.extend(search.scan(scanned));
-            return search.candidates(found);
-        };
-        let Some(keys) = view.keys() else { return Vec::new() };
-        let count = allowed.count(keys.clone(), self.rows.key_count());
-        if let SearchMethod::Graph { max_rejected } = search_method(self.rows.rows_of_keys(count), indexed, size.ef)
-            && let Some(mut found) = search.search_graph(max_rejected)
-        {
-            found.extend(search.scan(indexed..view.len()));
-            let candidates = search.candidates(found);
-            // With fewer candidates the allowed rows are in parts of the graph that the search did not reach.
-            if candidates.len() >= size.wanted.min(count) {
-                return candidates;
-            }
-        }
-        search.candidates(search.scan_allowed(allowed, keys))
-    }
+impl SearchOptions<'_> {
+    /// The accuracy of a search that misses nothing.
+    pub const EXACT: f32 = omma_common::limits::EXACT_ACCURACY;
 
-    /// Compares all rows.
-    pub(super) fn scan(&self, embedding: &[f32], size: SearchSize) -> Vec<Candidate> {
-        let view = self.rows.view();
-        let query = Query::new(&view, embedding);
-        let lives = |row: usize| !view.is_removed(row);
-        let size = SearchSize { rows: size.wanted.saturating_mul(view.most_per_key), ..size };
-        let search = Search { part: self, view: &view, query: &query, size, accept: Some(&lives) };
-        search.candidates(search.scan(0..view.len()))
+    /// The usual search for `k` hits.
+    pub fn new(k: usize) -> Self {
+        Self { k, accuracy: 1.0, share: 1.0, allowed: None, least: f32::MIN, max_ties: 10_000 }
     }
 }
 
-/// One search. The functions below return rows without an order.
-struct Search<'a> {
-    part: &'a Part,
-    view: &'a View,
-    query: &'a Query<'a>,
-    size: SearchSize,
-    accept: Option<Accept<'a>>,
+/// A key with its exact score.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Hit {
+    /// The record's key.
+    pub key: u64,
+    /// Inner product with the query, −1 to 1; higher is nearer.
+    pub score: f32,
+}
+
+/// What a search has found.
+pub(crate) struct Found {
+    /// The best first: `k`, and all further ones that it knows to be as good as the last one.
+    pub(crate) hits: Vec<Hit>,
+    /// The best estimate.
+    pub(crate) nearest: f32,
+}
+
+/// One search.
+pub(crate) struct Search<'a> {
+    pub(crate) config: &'a IndexConfig,
+    pub(crate) segments: &'a [Arc<Segment>],
+    pub(crate) options: SearchOptions<'a>,
+    pub(crate) efforts: Efforts,
+    /// It searches as if this key had never been inserted.
+    pub(crate) hidden: Option<u64>,
 }
 
 impl Search<'_> {
-    /// Searches the graph; `None` if the search gave up after `max_rejected` rows that it may not return.
-    fn search_graph(&self, max_rejected: usize) -> Option<Vec<usize>> {
-        let Self { view, query, accept, .. } = *self;
-        let (graph, ef) = (&self.part.graph, self.size.ef.max(self.size.rows));
-        let copies = graph.copies.read();
-        if copies.is_empty() {
-            let found = graph.search(&BeamSearch { view, query, ef, accept, max_rejected, only_nodes: false })?;
-            return Some(found.into_rows().collect());
-        }
-        // A row also represents its duplicates, even after its own removal.
-        let all = |row: usize| {
-            let copies = copies.get(&(row as u32)).map(Vec::as_slice).unwrap_or_default();
-            std::iter::once(row).chain(copies.iter().map(|copy| *copy as usize)).filter(|row| *row < view.len())
-        };
-        let accepted = |row: &usize| accept.is_none_or(|accept| accept(*row));
-        let any = |row: usize| all(row).any(|row| accepted(&row));
-        let found =
-            graph.search(&BeamSearch { view, query, ef, accept: Some(&any), max_rejected, only_nodes: false })?;
-        // There may be thousands of duplicates.
-        let some = |row| all(row).filter(accepted).take(self.size.rows);
-        Some(found.into_rows().flat_map(some).collect())
-    }
-
-    /// Compares all rows of a range.
-    fn scan(&self, rows: std::ops::Range<usize>) -> Vec<usize> {
-        let mut best = self.best();
-        self.compare_range(rows, &mut best, |row| self.accept.is_none_or(|accept| accept(row)));
-        best.into_rows().collect()
-    }
-
-    fn compare_range(&self, rows: std::ops::Range<usize>, best: &mut BestRows, accept: impl Fn(usize) -> bool) {
-        for run in self.view.runs(rows) {
-            self.query.rough_each(run, |scored| {
-                if best.wants(scored) && accept(scored.row()) {
-                    best.offer(scored);
-                }
-            });
-        }
-    }
-
-    /// Compares all rows of `allowed`.
-    fn scan_allowed(&self, allowed: &dyn AllowList, keys: RangeInclusive<u64>) -> Vec<usize> {
-        /// Number of rows in memory at a time.
-        const CHUNK: usize = 1024;
-        /// Candidates for each wanted row.
-        const OVERSAMPLING: usize = 4;
-        // A scan misses nothing. The spare candidates only make up for scores that were rounded to high bytes.
-        let capacity = self.size.ef.min(OVERSAMPLING * self.size.rows).max(self.size.rows);
-        let (mut best, mut chunk) = (BestRows::new(capacity), Vec::with_capacity(CHUNK));
-        let mut finder = self.view.finder();
-        allowed.for_each(keys, &mut |number, key| {
-            chunk.extend(finder.find(number, key));
-            if chunk.len() >= CHUNK {
-                self.compare(&chunk, &mut best);
-                chunk.clear();
+    /// `exact`: see [`LiveIndex::search`](crate::LiveIndex::search).
+    pub(crate) fn run<E>(
+        &self,
+        embedding: &[f32],
+        mut exact: impl FnMut(&[u64]) -> Result<Vec<Option<f32>>, E>,
+    ) -> Result<Found, E> {
+        let (rotated, SearchOptions { k, .. }) = (OnceCell::new(), self.options);
+        let targets = Vec::from_iter(self.segments.iter().map(|segment| Target::new(segment, embedding, &rotated)));
+        let mut sources = Vec::from_iter(targets.iter().flat_map(|target| target.sources(self)));
+        let (all_rows, mut state) = (sources.iter().map(Source::rows).sum::<usize>(), State::default());
+        let mut effort = Effort::new(&self.efforts, &self.options, all_rows);
+        sources.iter_mut().for_each(|source| source.widen(self, &effort, None, &mut state.unread));
+        let mut line = effort.line(&[]);
+        loop {
+            let batch = state.next_batch(&self.options, line);
+            if !batch.is_empty() {
+                let scores = exact(&Vec::from_iter(batch.iter().map(Candidate::key)))?;
+                state.add(&batch, scores, k);
+                line = effort.line(&state.hits);
             }
-        });
-        self.compare(&chunk, &mut best);
-        best.into_rows().collect()
+            let nearest = sources.iter().map(Source::nearest).fold(f32::MIN, f32::max);
+            effort.update(nearest, state.hits.len());
+            let known = state.unread.len();
+            let is_spent = state.hits.len() >= k && state.reads >= k.saturating_add(self.spare_reads());
+            if !is_spent {
+                sources.iter_mut().for_each(|source| source.widen(self, &effort, Some(line), &mut state.unread));
+            }
+            if is_spent || (batch.is_empty() && state.unread.len() == known) {
+                return Ok(Found { hits: state.hits.into_iter().map(|(hit, _)| hit).collect(), nearest });
+            }
+        }
     }
 
-    /// Offers `rows`, which ascend, to `best`.
-    fn compare(&self, rows: &[usize], best: &mut BestRows) {
-        /// Distance of the prefetch, in rows.
-        const PREFETCH_DISTANCE: usize = 16;
-        let lives = |row: usize| !self.view.is_removed(row);
-        if let [first, .., last] = *rows
-            && last - first + 1 == rows.len()
+    fn spare_reads(&self) -> usize {
+        let has_codes = self.segments.iter().any(|segment| segment.rows.codec.is_codes());
+        if has_codes { (MAX_READS_OF_CODES * self.options.accuracy) as usize } else { self.options.max_ties }
+    }
+}
+
+/// The candidates and the hits of a search.
+#[derive(Default)]
+struct State<'a> {
+    unread: Vec<Candidate<'a>>,
+    /// The keys that were asked for, and how many of them had a score.
+    asked: HashSet<u64>,
+    reads: usize,
+    /// See [`Found::hits`]; each with the deviation of its estimate.
+    hits: Vec<(Hit, f32)>,
+    /// By how much an exact score has exceeded all that its estimate allowed for. Others of this query may do so, too.
+    surprise: f32,
+}
+
+impl<'a> State<'a> {
+    /// The best unread candidates that may reach the line. Batches grow, but slowly: each one may raise the line.
+    fn next_batch(&mut self, options: &SearchOptions, line: effort::Line) -> Vec<Candidate<'a>> {
+        let reach = |candidate: &Candidate| candidate.estimate.reach(line.deviations);
+        let mut likely = Vec::from_iter(self.unread.extract_if(.., |one| reach(one) + self.surprise >= line.score));
+        likely.sort_unstable_by(|a, b| reach(a).total_cmp(&reach(b)).then_with(|| b.key().cmp(&a.key())));
+        let (size, mut batch) =
+            (options.k.saturating_sub(self.hits.len()).max(self.asked.len() / 2).max(1), Vec::new());
+        while batch.len() < size
+            && let Some(best) = likely.pop()
         {
-            return self.compare_range(first..last + 1, best, lives);
+            // There may be thousands of them, so that they come one by one.
+            likely.extend(best.next_copy());
+            let key = best.key();
+            if !best.is_removed()
+                && options.allowed.is_none_or(|allowed| allowed.contains(key))
+                && self.asked.insert(key)
+            {
+                batch.push(best);
+            }
         }
-        let read = |(i, &row): (usize, &usize)| {
-            if let Some(&later) = rows.get(i + PREFETCH_DISTANCE) {
-                self.view.prefetch(later);
-            }
-            (row, self.view.row(row))
-        };
-        self.query.rough_each(rows.iter().enumerate().map(read), |scored| {
-            if best.wants(scored) && lives(scored.row()) {
-                best.offer(scored);
-            }
-        });
+        self.unread.append(&mut likely);
+        batch
     }
 
-    fn best(&self) -> BestRows {
-        BestRows::new(self.size.ef.max(self.size.rows))
-    }
-
-    /// Ranks `rows` by their full stored precision, and keeps the best one of each key.
-    fn candidates(&self, mut rows: Vec<usize>) -> Vec<Candidate> {
-        let Self { view, query, .. } = *self;
-        rows.sort_unstable();
-        rows.dedup();
-        rows.iter().filter(|_| view.layout.low).for_each(|row| {
-            view.row(*row).low.into_iter().for_each(super::int8::prefetch);
-        });
-        let mut scored: Vec<Scored> = rows.iter().map(|row| Scored::new(*row, query.score(&view.row(*row)))).collect();
-        scored.sort_unstable_by(|a, b| b.cmp(a));
-        // Some may have been removed during the search.
-        let mut keys = HashSet::new();
-        let living = scored.into_iter().filter(|scored| !view.is_removed(scored.row()));
-        let living = living.filter(|scored| view.most_per_key == 1 || keys.insert(view.key(scored.row())));
-        let candidate = |scored: Scored| {
-            let error = query.error(&view.row(scored.row()));
-            Candidate { key: view.key(scored.row()), score: scored.score(), error }
-        };
-        let mut found: Vec<Candidate> = living.take(self.size.wanted).map(candidate).collect();
-        found.sort_by(|a, b| rank(a.score, &a.key, b.score, &b.key));
-        found
+    fn add(&mut self, batch: &[Candidate], scores: Vec<Option<f32>>, k: usize) {
+        for (candidate, score) in batch.iter().zip(scores).filter_map(|(candidate, score)| Some((candidate, score?))) {
+            self.hits.push((Hit { key: candidate.key(), score }, candidate.estimate.deviation));
+            self.reads += 1;
+            // The score of a key with several rows may be that of another one.
+            if candidate.is_whole_key() {
+                self.surprise = self.surprise.max(score - candidate.estimate.reach(effort::CERTAIN));
+            }
+        }
+        self.hits.sort_by(|(a, _), (b, _)| omma_common::topk::rank(a.score, &a.key, b.score, &b.key));
+        let worst = self.hits.get(k - 1).map_or(f32::MIN, |(worst, _)| worst.score);
+        self.hits.retain(|(hit, _)| hit.score >= worst);
     }
 }

@@ -17,6 +17,7 @@ mod put_result;
 mod read;
 mod recall;
 mod search;
+mod search_groups;
 mod shard_api;
 mod update;
 mod write;
@@ -45,7 +46,8 @@ use omma_proto::internal::v1::{
     PollEventsResponse, PrepareModelRequest, PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse,
     PutImagesRequest, PutImagesResponse, ReadGroupBackupRequest, ReadGroupBackupResponse, ReadModelFileRequest,
     ReadModelFileResponse, ReadProjectionRequest, ReadProjectionResponse, RecallPutRequest, RecallPutResponse,
-    SearchGroupRequest, SearchGroupResponse, StoreModelFileRequest, StoreModelFileResponse,
+    SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest, SearchGroupsResponse, StoreModelFileRequest,
+    StoreModelFileResponse,
 };
 use tokio::net::TcpListener;
 use tonic::Request;
@@ -149,6 +151,7 @@ shard_service! {
     delete_images(DeleteImagesRequest) -> DeleteImagesResponse = delete;
     get_images(GetImagesRequest) -> GetImagesResponse = get;
     search_group(SearchGroupRequest) -> SearchGroupResponse = search;
+    search_groups(SearchGroupsRequest) -> SearchGroupsResponse = search_together;
     match_pictures(MatchPicturesRequest) -> MatchPicturesResponse = match_pictures;
     change_duplicates(ChangeDuplicatesRequest) -> ChangeDuplicatesResponse = change_duplicates;
     get_stand_ins(GetStandInsRequest) -> GetStandInsResponse = stand_ins;

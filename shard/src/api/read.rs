@@ -29,7 +29,14 @@ pub(super) struct GroupRead {
     pub(super) deadline: Deadline,
     pub(super) applied_index: u64,
     /// Held until the work ends, even if the caller has given up before.
-    _permit: Permits,
+    _permit: Arc<Permits>,
+}
+
+/// A replica that is fresh enough for a read.
+pub(super) struct Fresh {
+    pub(super) state: ImageState,
+    pub(super) header: GroupRequestHeader,
+    applied_index: u64,
 }
 
 impl ShardApi {
@@ -42,6 +49,17 @@ impl ShardApi {
         client: u64,
         deadline: Deadline,
     ) -> ApiResult<GroupRead> {
+        let fresh = self.fresh(header, barrier, deadline).await?;
+        Ok(self.read(fresh, Arc::new(self.node.admit_read(client, deadline).await?), deadline))
+    }
+
+    /// The first half of [`ShardApi::begin_read`].
+    pub(super) async fn fresh(
+        &self,
+        header: Option<GroupRequestHeader>,
+        barrier: Option<Barrier>,
+        deadline: Deadline,
+    ) -> ApiResult<Fresh> {
         let (LocalReplica { replica, state, .. }, header) = self.local_replica(header)?;
         let mut applied_index = 0;
         if let Some(mut barrier) = barrier {
@@ -54,8 +72,13 @@ impl ShardApi {
                 return Err(StateError::SlotsMoved.into());
             }
         }
-        let permit = self.node.admit_read(client, deadline).await?;
-        Ok(GroupRead { node: self.node.clone(), state, header, deadline, applied_index, _permit: permit })
+        Ok(Fresh { state, header, applied_index })
+    }
+
+    /// The second half. Reads that run one after the other may share a `permit`.
+    pub(super) fn read(&self, fresh: Fresh, permit: Arc<Permits>, deadline: Deadline) -> GroupRead {
+        let Fresh { state, header, applied_index } = fresh;
+        GroupRead { node: self.node.clone(), state, header, deadline, applied_index, _permit: permit }
     }
 }
 

@@ -8,9 +8,12 @@ use omma_common::duplicates::state::HIDDEN;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
 use omma_common::schema::Schema;
+use omma_common::slot::{SLOTS, SlotSet};
 use omma_common::{telemetry, vector};
 use omma_proto::internal::v1::retriever::Kind;
-use omma_proto::internal::v1::{GroupHit, GroupQuery, Retriever, SearchGroupRequest, SearchGroupResponse};
+use omma_proto::internal::v1::{
+    GroupHit, GroupHits, GroupQuery, Retriever, SearchGroupRequest, SearchGroupResponse, SlotRange,
+};
 use omma_proto::v1::Field;
 
 use super::read::{GroupRead, ResponseBudget, barrier};
@@ -32,35 +35,45 @@ impl ShardApi {
     ) -> BudgetedResult<SearchGroupResponse> {
         let barrier = barrier(request.consistency, request.min_applied_index);
         let read = self.begin_read(request.header.take(), Some(barrier), request.client, deadline).await?;
-        blocking(move || read.search(request)).await
+        blocking(move || {
+            let mut budget = ResponseBudget::new(&read.node, request.client);
+            read.check_all(&mut request.queries)?;
+            let answer = read.search(&request, &request.slots, &[], |hits| budget.take(hits))?;
+            Ok(budget.attach_to(answer))
+        })
+        .await
     }
 }
 
 impl GroupRead {
-    fn search(&self, request: SearchGroupRequest) -> BudgetedResult<SearchGroupResponse> {
+    /// Answers the checked queries of `request` for some `slots`. Each may have one of the `floors`: see [`Reading::floor`].
+    pub(super) fn search(
+        &self,
+        request: &SearchGroupRequest,
+        slots: &[SlotRange],
+        floors: &[Option<f32>],
+        mut reserve: impl FnMut(&GroupHits) -> ApiResult<()>,
+    ) -> ApiResult<SearchGroupResponse> {
         let _span = telemetry::child(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
-        let (slots, expiry) =
-            (Some(slot_set(&request.slots)).filter(|slots| !slots.is_empty()), Expiry::of(&self.header));
-        let reading = Reading {
-            uid: self.header.collection_uid,
-            slots: slots.as_ref(),
-            expiry: expiry.as_ref(),
-            fields: &request.field_ids,
-        };
-        let (mut hits, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));
-        for mut query in request.queries {
+        let (slots, expiry) = (Some(slot_set(slots)).filter(|slots| !slots.is_empty()), Expiry::of(&self.header));
+        let (uid, fields, mut hits) = (self.header.collection_uid, &request.field_ids, Vec::new());
+        for (at, query) in request.queries.iter().enumerate() {
             self.check_deadline()?;
-            query.retrievers.iter_mut().try_for_each(|retriever| self.check(retriever))?;
-            let begun = Instant::now();
-            let found = search::answer(&self.state, reading, &query).map_err(|e| self.error(e))?;
+            let (begun, floor) = (Instant::now(), floors.get(at).copied().flatten());
+            let reading = Reading { uid, slots: slots.as_ref(), expiry: expiry.as_ref(), fields, floor };
+            let found = search::answer(&self.state, reading, query).map_err(|e| self.error(e))?;
             SEARCH_SECONDS.observe_duration(begun.elapsed());
-            self.offer_for_recall(&query, &found.hits, expiry.as_ref());
-            budget.take(&found)?;
+            self.offer_for_recall(query, &found.hits, reading);
+            reserve(&found)?;
             hits.push(found);
         }
-        let (stand_ins_digest, has_hidden) = stand_ins::summary(&self.state, &self.header, reading.slots)?;
+        let (stand_ins_digest, has_hidden) = stand_ins::summary(&self.state, &self.header, slots.as_ref())?;
         let (applied_index, missing_counts) = (self.applied_index, self.missing_counts());
-        Ok(budget.attach_to(SearchGroupResponse { hits, applied_index, missing_counts, stand_ins_digest, has_hidden }))
+        Ok(SearchGroupResponse { hits, applied_index, missing_counts, stand_ins_digest, has_hidden })
+    }
+
+    pub(super) fn check_all(&self, queries: &mut [GroupQuery]) -> ApiResult<()> {
+        queries.iter_mut().flat_map(|query| &mut query.retrievers).try_for_each(|retriever| self.check(retriever))
     }
 
     /// Checks the embedding of a retriever, and scales it to unit length.
@@ -82,16 +95,16 @@ impl GroupRead {
     }
 
     /// Lets the recall of a query be measured, if that is a plain search of all images.
-    fn offer_for_recall(&self, query: &GroupQuery, hits: &[GroupHit], expiry: Option<&Expiry>) {
+    fn offer_for_recall(&self, query: &GroupQuery, hits: &[GroupHit], reading: Reading) {
         let [Retriever { kind: Some(Kind::Knn(knn)), .. }, others @ ..] = &query.retrievers[..] else { return };
         let is_words = |other: &Retriever| matches!(other.kind, Some(Kind::Words(_)));
-        if !others.iter().all(is_words) || hits.iter().any(|hit| !hit.matches.is_empty()) {
+        if reading.floor.is_some() || !others.iter().all(is_words) || hits.iter().any(|hit| !hit.matches.is_empty()) {
             return;
         }
         let uid = self.header.collection_uid;
         self.node.recall.offer(&self.state, || {
             let has_excluded = self.state.has_attribute(uid, HIDDEN)
-                || expiry.is_some_and(|expiry| self.state.has_expired(uid, expiry));
+                || reading.expiry.is_some_and(|expiry| self.state.has_expired(uid, expiry));
             let is_plain = query.filter.is_none()
                 && query.collapse.is_none()
                 && query.excluded_ids.is_empty()
@@ -100,7 +113,10 @@ impl GroupRead {
             // While slots move, the exact search would include images of other groups.
             let embedding =
                 vector::from_bytes(&knn.embedding).ok().filter(|_| is_plain && self.state.slot_move().0.is_none())?;
-            let (k, hits, applied) = (query.limit as usize, hits.to_vec(), self.applied_index);
+            // The index only takes pains over the hits that are likely to be among those of all groups.
+            let k =
+                (query.limit as usize * reading.slots.map_or(SLOTS as usize, SlotSet::len)).div_ceil(SLOTS as usize);
+            let (hits, applied) = (hits.iter().take(k).cloned().collect(), self.applied_index);
             Some(AnsweredQuery { uid, field: knn.field_id, query: embedding, k, hits, applied })
         });
     }

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use image::{ImageFormat, RgbImage};
 use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
+use omma_index::LiveIndex;
 use omma_index::attributes::AttributeIndex;
-use omma_index::{IndexConfig, LiveIndex, Quantization};
 use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::raft_entry::Payload;
@@ -118,24 +118,12 @@ fn pictures() -> Vec<Vec<u8>> {
 }
 
 fn a_graph(precision: u8) -> Vec<u8> {
-    let precision = [Quantization::I16, Quantization::I8][usize::from(precision % 2)];
-    let small = IndexConfig {
-        quantization: precision,
-        connectivity: 4,
-        expansion_add: 16,
-        expansion_search: 16,
-        exact_below: 0,
-        codes_above_bytes: usize::MAX,
-        part_rows: 8,
-        threads: 4,
-        dimension: 4,
-    };
-    let index = LiveIndex::new(small).unwrap();
-    for i in 1..=12u16 {
+    let index = LiveIndex::new(omma_index::fuzzing::config(precision)).unwrap();
+    for i in 1..=60u16 {
         let angle = f32::from(i);
         index.insert(u64::from(i) << 12, [angle.sin() * 0.6, angle.cos() * 0.6, 0.8, 0.0]);
     }
-    while index.link(100).unwrap() > 0 {}
+    while index.link(100).unwrap() {}
     let mut bytes = Vec::new();
     index.export(&mut bytes).unwrap();
     bytes

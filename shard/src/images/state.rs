@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use omma_common::ids::GroupId;
+use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::built_in::THUMBNAIL;
 use omma_proto::internal::v1::{DigestMark, StoredCollection, StoredSlotMove};
 
@@ -156,6 +156,12 @@ impl ImageState {
         self.data().collections.live(uid).map_or(0, |collection| collection.memory_bytes())
     }
 
+    /// The recall of each field of a collection whose index has measured that.
+    pub(crate) fn recalls(&self, uid: u64) -> Vec<(FieldId, f32)> {
+        let vectors = self.data().collections.live(uid).map(|own| own.vectors.read().clone()).unwrap_or_default();
+        vectors.iter().filter_map(|(field, vector)| Some((*field, vector.index.recall()?))).collect()
+    }
+
     /// Approximate size of the images and events of one collection in the store, in bytes.
     pub fn collection_disk_bytes(&self, uid: u64) -> u64 {
         /// An image's id, its record and its keys.
@@ -163,10 +169,10 @@ impl ImageState {
         self.collection(uid).map_or(0, |own| data_bytes(&own) + own.event_bytes + own.image_count * PER_IMAGE)
     }
 
-    /// Most images of a collection that one of its graphs does not have yet: see [`omma_index::LiveIndex::backlog`].
+    /// Most images of a collection that one of its graphs waits for.
     pub fn backlog(&self, uid: u64) -> usize {
         let vectors = self.data().collections.live(uid).map(|c| c.all_vectors()).unwrap_or_default();
-        vectors.iter().map(|vector| vector.index.backlog()).max().unwrap_or(0)
+        vectors.iter().map(|vector| vector.index.unindexed()).max().unwrap_or(0)
     }
 
     /// Whether changes of a collection wait in memory for a slow read of it, or for the drop of a field.

@@ -11,6 +11,7 @@ use omma_proto::internal::v1::{
 use omma_proto::v1::{Collection, JobState};
 
 use super::effect::{Applied, done, live_collection, position};
+use super::feature_level;
 use super::{aliases, fields, jobs, subscriptions};
 
 /// Creates a collection whose fields have their states. The first job of one that is backfilling is the caller's to start.
@@ -24,12 +25,21 @@ pub(super) fn create(metadata: &mut Metadata, new: Option<Collection>) -> Applie
     };
     aliases::check_free(metadata, &new.name)?;
     let has_texts = !new.text_attributes.is_empty() || Schema::from(&new).added().any(|field| field.is_text());
-    super::feature_level::check_texts(metadata, has_texts)?;
+    feature_level::require(metadata, feature_level::TEXTS, has_texts)?;
+    feature_level::require(metadata, feature_level::TARGET_RECALL, new.target_recall.is_some())?;
     // The coordinator adds counts and digest when it answers.
-    let (uid, (image_count, thumbnail_bytes, memory_bytes, digest)) =
+    let (uid, (image_count, thumbnail_bytes, memory_bytes, digest, recalls)) =
         (metadata.next_collection_uid, Default::default());
-    let empty =
-        Collection { uid, fields: Vec::new(), image_count, thumbnail_bytes, memory_bytes, digest, ..new.clone() };
+    let empty = Collection {
+        uid,
+        fields: Vec::new(),
+        image_count,
+        thumbnail_bytes,
+        memory_bytes,
+        digest,
+        recalls,
+        ..new.clone()
+    };
     let mut entry = CollectionEntry { collection: Some(empty), ..Default::default() };
     new.fields.into_iter().try_for_each(|field| fields::insert(&mut entry, &metadata.models, field).map(drop))?;
     fields::choose_default(&mut entry, &new.default_field)?;
@@ -66,7 +76,8 @@ pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> Ap
 }
 
 pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Applied {
-    super::feature_level::check_texts(metadata, update.text_attributes.is_some())?;
+    feature_level::require(metadata, feature_level::TEXTS, update.text_attributes.is_some())?;
+    feature_level::require(metadata, feature_level::TARGET_RECALL, update.target_recall.is_some())?;
     let entry = live_entry(metadata, &update.name)?;
     let before = entry.clone();
     if let Some(name) = update.default_field {
@@ -85,6 +96,7 @@ pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Appli
     if let Some(names) = update.text_attributes {
         collection.text_attributes = names.values;
     }
+    collection.target_recall = update.target_recall.or(collection.target_recall);
     collection.keep_gps |= update.keep_gps;
     done(collection.clone(), *entry != before)
 }

@@ -13,9 +13,11 @@ use crate::group::state_machine::StateError;
 /// in one cluster with this one.
 pub(crate) const OLDEST: u32 = 9;
 /// The highest level that this version knows. Below it, coordinators propose nothing that older nodes would refuse.
-pub(crate) const NEWEST: u32 = TEXTS;
+pub(crate) const NEWEST: u32 = TARGET_RECALL;
+/// From this level on, collections may have a target for their recall.
+pub(super) const TARGET_RECALL: u32 = 13;
 /// From this level on, collections may have text attributes, and fields of text.
-const TEXTS: u32 = 12;
+pub(super) const TEXTS: u32 = 12;
 /// From this level on, a delete may be applied in several commands.
 pub(crate) const PARTIAL_DELETES: u32 = 11;
 /// From this level on, updates of file attributes weigh the sources of times, and remove flags.
@@ -28,9 +30,9 @@ pub(super) fn raise(metadata: &mut Metadata, to: u32) -> bool {
     raised
 }
 
-/// Refuses a command that `has_texts` while some node may not know these.
-pub(super) fn check_texts(metadata: &Metadata, has_texts: bool) -> Result<(), MetadataRefusal> {
-    let is_early = has_texts && (OLDEST..TEXTS).contains(&metadata.feature_level);
+/// Refuses a command that `uses` what came with a `level`, while some node may not know that.
+pub(super) fn require(metadata: &Metadata, level: u32, uses: bool) -> Result<(), MetadataRefusal> {
+    let is_early = uses && (OLDEST..level).contains(&metadata.feature_level);
     if is_early { Err(MetadataRefusal::Invalid) } else { Ok(()) }
 }
 

@@ -77,7 +77,11 @@ pub(super) fn check_projections(collection: &Collection) -> Result<(), MetadataR
 /// Adds a field, and starts the job that backfills it unless callers supply it.
 pub(super) fn add(metadata: &mut Metadata, add: AddField) -> Applied {
     let mut new = add.field.ok_or(MetadataRefusal::Invalid)?;
-    super::feature_level::check_texts(metadata, new.kind() == omma_proto::v1::FieldKind::Text)?;
+    super::feature_level::require(
+        metadata,
+        super::feature_level::TEXTS,
+        new.kind() == omma_proto::v1::FieldKind::Text,
+    )?;
     // A copy, because the field may be refused.
     let mut entry = live_entry(metadata, &add.collection)?.clone();
     let is_computed =

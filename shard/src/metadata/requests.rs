@@ -141,6 +141,7 @@ mod tests {
                 quantization: 3,
                 without_thumbnails: true,
                 keep_gps: true,
+                target_recall: Some(0.9),
                 text_attributes: vec![longest("t", i, MAX_TEXT_ATTRIBUTES.1); MAX_TEXT_ATTRIBUTES.0],
                 picture_url: longest("u", i, MAX_PICTURE_URL_BYTES),
                 expiry_attribute: longest("e", i, MAX_ATTRIBUTE_NAME_BYTES),

@@ -21,5 +21,15 @@ pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, shards: &[LocalRepli
         gauge("omma_collection_event_bytes", help, sum(|one| one.event_bytes));
         let memory = shards.iter().map(|shard| shard.state.collection_memory_bytes(collection.uid)).sum();
         gauge("omma_collection_memory_bytes", "Memory of the indexes in all replicas on this node.", memory);
+        let recalls = Vec::from_iter(shards.iter().flat_map(|shard| shard.state.recalls(collection.uid)));
+        for field in &collection.fields {
+            let own =
+                Vec::from_iter(recalls.iter().filter(|(id, _)| *id == field.id).map(|(_, recall)| f64::from(*recall)));
+            if !own.is_empty() {
+                let labels = [("collection", &*collection.name), ("field", &field.name)];
+                let help = "Mean recall@10 that the indexes on this node have measured.";
+                out.gauge("omma_collection_recall", help, &labels, own.iter().sum::<f64>() / own.len() as f64);
+            }
+        }
     }
 }

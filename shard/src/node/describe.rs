@@ -105,6 +105,7 @@ impl Node {
                 digest: stored.digest.clone(),
                 thumbnail_bytes: stored.totals.get(&THUMBNAIL).map_or(0, |totals| totals.bytes),
                 memory_bytes: shard.state.collection_memory_bytes(uid),
+                recalls: shard.state.recalls(uid).into_iter().collect(),
             }));
         }
         status

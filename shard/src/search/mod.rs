@@ -29,6 +29,8 @@ pub struct Reading<'a> {
     pub expiry: Option<&'a Expiry>,
     /// The fields whose values the hits bring.
     pub fields: &'a [FieldId],
+    /// Other groups have enough hits with this score, so that worse ones may be left out. Not for a query that collapses its hits.
+    pub floor: Option<f32>,
 }
 
 /// The hits of a query; none if nothing was ever put into the collection. Its embeddings must have unit length.
@@ -44,7 +46,7 @@ pub fn answer(state: &ImageState, reading: Reading, query: &GroupQuery) -> Resul
     let search = Search::new(&snapshot, query, &selected);
     let mut best = match &query.collapse {
         Some(collapse) => search.collapsed(collapse)?,
-        None => search.unshown(search.best(&selected.scope, search.limit)?, query.limit),
+        None => search.unshown(search.best_above(&selected.scope, search.limit, reading.floor)?, query.limit),
     };
     let own = search.own_hits(&mut best)?;
     let mut bytes = 0;

@@ -13,7 +13,7 @@ use omma_common::plan::shown::ShownIds;
 use omma_common::topk::rank;
 use omma_common::vector;
 use omma_proto::internal::v1::retriever::Kind;
-use omma_proto::internal::v1::{Fusion, GroupQuery, Signal};
+use omma_proto::internal::v1::{Bonus, Fusion, GroupQuery, Signal};
 
 use super::select::Selected;
 use crate::group::state_machine::StateError;
@@ -74,10 +74,37 @@ impl<'a> Search<'a> {
 
     /// The `limit` best images of `scope` by the fusion, the best first.
     pub(super) fn best(&self, scope: &Scope, limit: usize) -> Result<Vec<Candidate>, StateError> {
-        let Some((bonus, at)) = self.fusion.bonus.map(|bonus| (bonus, bonus.retriever as usize)) else {
-            return self.near(scope, limit, None).map(|all| all.into_iter().take(limit).collect());
+        self.best_above(scope, limit, None)
+    }
+
+    /// The same without those that score less than the `floor`.
+    pub(super) fn best_above(
+        &self,
+        scope: &Scope,
+        limit: usize,
+        floor: Option<f32>,
+    ) -> Result<Vec<Candidate>, StateError> {
+        let mut best = match self.fusion.bonus {
+            Some(bonus) => self.with_bonus(bonus, scope, limit, floor)?,
+            // A boost only lowers scores.
+            None => self.near(scope, limit, floor.map(|floor| floor - ROUNDING))?,
         };
-        let worst = |best: &[Candidate]| best.get(limit.max(1) - 1).map(|worst| worst.fused.value);
+        best.truncate(limit);
+        best.retain(|one| floor.is_none_or(|floor| one.fused.value >= floor));
+        Ok(best)
+    }
+
+    fn with_bonus(
+        &self,
+        bonus: Bonus,
+        scope: &Scope,
+        limit: usize,
+        floor: Option<f32>,
+    ) -> Result<Vec<Candidate>, StateError> {
+        let at = bonus.retriever as usize;
+        let worst = |best: &[Candidate]| {
+            best.get(limit.max(1) - 1).map(|worst| worst.fused.value).into_iter().chain(floor).reduce(f32::max)
+        };
         let mut tiers = self.selected.tiers(scope, at).peekable();
         let mut best =
             tiers.next().map_or(Ok(Vec::new()), |(matched, tier)| self.of_tier(at, matched, &tier, limit))?;
@@ -96,7 +123,6 @@ impl<'a> Search<'a> {
             }
             merge(&mut best, self.of_tier(at, matched, &tier, limit)?);
         }
-        best.truncate(limit);
         Ok(best)
     }
 

@@ -2,6 +2,7 @@
 
 mod estimate;
 mod fields;
+mod recall;
 mod regions;
 pub(super) mod show;
 
@@ -37,6 +38,10 @@ pub(crate) enum CollectionCommand {
         #[command(flatten)]
         changes: Changes,
     },
+    /// Measure how many of the nearest images its searches find
+    ///
+    /// The command searches twice with each query: as usual, and exactly. An exact search takes about 20 ms for each million images.
+    Recall(recall::RecallArgs),
     /// Add a model to a collection, which answers all the while
     ///
     /// The command fetches the model if it must, and hands it to the cluster. A job computes its embeddings from the
@@ -94,6 +99,9 @@ pub(crate) struct CreateArgs {
     /// Searches also look for their words in these attributes, besides the id, title, caption and keywords.
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     text_attributes: Vec<String>,
+    /// The share of the ten nearest images that searches should find: 0.5 to 0.999. If left out: 0.97.
+    #[arg(long, value_name = "SHARE")]
+    target_recall: Option<f64>,
     /// The tenant that is charged with the collection; only an admin of all collections may choose it. If left out: that of
     /// your key.
     #[arg(long, value_name = "NAME")]
@@ -122,6 +130,9 @@ pub(crate) struct Changes {
     /// The further attributes in which searches look for their words; "" for none. That holds for all images at once.
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     text_attributes: Option<Vec<String>>,
+    /// The share of the ten nearest images that searches should find: 0.5 to 0.999. More takes longer.
+    #[arg(long, value_name = "SHARE")]
+    target_recall: Option<f64>,
     /// Hand the collection to another tenant; only for an admin of all collections.
     #[arg(long, value_name = "NAME")]
     tenant: Option<String>,
@@ -173,6 +184,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 default_field: changes.default_model,
                 tenant: changes.tenant,
                 text_attributes: changes.text_attributes.as_deref().map(names),
+                target_recall: changes.target_recall,
             };
             let changed = omma.update_collection(&name, changes).await?;
             match regions {
@@ -180,6 +192,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 None => context.output.result(|| json!(changed), || describe(&changed, 0)),
             }
         }
+        CollectionCommand::Recall(args) => recall::run(context, &omma, args).await,
         CollectionCommand::AddModel(args) => fields::add_model(context, &omma, args).await,
         CollectionCommand::AddField(args) => fields::add_field(context, &omma, args).await,
         CollectionCommand::DropModel(args) => fields::drop(context, &omma, args).await,
@@ -217,6 +230,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         expiry_attribute: args.expiry_attribute.unwrap_or_default(),
         tenant: args.tenant.unwrap_or_default(),
         text_attributes: names(&args.text_attributes),
+        target_recall: args.target_recall,
     };
     let made = omma.create_collection_with(&args.name, options).await?;
     context.output.result(|| json!(made), || describe(&made, 0))

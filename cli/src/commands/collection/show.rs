@@ -3,6 +3,7 @@
 use indicatif::DecimalBytes;
 use omma_client::Omma;
 use omma_client::proto::Collection;
+use omma_common::limits::DEFAULT_TARGET_RECALL;
 use omma_common::schema::{FieldView, Schema};
 
 use crate::exit::CliError;
@@ -21,14 +22,29 @@ pub(super) fn describe(collection: &Collection, expired: u64) -> String {
         names => format!("\nSearches also look for their words in: {names}."),
     };
     format!(
-        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{searched}",
+        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{searched}{}",
         collection.name,
         created.unwrap_or_default(),
         images.unwrap_or_default(),
         rows(std::slice::from_ref(collection), false),
         expiry(collection, expired),
-        if collection.keep_gps { "\nIt keeps where pictures were taken." } else { "" }
+        if collection.keep_gps { "\nIt keeps where pictures were taken." } else { "" },
+        recall(collection)
     )
+}
+
+/// Says what the indexes have measured, unless they miss nothing and no recall was asked for.
+fn recall(collection: &Collection) -> String {
+    let of = |(name, recall)| {
+        if collection.recalls.len() > 1 { format!("{recall:.3} for {name}") } else { format!("{recall:.3}") }
+    };
+    let measured = Vec::from_iter(collection.recalls.iter().map(of)).join(", ");
+    let target = collection.target_recall.unwrap_or(DEFAULT_TARGET_RECALL);
+    match collection.target_recall {
+        None if collection.recalls.values().all(|recall| *recall == 1.0) => String::new(),
+        _ if measured.is_empty() => format!("\nThe target for its recall is {target}."),
+        _ => format!("\nThe measured recall is {measured}; the target is {target}."),
+    }
 }
 
 /// A row for each field of each collection.

@@ -107,6 +107,8 @@ pub(crate) fn with_content(
 ) -> Result<Collection, ApiError> {
     let (mut image_count, mut thumbnail_bytes, mut memory_bytes, mut digest) = (0, 0, 0, Some(0u128));
     let mut fields = collection.fields.clone();
+    // For each field, the sum of its images' recalls; `None` if a group has not measured its own.
+    let mut recalls = vec![Some(0.0); fields.len()];
     // A group without slots only has copies, if any images.
     for (&group, _) in map.groups.iter().filter(|(_, group)| !group.slots.is_empty()) {
         // The node that says it leads, then the one in the latest hint, then the most advanced replica.
@@ -125,8 +127,11 @@ pub(crate) fn with_content(
         image_count += count.image_count;
         thumbnail_bytes += count.thumbnail_bytes;
         memory_bytes += count.memory_bytes;
-        for field in &mut fields {
-            *field.image_count.get_or_insert(0) += count.field_counts.get(&field.id).unwrap_or(&0);
+        for (field, sum) in fields.iter_mut().zip(&mut recalls) {
+            let images = *count.field_counts.get(&field.id).unwrap_or(&0);
+            *field.image_count.get_or_insert(0) += images;
+            let recall = count.recalls.get(&field.id).copied().or((images == 0).then_some(0.0));
+            *sum = sum.zip(recall).map(|(sum, recall)| sum + f64::from(recall) * images as f64);
         }
         let of_group = match count.image_count {
             0 => Some(0),
@@ -135,7 +140,12 @@ pub(crate) fn with_content(
         digest = digest.zip(of_group.filter(|_| leads)).map(|(sum, digest)| sum.wrapping_add(digest));
     }
     let digest = digest.map(|sum| sum.to_le_bytes().to_vec()).unwrap_or_default();
+    let mean = |(field, sum): (&omma_proto::v1::Field, Option<f64>)| {
+        let images = field.image_count.filter(|images| *images > 0)?;
+        Some((field.name.clone(), (sum? / images as f64 * 1e4).round() / 1e4))
+    };
     Ok(Collection {
+        recalls: fields.iter().zip(recalls).filter_map(mean).collect(),
         image_count: Some(image_count),
         thumbnail_bytes: Some(thumbnail_bytes),
         memory_bytes: Some(memory_bytes),
@@ -201,6 +211,7 @@ mod tests {
                 digest: vec![images as u8; 16].into(),
                 thumbnail_bytes: 100 * images,
                 memory_bytes: 400 * images,
+                recalls: Default::default(),
             }],
             encoder_nodes: Vec::new(),
         }

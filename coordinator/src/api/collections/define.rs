@@ -59,6 +59,7 @@ pub(crate) async fn collection(
     validate::picture_url(&format!("{path}picture_url"), &new.picture_url)?;
     validate::expiry_attribute(&format!("{path}expiry_attribute"), &new.expiry_attribute)?;
     validate::text_attributes(&format!("{path}text_attributes"), &new.text_attributes)?;
+    validate::target_recall(&format!("{path}target_recall"), new.target_recall)?;
     validate::at_most(&format!("{path}fields"), ["has", "entries"], new.fields.len(), "fields", MAX_FIELDS)?;
     match context.caller.tenant_for(&new.name) {
         own if new.tenant.is_empty() || new.tenant == own => new.tenant = own.to_owned(),

@@ -42,6 +42,7 @@ pub(crate) async fn create(
         expiry_attribute,
         tenant,
         text_attributes,
+        target_recall,
         request_id: _,
     } = request;
     validate::collection_name("collection", &name)?;
@@ -62,6 +63,7 @@ pub(crate) async fn create(
         expiry_attribute,
         tenant,
         text_attributes,
+        target_recall,
         ..Default::default()
     };
     let collection = Some(Box::pin(define::collection(&context, "", wanted)).await?);
@@ -126,8 +128,10 @@ pub(crate) async fn update(
         tenant,
         text_attributes: values,
         clear_text_attributes,
+        target_recall,
         request_id: _,
     } = request;
+    validate::target_recall("target_recall", target_recall)?;
     validate::text_attributes("text_attributes", &values)?;
     let text_attributes = (clear_text_attributes || !values.is_empty()).then_some(pb::StringList { values });
     let map = context.cluster().map().await?;
@@ -143,6 +147,7 @@ pub(crate) async fn update(
         keep_gps,
         tenant,
         text_attributes,
+        target_recall,
     };
     let done = change(&context, &identity, &name, Command::UpdateCollection(update)).await?;
     Ok(pb::UpdateCollectionResponse { collection: Some(done.collection) })

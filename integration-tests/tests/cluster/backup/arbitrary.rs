@@ -88,6 +88,7 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
         without_thumbnails: without_thumbnails && n != 1,
         keep_gps: links,
         text_attributes: Vec::from_iter(links.then(|| "brand".to_owned())),
+        target_recall: links.then_some(0.9),
         picture_url: if links { picture_url } else { String::new() },
         expiry_attribute: if expires { text(rng, 20) } else { String::new() },
     }

@@ -59,7 +59,7 @@ impl Keys {
                 let chunk = last_until(&self.heads)?;
                 let at = last_until(&self.run_heads[chunk])? * RUN;
                 let run = &self.full[chunk][at..at + RUN];
-                crate::int8::prefetch(run);
+                crate::codec::int8::prefetch(run);
                 (chunk * CHUNK + at, run)
             }
         };

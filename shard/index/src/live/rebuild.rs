@@ -1,123 +1,224 @@
-//! Replaces a part that has many removed rows, and its small neighbours, by one without them. The index answers meanwhile.
+//! Replaces segments by a new one while the index answers: to drop removed rows, to merge small segments, or to change the codec. The
+//! new one has its own centre.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{LiveIndex, rows_of};
+use super::{LiveIndex, Stored, rows_of, sample};
 use crate::IndexError;
-use crate::part::Part;
+use crate::codec::{Codec, code_bytes};
+use crate::graph::builder;
+use crate::rows::{Rows, row_bytes};
+use crate::segment::Segment;
 
-/// A rebuild is due once one of so many rows of a part is removed: searches still visit them.
+/// A segment is worn once one of so many rows is removed: searches still visit them.
 const ONE_IN: usize = 4;
-/// Fewer removed rows never make it due.
+/// Fewer removed rows never make it so.
 const MIN_REMOVED: usize = 64;
-/// Rows that a rebuild inserts at once.
+/// Rows that a rebuild copies or links at once.
 const CHUNK: usize = 1024;
+/// The fewest and the most rows whose mean becomes the centre of codes.
+const MIN_ROWS: usize = 128;
+const SAMPLE: usize = 2_000;
+/// An early changeover comes at this fraction of the usual size.
+const EARLY: usize = 32;
 
 impl LiveIndex {
-    /// Whether enough vectors of a part were removed to make a rebuild worthwhile.
-    pub fn needs_rebuild(&self) -> bool {
-        self.parts().iter().any(|part| part.rows.removed() >= MIN_REMOVED.max(part.rows.len().div_ceil(ONE_IN)))
+    /// Whether it keeps codes, whose scores are only estimates.
+    pub fn has_codes(&self) -> bool {
+        self.segments().iter().any(|segment| segment.rows.codec.is_codes())
     }
 
-    /// Approximate memory that [`LiveIndex::rebuild`] would take besides that of the index, in bytes.
-    pub fn rebuild_bytes(&self) -> usize {
-        let parts = self.parts();
-        let living = |part: &Arc<Part>| part.rows.len().saturating_sub(part.rows.removed());
-        let rows = &parts[0].rows;
-        parts[self.next_to_rebuild(&parts)].iter().map(living).sum::<usize>()
-            * (rows.layout.row_bytes() + rows.engine_bytes())
+    /// Changes over to codes if that saves enough memory, or much sooner if it `is_urgent`. That takes seconds. Returns whether it did.
+    pub fn shorten_if_due(&self, is_urgent: bool) -> bool {
+        let (segments, least) = (self.segments(), self.config.codes_above_bytes / if is_urgent { EARLY } else { 1 });
+        let (rows, is_done) = (rows_of(&segments), segments.iter().all(|segment| segment.rows.codec.is_codes()));
+        // During a rebuild it has to wait.
+        if is_done || rows < MIN_ROWS || rows * self.saved_per_row() < least || self.successor.is_locked() {
+            return false;
+        }
+        drop(segments);
+        tracing::info!(rows, "an index changes over to short codes, to save memory");
+        self.change_codec::<IndexError>(true, &|_| Ok(Vec::new()), &mut || true) == Ok(true)
     }
 
-    fn next_to_rebuild(&self, parts: &[Arc<Part>]) -> Range<usize> {
-        let sizes: Vec<_> = parts.iter().map(|part| (part.rows.len(), part.rows.removed())).collect();
-        // The largest part has a fifth of all rows.
-        to_rebuild(&sizes, self.config.part_limit(rows_of(parts) / 5 * 4))
+    /// If it has codes although it is clearly too small to need them: the bytes that it would take without.
+    pub fn bytes_without_needless_codes(&self) -> Option<usize> {
+        let rows = rows_of(&self.segments());
+        let is_small = rows * self.saved_per_row() < self.config.codes_above_bytes / 4 * 3;
+        (is_small && self.has_codes()).then(|| rows * self.bytes_to_build(&Codec::bytes(&self.config)))
     }
 
-    /// Rebuilds the part that gains most from it. Searches and writes continue. Calls `may_continue` often, which may do other work of this
-    /// thread, also [`LiveIndex::link`] of this index. If it returns `false`, nothing changes, and the result is `false`.
-    pub fn rebuild(&self, mut may_continue: impl FnMut() -> bool) -> Result<bool, IndexError> {
-        // Meanwhile parts are only appended, so that their numbers stay.
-        let (_successor, parts) = (self.successor.lock(), self.parts());
-        let replaced = self.next_to_rebuild(&parts);
-        let new = Part::new(&self.config, parts[0].rows.emptied());
-        let mut copy = LiveRows { old: &parts[replaced.clone()], next: (0, 0), sources: Vec::new() };
-        loop {
-            let passed = copy.append_to(&new, |part| part.graph.indexed_rows());
-            while new.link(CHUNK)? > 0 {
-                if !may_continue() {
+    /// Replaces its codes by the embeddings; otherwise like [`LiveIndex::rebuild`].
+    pub fn lengthen<E: From<IndexError>>(
+        &self,
+        stored: Stored<E>,
+        mut may_continue: impl FnMut() -> bool,
+    ) -> Result<bool, E> {
+        self.change_codec(false, stored, &mut may_continue)
+    }
+
+    fn saved_per_row(&self) -> usize {
+        row_bytes(Codec::bytes(&self.config).widths()).saturating_sub(row_bytes((code_bytes(self.config.dimension), 0)))
+    }
+
+    /// Memory for each row: itself, the builder, and two copies of its links.
+    fn bytes_to_build(&self, codec: &Codec) -> usize {
+        row_bytes(codec.widths()) + 2 * builder::bytes_per_row(&self.config)
+    }
+
+    /// If a rebuild is due: the approximate memory that it takes besides that of the index, in bytes.
+    pub fn rebuild_bytes(&self) -> Option<usize> {
+        let segments = self.segments();
+        let run = &segments[self.overdue(&segments)?];
+        Some(run.iter().map(|segment| living(&segment.rows) * self.bytes_to_build(&segment.rows.codec)).sum())
+    }
+
+    fn overdue(&self, segments: &[Arc<Segment>]) -> Option<Range<usize>> {
+        let sizes = Vec::from_iter(segments.iter().map(|segment| (living(&segment.rows), segment.rows.removed())));
+        overdue(&sizes, self.config.segment_rows)
+    }
+
+    /// Rebuilds the segments that gain most from it. Searches and writes continue. Calls `may_continue` often, which may do other work of
+    /// this thread, also [`LiveIndex::link`] of this index. If that returns `false`, so does this.
+    pub fn rebuild<E: From<IndexError>>(
+        &self,
+        stored: Stored<E>,
+        mut may_continue: impl FnMut() -> bool,
+    ) -> Result<bool, E> {
+        // Meanwhile segments are only appended, so that their numbers stay.
+        let (_successor, segments) = (self.successor.lock(), self.segments());
+        let Some(run) = self.overdue(&segments) else { return Ok(true) };
+        let codec = self.codec_for(&segments[run.clone()], segments[run.start].rows.codec.is_codes());
+        drop(segments);
+        self.replace(run, codec, false, stored, &mut may_continue)
+    }
+
+    /// One segment after the other, the last one first. They keep their links.
+    fn change_codec<E: From<IndexError>>(
+        &self,
+        to_codes: bool,
+        stored: Stored<E>,
+        may_continue: &mut dyn FnMut() -> bool,
+    ) -> Result<bool, E> {
+        let _successor = self.successor.lock();
+        while let Some(at) = self.segments().iter().rposition(|segment| segment.rows.codec.is_codes() != to_codes) {
+            let segments = self.segments();
+            // The last segment may be too young for a centre of its own.
+            let codec = self.codec_for(&segments[if segments[at].rows.len() < MIN_ROWS { 0 } else { at }..], to_codes);
+            drop(segments);
+            if !self.replace(at..at + 1, codec, true, stored, may_continue)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The codec for rows like those of `segments`.
+    pub(super) fn codec_for(&self, segments: &[Arc<Segment>], of_codes: bool) -> Codec {
+        if !of_codes {
+            return Codec::bytes(&self.config);
+        }
+        let (mut sum, mut count) = (vec![0.0; self.config.dimension], 0.0f32);
+        for (rows, row) in sample(segments, SAMPLE, 0).filter(|(rows, row)| !rows.is_removed(*row)) {
+            sum.iter_mut().zip(rows.embedding(row)).for_each(|(sum, own)| *sum += own);
+            count += 1.0;
+        }
+        Codec::codes(sum.into_iter().map(|sum| sum / count.max(1.0)).collect())
+    }
+
+    /// Replaces a `run` of segments by one with this `codec`. One that `keeps_links` also keeps its removed rows.
+    fn replace<E: From<IndexError>>(
+        &self,
+        run: Range<usize>,
+        codec: Codec,
+        keeps_links: bool,
+        stored: Stored<E>,
+        may_continue: &mut dyn FnMut() -> bool,
+    ) -> Result<bool, E> {
+        let mut segments = self.segments.write();
+        if run.end == segments.len() {
+            Arc::make_mut(&mut segments).push(Arc::new(Segment::new(Rows::new(codec.clone()))));
+        }
+        let (old, new) = (segments[run.clone()].to_vec(), Segment::new(Rows::new(codec)));
+        drop(segments);
+        let mut removed = Vec::from_iter(old.iter().map(|old| if keeps_links { 0 } else { old.rows.removed() }));
+        for old in &old {
+            let wanted = Vec::from_iter((0..old.rows.len()).filter(|row| keeps_links || !old.rows.is_removed(*row)));
+            for (number, of_key) in wanted.chunk_by(|a, b| old.rows.key(*a) == old.rows.key(*b)).enumerate() {
+                copy(&old.rows, of_key, &new.rows, stored)?;
+                if number % CHUNK == 0 && !may_continue() {
                     return Ok(false);
                 }
             }
-            // Few rows have entered the old graphs meanwhile: they can enter the new one after the swap.
-            if passed <= CHUNK {
-                break;
+        }
+        while !keeps_links && (new.link(&self.config, CHUNK)? > 0 || new.publish(&self.config, 1, CHUNK)?) {
+            if !may_continue() {
+                return Ok(false);
             }
         }
-        copy.append_to(&new, |part| part.rows.len());
-        let (_worker, mut current) = (self.worker.lock(), self.parts.write());
+        let mut repeat_removals = || {
+            for (old, done) in old.iter().zip(&mut removed) {
+                let keys = old.rows.removed_since(*done);
+                *done += keys.len();
+                keys.into_iter().for_each(|key| new.rows.remove(key));
+            }
+        };
+        repeat_removals();
+        let _worker = self.worker.lock();
+        if keeps_links {
+            new.take_links(&old[0]);
+        }
         // The write lock keeps inserts and removals out.
-        copy.append_to(&new, |part| part.rows.len());
-        copy.repeat_removals(&new);
-        let is_needed = new.rows.len() > 0 || replaced.end == current.len();
-        Arc::make_mut(&mut current).splice(replaced, is_needed.then(|| Arc::new(new)));
+        let mut segments = self.segments.write();
+        repeat_removals();
+        self.tuner.note_changes(2 * new.rows.len());
+        // If nothing has come meanwhile, the new segment is the last one, and grows.
+        let is_last = rows_of(&segments[run.end..]) == 0 && new.can_grow();
+        let (end, is_needed) = (if is_last { segments.len() } else { run.end }, is_last || new.rows.len() > 0);
+        Arc::make_mut(&mut segments).splice(run.start..end, is_needed.then(|| Arc::new(new)));
         Ok(true)
     }
 }
 
-/// The part that is most overdue, and as many of its neighbours as fit into `limit` rows with it. Each part is given by its rows, and how
-/// many of them are removed.
-fn to_rebuild(parts: &[(usize, usize)], limit: usize) -> Range<usize> {
-    let urgency = |at: &usize| (parts[*at].1 >= MIN_REMOVED, 1000 * parts[*at].1 / parts[*at].0.max(1));
-    let worst = (0..parts.len()).rev().max_by_key(urgency).unwrap_or(0);
-    let fits = |run: Range<usize>| {
-        parts
-            .get(run)
-            .is_some_and(|run| run.iter().map(|(rows, removed)| rows.saturating_sub(*removed)).sum::<usize>() <= limit)
-    };
-    let first = (0..worst).rev().take_while(|first| fits(*first..worst + 1)).last().unwrap_or(worst);
-    first..(worst + 2..).take_while(|end| fits(first..*end)).last().unwrap_or(worst + 1)
+fn living(rows: &Rows) -> usize {
+    rows.len().saturating_sub(rows.removed())
 }
 
-/// Copies the rows of some parts that are not removed, in order.
-struct LiveRows<'a> {
-    old: &'a [Arc<Part>],
-    /// The next part, and its next row.
-    next: (usize, usize),
-    /// The part and the row of each copy.
-    sources: Vec<(u32, u32)>,
+/// Copies the rows of one key. Codes are made from the stored embeddings, unless the key is about to be removed.
+fn copy<E>(from: &Rows, rows: &[usize], to: &Rows, stored: Stored<E>) -> Result<(), E> {
+    let key = from.key(rows[0]);
+    let exact = if from.codec.is_codes() { stored(key)? } else { Vec::new() };
+    for (at, row) in rows.iter().enumerate() {
+        match exact.get(at) {
+            Some(embedding) => to.push(key, embedding),
+            None if from.codec.is_codes() || to.codec.is_codes() => to.push(key, &from.embedding(*row)),
+            None => to.append(key, &from.row(*row)),
+        };
+    }
+    Ok(())
 }
 
-impl LiveRows<'_> {
-    /// Goes on up to the first part whose `end` is before its last row, or to the last one. Returns the number of rows that it passed.
-    fn append_to(&mut self, new: &Part, end: impl Fn(&Part) -> usize) -> usize {
-        let mut passed = 0;
-        loop {
-            let (number, from) = self.next;
-            let (end, view) = (end(&self.old[number]).max(from), self.old[number].rows.view());
-            for row in (from..end).filter(|row| !view.is_removed(*row)) {
-                if new.rows.append(view.key(row), &view.row(row)) {
-                    self.sources.push((number as u32, row as u32));
-                }
-            }
-            (passed, self.next) = (passed + end - from, (number, end));
-            if end < view.len() || number + 1 == self.old.len() {
-                return passed;
-            }
-            self.next = (number + 1, 0);
-        }
+/// The most worn segment, or else two sealed ones that can be merged; with the neighbours that can join. Each segment is given by its
+/// living and its removed rows. A merged one has at most `limit` rows.
+fn overdue(segments: &[(usize, usize)], limit: usize) -> Option<Range<usize>> {
+    // Each rebuild is followed by a checkpoint of all segments, which a few removed rows are not worth.
+    let least =
+        MIN_REMOVED.max(segments.iter().map(|(living, removed)| living + removed).sum::<usize>().min(limit) / 8);
+    let is_worn =
+        |(_, (living, removed)): &(usize, &(usize, usize))| *removed >= least.max((living + removed).div_ceil(ONE_IN));
+    let worn = segments.iter().enumerate().filter(is_worn).min_by_key(|(_, (living, removed))| 1000 * living / removed);
+    // Segments of very different sizes stay apart, so that a row is not rebuilt again and again.
+    let joins = |a: usize, b: usize| a + b <= limit && a.max(b) <= 4 * a.min(b) + CHUNK;
+    let small = || segments[..segments.len() - 1].windows(2).position(|pair| joins(pair[0].0, pair[1].0));
+    let first = worn.map(|(at, _)| at).or_else(small)?;
+    let (mut run, mut rows) = (first..first + 1, segments[first].0);
+    let neighbours =
+        |run: &Range<usize>| [run.end, run.start.wrapping_sub(1)].into_iter().filter(|at| *at < segments.len());
+    while let Some(at) = neighbours(&run).find(|at| joins(rows, segments[*at].0)) {
+        (run, rows) = (run.start.min(at)..run.end.max(at + 1), rows + segments[at].0);
     }
-
-    /// Removes the copies of rows that were removed after they were copied.
-    fn repeat_removals(&self, new: &Part) {
-        let views: Vec<_> = self.old.iter().map(|part| part.rows.view()).collect();
-        for (view, row) in self.sources.iter().map(|(part, row)| (&views[*part as usize], *row as usize)) {
-            if view.is_removed(row) {
-                new.rows.remove(view.key(row));
-            }
-        }
-    }
+    Some(run)
 }
 
 #[cfg(test)]
@@ -125,10 +226,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_emptiest_part_is_rebuilt_with_the_neighbours_that_fit() {
-        assert_eq!(to_rebuild(&[(0, 0)], 1_000), 0..1);
-        assert_eq!(to_rebuild(&[(1_000, 300), (1_000, 500), (1_000, 0)], 1_000), 1..2);
-        assert_eq!(to_rebuild(&[(1_000, 0), (200, 0), (1_000, 500), (300, 0), (9, 0)], 1_000), 1..4);
-        assert_eq!(to_rebuild(&[(1_000, 250), (1_000, 0), (10, 10)], 1_000), 0..1, "a few removed rows are not urgent");
+    fn worn_and_small_segments_are_rebuilt_with_the_neighbours_that_fit() {
+        assert_eq!(overdue(&[(0, 0)], 1_000), None);
+        assert_eq!(overdue(&[(700, 300), (500, 500), (1_000, 0)], 1_000), Some(1..2));
+        assert_eq!(overdue(&[(1_000, 0), (200, 0), (400, 600), (300, 0), (9, 0)], 1_000), Some(1..5));
+        assert_eq!(overdue(&[(50_000, 0), (2_000, 0), (3_000, 0), (30_000, 0)], 100_000), Some(1..3));
+        assert_eq!(overdue(&[(3_000, 0), (2_000, 0)], 100_000), None, "the last one still grows");
+        assert_eq!(overdue(&[(90_000, 0), (100, 5_000)], 100_000), None, "a few removed rows are not urgent");
     }
 }

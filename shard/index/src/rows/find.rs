@@ -2,12 +2,12 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use super::View;
+use super::Rows;
 
-impl View {
+impl Rows {
     /// From the first key to the last one; `None` if there are no rows.
     pub(crate) fn keys(&self) -> Option<RangeInclusive<u64>> {
-        self.len.checked_sub(1).map(|last| self.key(0)..=self.key(last))
+        self.len().checked_sub(1).map(|last| self.key(0)..=self.key(last))
     }
 
     /// The rows of a key.
@@ -17,19 +17,20 @@ impl View {
 
     /// Finds the rows of many keys, which should ascend.
     pub(crate) fn finder(&self) -> Finder<'_> {
-        Finder { view: self, row: 0, number: 0 }
+        Finder { rows: self, row: 0, number: 0 }
     }
 
     /// The rows of a key, by galloping search: fast if they are not far after `from`. Sets `from` to where they begin, or would.
     pub(super) fn find_from(&self, from: &mut usize, key: u64) -> Range<usize> {
-        let is_behind = |row: usize| row < self.len && self.key(row) < key;
+        let len = self.len();
+        let is_behind = |row: usize| row < len && self.key(row) < key;
         let (mut first, mut step) = (if is_behind(*from) { *from } else { 0 }, 1);
         while is_behind(first + step) {
             first += step;
             step *= 2;
         }
-        *from = partition(first, (first + step).min(self.len), is_behind);
-        *from..*from + (*from..self.len).take_while(|row| self.key(*row) == key).count()
+        *from = partition(first, (first + step).min(len), is_behind);
+        *from..*from + (*from..len).take_while(|row| self.key(*row) == key).count()
     }
 }
 
@@ -47,9 +48,9 @@ fn partition(from: usize, to: usize, is_before: impl Fn(usize) -> bool) -> usize
     from
 }
 
-/// See [`View::finder`].
+/// See [`Rows::finder`].
 pub(crate) struct Finder<'a> {
-    view: &'a View,
+    rows: &'a Rows,
     /// Row and position of the last key.
     row: usize,
     number: usize,
@@ -60,10 +61,10 @@ impl Finder<'_> {
     pub(crate) fn find(&mut self, number: usize, key: u64) -> Range<usize> {
         let before = std::mem::replace(&mut self.number, number);
         let likely = self.row.wrapping_add(number).wrapping_sub(before);
-        if self.view.most_per_key == 1 && likely < self.view.len && self.view.key(likely) == key {
+        if !self.rows.has_shared_keys() && likely < self.rows.len() && self.rows.key(likely) == key {
             self.row = likely;
             return likely..likely + 1;
         }
-        self.view.find_from(&mut self.row, key)
+        self.rows.find_from(&mut self.row, key)
     }
 }

@@ -1,10 +1,14 @@
 //! The settings of indexes, and of the work on them.
 
+use std::collections::HashMap;
+use std::sync::Arc;
+
 use omma_common::ids::FieldId;
 use omma_common::schema::stored::has_embeddings;
 use omma_index::IndexConfig;
 use omma_proto::internal::v1::StoredCollection;
 use omma_proto::v1::Quantization;
+use parking_lot::RwLock;
 
 use super::cache::RecordCache;
 use crate::disk_space::DiskSpace;
@@ -21,14 +25,14 @@ pub struct ImagesConfig {
     pub precision: Option<omma_index::Quantization>,
     /// Threads that build the graph of one collection while no search is running.
     pub index_threads: usize,
-    /// Candidates that a search of a graph keeps: see [`omma_index::IndexConfig`].
-    pub expansion_search: usize,
     /// Searches scan smaller collections instead of searching their graphs.
     pub exact_below: usize,
     /// Larger indexes keep codes: see [`omma_index::IndexConfig`].
     pub codes_above_bytes: usize,
-    /// Size of the first parts of an index: see [`omma_index::IndexConfig`].
-    pub part_rows: usize,
+    /// Size of the first segments of an index: see [`omma_index::IndexConfig`].
+    pub segment_rows: usize,
+    /// The recalls that collections ask for, by their uids. All groups share them.
+    pub target_recalls: Arc<RwLock<HashMap<u64, f64>>>,
     /// Rebuilds and checkpoints wait while too little is free.
     pub memory: Memory,
     /// Checkpoints are written only while the disk has enough free space.
@@ -39,14 +43,14 @@ pub struct ImagesConfig {
 
 impl Default for ImagesConfig {
     fn default() -> Self {
-        let IndexConfig { expansion_search, exact_below, codes_above_bytes, part_rows, .. } = IndexConfig::new(1);
+        let IndexConfig { exact_below, codes_above_bytes, segment_rows, .. } = IndexConfig::new(1);
         Self {
             precision: None,
             index_threads: crate::runtime::cores() + 1,
-            expansion_search,
             exact_below,
             codes_above_bytes,
-            part_rows,
+            segment_rows,
+            target_recalls: Arc::default(),
             memory: Memory::default(),
             disk_space: DiskSpace::unchecked(),
             record_cache: RecordCache::new(DEFAULT_RECORD_CACHE_BYTES),
@@ -64,14 +68,13 @@ impl ImagesConfig {
             Quantization::I16 => omma_index::Quantization::I16,
             Quantization::I8 => omma_index::Quantization::I8,
         };
-        let Self { index_threads: threads, expansion_search, exact_below, codes_above_bytes, part_rows, .. } = *self;
+        let Self { index_threads: threads, exact_below, codes_above_bytes, segment_rows, .. } = *self;
         Some(IndexConfig {
             quantization: precision,
             threads,
-            expansion_search,
             exact_below,
             codes_above_bytes,
-            part_rows,
+            segment_rows,
             ..IndexConfig::new(dimension)
         })
     }

@@ -8,9 +8,10 @@ use std::sync::OnceLock;
 
 use omma_common::embeddings::Embeddings;
 use omma_index::attributes::Selection;
-use omma_index::{AllowList, Candidate, IndexError, LiveIndex, SearchOptions};
+use omma_index::{AllowList, Hit, LiveIndex, SearchOptions};
 use parking_lot::RwLock;
 
+use crate::group::state_machine::StateError;
 use crate::images::DocId;
 use crate::images::store::keys::{self, Version};
 use crate::memory::Memory;
@@ -90,23 +91,24 @@ impl VectorIndex {
         own.for_each(each);
     }
 
-    /// Searches the embeddings of the `selected` documents; `None`: of all.
+    /// Searches the embeddings of the `selected` documents; `None`: of all. `exact`: see [`LiveIndex::search`].
     pub(in crate::images) fn search(
         &self,
         query: &[f32],
         options: SearchOptions,
         selected: Option<&Selection>,
-    ) -> Result<Vec<Candidate>, IndexError> {
+        exact: impl FnMut(&[Version]) -> Result<Vec<Option<f32>>, StateError>,
+    ) -> Result<Vec<Hit>, StateError> {
         let has_later = !self.later.read().docs.is_empty();
         let translated = selected.filter(|_| has_later).map(|docs| Allowed { of: self, docs, keys: OnceLock::new() });
         let allowed = translated.as_ref().map(|keys| keys as &dyn AllowList).or(selected.map(|s| s as &dyn AllowList));
-        self.index.search_with(query, &SearchOptions { allowed, ..options })
+        self.index.search(query, &SearchOptions { allowed, ..options }, exact)
     }
 
     /// Changes over to codes if the index is large, or while there is still room for that in a node that is filling up. Returns
     /// whether it did.
     pub(in crate::images) fn shorten_if_due(&self, memory: &Memory) -> bool {
-        if memory.is_half_full() { self.index.shorten_early() } else { self.index.shorten_if_large() }
+        self.index.shorten_if_due(memory.is_half_full())
     }
 
     /// Approximate memory, in bytes.

@@ -1,4 +1,4 @@
-//! Rebuilds graphs and writes their checkpoints, on the maintenance thread. Also deletes the tombstones and recorded changes that no restart needs
+//! What the maintenance thread gives the indexes, and their checkpoints. Also deletes the tombstones and recorded changes that no restart needs
 //! any more.
 
 use std::collections::{BTreeMap, HashSet};
@@ -6,46 +6,63 @@ use std::io::Write;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use omma_index::{LiveIndex, attributes};
+use omma_common::ids::FieldId;
+use omma_common::limits::DEFAULT_TARGET_RECALL;
+use omma_common::slot::SLOTS;
+use omma_index::{Goal, attributes};
 use rand::seq::SliceRandom;
 
-use super::BATCH_SIZE;
+use super::{BATCH_SIZE, MIN_IDLE_WAIT};
 use crate::group::state_machine::StateError;
 use crate::images::indexes::checkpoint;
 use crate::images::indexes::collection::Indexes;
+use crate::images::indexes::vector::VectorIndex;
 use crate::images::replica::Inner;
 use crate::images::replica::data::ReplicaData;
 use crate::images::schema_of;
+use crate::images::store::documents::{Images, open_embeddings};
 use crate::images::store::keys::{self, Version};
-use crate::metrics::{CHECKPOINT_SECONDS, REBUILDS};
+use crate::metrics::CHECKPOINT_SECONDS;
 use crate::store::{Batch, Value};
 
-/// Rebuilds a part of one `index` of a collection. Gives up, and returns `false`, once `is_needed` does.
-pub(super) fn rebuild(
-    data: &ReplicaData,
-    collection: &Indexes,
-    index: &LiveIndex,
-    is_needed: impl Fn() -> bool,
-) -> Result<bool, StateError> {
-    tracing::info!(collection_uid = collection.uid, "rebuilding the graph without removed images");
-    let may_continue = || {
-        link_all(data);
-        is_needed()
-    };
-    if !index.rebuild(may_continue)? {
-        return Ok(false);
+/// Reads the embeddings of a field by their versions, as they are now.
+pub(super) fn stored<'a>(
+    data: &'a ReplicaData,
+    uid: u64,
+    (field, vector): (FieldId, &'a VectorIndex),
+) -> impl Fn(Version) -> Result<Vec<Vec<f32>>, StateError> + 'a {
+    let collection = data.collections.stored(uid).unwrap_or_default();
+    move |version| {
+        let value = Images { table: &*data.table, collection: &collection }.value(field, vector.doc_of(version))?;
+        let Some(value) = value.filter(|value| value.version == version) else { return Ok(Vec::new()) };
+        Ok(open_embeddings(&value.bytes)?.iter().map(|(_, numbers)| numbers.to_vec()).collect())
     }
-    REBUILDS.inc();
-    outdate_checkpoint(data, collection)?;
-    Ok(true)
 }
 
-/// Gives all indexes some new images, amid long work. If that fails, it fails again in the next round, which reports it.
-pub(super) fn link_all(data: &ReplicaData) {
+/// What the indexes of a collection tune themselves for.
+pub(super) fn goal(data: &ReplicaData, uid: u64) -> Goal {
+    let recall = data.config.target_recalls.read().get(&uid).copied().unwrap_or(DEFAULT_TARGET_RECALL) as f32;
+    Goal { recall, share: data.slots().readable_slots().len().max(1) as f32 / SLOTS as f32 }
+}
+
+/// What long work calls often. It lets the graphs go on, for about half of the time, and returns whether the work `is_needed`.
+pub(super) fn amid_work(data: &ReplicaData, is_needed: impl Fn() -> bool) -> impl FnMut() -> bool {
+    let mut next = Instant::now();
+    move || {
+        let begun = Instant::now();
+        if begun >= next {
+            link_all(data);
+            next = Instant::now() + begun.elapsed().max(MIN_IDLE_WAIT);
+        }
+        is_needed()
+    }
+}
+
+/// Gives all indexes some new images. If that fails, it fails again in the next round, which reports it.
+fn link_all(data: &ReplicaData) {
     drop(in_turns(data, |collection| {
         collection.try_catch_up(data.applied())?;
-        let linked = collection.all_vectors().iter().filter_map(|vector| vector.index.link(BATCH_SIZE).ok()).max();
-        Ok(linked == Some(BATCH_SIZE))
+        Ok(collection.all_vectors().iter().filter(|vector| vector.index.link(BATCH_SIZE) == Ok(true)).count() > 0)
     }));
 }
 

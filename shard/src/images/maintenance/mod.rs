@@ -1,4 +1,4 @@
-//! A replica's background thread. It adds new embeddings to the graphs, writes checkpoints, rebuilds graphs, and removes
+//! A replica's background thread. It adds new embeddings to the graphs, writes checkpoints, rebuilds and tunes indexes, and removes
 //! what is left of dropped collections, dropped fields and forgotten outcomes.
 
 mod codes;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError, TryRecvError};
 use std::time::{Duration, Instant};
 
-use omma_common::ids::GroupId;
+use omma_common::ids::{FieldId, GroupId};
 use omma_index::attributes;
 use parking_lot::Mutex;
 
@@ -25,6 +25,7 @@ use super::replica::Inner;
 use super::replica::data::ReplicaData;
 use super::store::keys;
 use crate::group::state_machine::StateError;
+use crate::metrics::REBUILDS;
 use crate::store::Batch;
 
 /// Images that are added to a graph before the thread turns to the next collection.
@@ -169,8 +170,7 @@ fn maintain(
             schedule.codes_pause.begin(Instant::now());
             graphs::outdate_checkpoint(data, collection)?;
         }
-        // Once all are linked, checks whether later images have disconnected earlier ones.
-        is_busy |= vector.index.link(BATCH_SIZE)? == BATCH_SIZE || vector.index.verify(BATCH_SIZE)? > 0;
+        is_busy |= vector.index.link(BATCH_SIZE)?;
     }
     // The rest would wait for the same slow read.
     if !collection.try_catch_up(data.applied())? {
@@ -191,14 +191,8 @@ fn maintain(
 
 /// Removes what is left of something that was dropped. That may take minutes, so the graphs go on meanwhile.
 fn remove_prefix(data: &ReplicaData, prefix: &[u8]) -> Result<(), StateError> {
-    let mut linked = Instant::now();
-    let link_if_due = || {
-        if linked.elapsed() > MIN_IDLE_WAIT {
-            graphs::link_all(data);
-            linked = Instant::now();
-        }
-    };
-    Ok(data.table.remove_prefix(prefix, link_if_due).map(drop)?)
+    let mut link = graphs::amid_work(data, || true);
+    Ok(data.table.remove_prefix(prefix, || _ = link()).map(drop)?)
 }
 
 /// Frees memory that would otherwise keep a full node full. The store holds what was written during a long read
@@ -213,27 +207,46 @@ fn release_memory_if_full(data: &ReplicaData, last: &mut Instant) -> Result<(), 
     Ok(())
 }
 
-/// See [`codes`].
-fn replace_needless_codes(
+/// Gives the index of a field its embeddings back, rebuilds it and tunes it, as far as that is due. Returns `false` if the index is no
+/// longer needed.
+fn renew(
     state: &Inner,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
+    (field, vector): (FieldId, &Arc<VectorIndex>),
     schedule: &mut Schedule,
-) -> Result<(), StateError> {
-    let vectors = collection.vectors.read().clone();
-    for (field, old) in &vectors {
-        if let Some(bytes) = old.index.bytes_without_needless_codes()
-            && schedule.codes_pause.is_over(Instant::now())
-            && data.config.memory.has_plenty_for(bytes)
-            && let Some(_turn) = LARGE_REBUILD.try_lock()
-            && !codes::replace(data, collection, (*field, old), || {
-                schedule.is_needed(state, data, collection.uid, old)
-            })?
-        {
+    is_busy: bool,
+) -> Result<bool, StateError> {
+    let (uid, index, memory) = (collection.uid, &vector.index, &data.config.memory);
+    let stored = graphs::stored(data, uid, (field, vector));
+    if let Some(bytes) = index.bytes_without_needless_codes()
+        && schedule.codes_pause.is_over(Instant::now())
+        && memory.has_plenty_for(bytes)
+        && let Some(_turn) = LARGE_REBUILD.try_lock()
+    {
+        let is_needed = || schedule.is_needed(state, data, uid, vector) && !memory.is_half_full();
+        if index.lengthen(&stored, graphs::amid_work(data, is_needed))? {
+            tracing::info!(collection_uid = uid, field, "an index keeps its embeddings in memory again");
+            graphs::outdate_checkpoint(data, collection)?;
+        } else {
             schedule.codes_pause.begin(Instant::now());
         }
     }
-    Ok(())
+    if let Some(bytes) = index.rebuild_bytes()
+        && let Some(_turn) = if bytes > SMALL_WORK_BYTES { LARGE_REBUILD.try_lock().map(Some) } else { Some(None) }
+        && !schedule.waits("rebuilds", state.group, memory.check_for_work(bytes))
+    {
+        tracing::info!(collection_uid = uid, "rebuilding the graph without removed images");
+        if !index.rebuild(&stored, graphs::amid_work(data, || schedule.is_needed(state, data, uid, vector)))? {
+            return Ok(false);
+        }
+        REBUILDS.inc();
+        graphs::outdate_checkpoint(data, collection)?;
+    }
+    let is_needed = || schedule.is_needed(state, data, uid, vector);
+    let is_idle = !is_busy && index.rebuild_bytes().is_none();
+    index.tune(graphs::goal(data, uid), is_idle, &stored, graphs::amid_work(data, is_needed))?;
+    Ok(is_needed())
 }
 
 /// Rebuilds graphs and writes a checkpoint, if they are due. Both wait while there is no room for them.
@@ -244,16 +257,9 @@ fn rebuild_and_checkpoint(
     schedule: &mut Schedule,
     is_busy: bool,
 ) -> Result<(), StateError> {
-    replace_needless_codes(state, data, collection, schedule)?;
-    for vector in collection.all_vectors().iter().filter(|vector| vector.index.needs_rebuild()) {
-        let bytes = vector.index.rebuild_bytes();
-        let turn = (bytes > SMALL_WORK_BYTES).then(|| LARGE_REBUILD.try_lock());
-        let memory = data.config.memory.check_for_work(bytes);
-        if matches!(turn, Some(None)) || schedule.waits("rebuilds", state.group, memory) {
-            continue;
-        }
-        let is_needed = || schedule.is_needed(state, data, collection.uid, vector);
-        if !is_needed() || !graphs::rebuild(data, collection, &vector.index, is_needed)? {
+    let vectors = collection.vectors.read().clone();
+    for (field, vector) in &vectors {
+        if !renew(state, data, collection, (*field, vector), schedule, is_busy)? {
             return Ok(());
         }
     }

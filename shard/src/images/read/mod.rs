@@ -9,7 +9,6 @@ pub(super) mod list;
 mod nearest;
 pub(super) mod neighbours;
 pub mod recall;
-mod rescoring;
 pub(super) mod scan;
 mod skipped;
 pub(super) mod snapshot;

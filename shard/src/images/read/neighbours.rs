@@ -29,7 +29,7 @@ pub(crate) struct Nearest<'a> {
     pub(crate) k: usize,
     /// Images that score less may be missing.
     pub(crate) least: f32,
-    /// Factor for the number of candidates that a search of the graph keeps. More candidates find more, and take longer.
+    /// See [`omma_index::SearchOptions::accuracy`].
     pub(crate) accuracy: f32,
 }
 

@@ -1,9 +1,9 @@
-//! Measures the recall of searches: repeats a query by exact search, and counts what the index missed. An index of codes is searched
-//! more thoroughly instead: reading all of its embeddings would take too long, and empty the page cache.
+//! Measures the recall of searches: repeats a query by exact search, and counts what the index missed. An index of codes compares
+//! all of these instead: reading all of its embeddings would take too long, and empty the page cache.
 
 use omma_common::ids::FieldId;
 use omma_common::topk::TopK;
-use omma_index::Candidate;
+use omma_index::SearchOptions;
 use omma_proto::internal::v1::GroupHit;
 
 use super::neighbours::{Nearest, Scope, best_part};
@@ -41,8 +41,6 @@ pub struct Recall {
 
 /// Records that are compared between two calls of `may_continue`.
 const RECORDS_PER_CHECK: usize = 256;
-/// The accuracy of the search that stands for an exact one.
-const THOROUGH: f32 = 10.0;
 
 impl ImageState {
     /// Measures the recall of one answer. Now and then calls `may_continue`, which may block; if it returns false, the result is
@@ -64,7 +62,7 @@ impl ImageState {
         let vector = data.collections.live(answered.uid).and_then(|collection| collection.vector(answered.field));
         let exact = if vector.is_some_and(|vector| vector.index.has_codes()) {
             let (field, embedding, k) = (answered.field, &answered.query, answered.k);
-            let query = Nearest { field, embedding, k, least: f32::MIN, accuracy: THOROUGH };
+            let query = Nearest { field, embedding, k, least: f32::MIN, accuracy: SearchOptions::EXACT };
             let found = self.snapshot_of(answered.uid)?.nearest(query, &Scope::default())?;
             Some(older(found.iter().map(|hit| (hit.record.id.as_str(), hit.score.value)).collect())?)
                 .filter(|_| may_continue())
@@ -94,11 +92,11 @@ fn exact_scores(
             next = doc + 1;
             let score = best_part(&answered.query, &open_embeddings(&value.bytes)?);
             if let Some(score) = score.filter(|_| keys::index_of(value.version) <= answered.applied) {
-                top.push(Candidate { key: doc, score: score.value, error: 0.0 });
+                top.push((doc, score.value));
             }
         }
         if next == first {
-            return Ok(Some(top.into_sorted().iter().map(|candidate| candidate.score).collect()));
+            return Ok(Some(top.into_sorted().iter().map(|(_, score)| *score).collect()));
         }
     }
     Ok(None)

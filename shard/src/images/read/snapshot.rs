@@ -27,7 +27,7 @@ pub(crate) struct Snapshot {
     /// The slots to return, if the group also holds images of others.
     pub(super) only: Option<SlotSet>,
     /// The share of all slots that the indexes have, 0 to 1; 1 if that is not known.
-    pub(super) share: f64,
+    pub(super) share: f32,
 }
 
 impl ImageState {
@@ -49,7 +49,7 @@ impl ImageState {
         })?;
         let (only, selected) = selected?;
         // A hash spreads the images evenly over slots.
-        let share = slots.filter(|_| only.is_none()).map_or(1.0, |slots| slots.len() as f64 / f64::from(SLOTS));
+        let share = slots.filter(|_| only.is_none()).map_or(1.0, |slots| slots.len() as f32 / SLOTS as f32);
         Ok((Snapshot { data, moment, only, share }, selected))
     }
 

@@ -49,7 +49,7 @@ impl ReplicaData {
         for (field, config) in images.schema().fields.keys().filter_map(|id| Some((*id, config.index(stored, *id)?))) {
             let vector = indexes.vector_or_new(field, config)?;
             // The checkpoint may end amid the embeddings of an image.
-            self.catch_up_vector(&images, field, &vector, vector.index.stats().watermark, || REPLAYED_IMAGES.inc())?;
+            self.catch_up_vector(&images, field, &vector, vector.index.stats().watermark)?;
         }
         let has_dropped = |id| !images.schema().fields.contains_key(&id);
         if stored::filterable(schema_of(&indexes.restored)).any(has_dropped) {
@@ -59,14 +59,13 @@ impl ReplicaData {
         Ok(indexes)
     }
 
-    /// Gives an index what has changed in the table from the version `watermark` on. Calls `count` for each later value.
-    pub(in crate::images) fn catch_up_vector(
+    /// Gives an index what has changed in the table from the version `watermark` on.
+    fn catch_up_vector(
         &self,
         images: &Images<TableView>,
         field: FieldId,
         vector: &VectorIndex,
         watermark: Version,
-        count: impl Fn(),
     ) -> Result<(), StateError> {
         let (table, uid) = (images.table, images.collection.uid);
         for entry in table.range(keys::tombstone(uid, field, 0)..=keys::tombstone(uid, field, Version::MAX)) {
@@ -83,7 +82,7 @@ impl ReplicaData {
             vector.insert(doc, value.version, &open_embeddings(&value.bytes)?);
             vector.shorten_if_due(&self.config.memory);
             if value.version > watermark {
-                count();
+                REPLAYED_IMAGES.inc();
             }
             Ok::<_, StateError>(())
         };

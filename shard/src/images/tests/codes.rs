@@ -58,16 +58,15 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
 
 #[test]
 fn a_small_index_gets_its_embeddings_back_and_misses_no_write_meanwhile() {
-    // With small parts, the graphs are built before the new index takes over.
     [500, 5_000].into_iter().for_each(get_embeddings_back);
 }
 
-fn get_embeddings_back(part_rows: usize) {
+fn get_embeddings_back(segment_rows: usize) {
     let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
     let centre = [Vec::from_iter((0..WIDE_DIMENSION).map(|_| rng.random_range(-1.0..1.0f32)))];
     let config = ImagesConfig {
         codes_above_bytes: 10_000 * WIDE_DIMENSION,
-        part_rows,
+        segment_rows,
         exact_below: usize::MAX,
         ..ImagesConfig::default()
     };
@@ -75,7 +74,7 @@ fn get_embeddings_back(part_rows: usize) {
     let vector = || state.data().collections.live(UID).unwrap().vector(FIRST).unwrap();
     let mut items: Vec<_> = (0..1_500).map(|i| (format!("i{i}"), near(rng, &centre, 1.0, |x, _| x))).collect();
     put_in_eight_bits(&state, 1, &items);
-    until("the index changes over, as if memory were short", || vector().index.shorten_early());
+    until("the index changes over, as if memory were short", || vector().index.shorten_if_due(true));
     let begun = Instant::now();
     for index in (2..).take_while(|_| vector().index.has_codes()) {
         assert!(begun.elapsed() < Duration::from_secs(120), "the index keeps its codes");

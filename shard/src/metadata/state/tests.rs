@@ -106,6 +106,7 @@ fn an_update_changes_one_collection_once() {
             expiry_attribute: Some("end".into()),
             picture_url: None,
             text_attributes: None,
+            target_recall: None,
             keep_gps: false,
             default_field: None,
         })

@@ -1,9 +1,7 @@
-//! Arrays whose elements are written once while others are read, and arrays of atomics. Both start as zeroed pages, which take no memory
-//! until they are used.
+//! Arrays whose elements are written once while others are read. They start as zeroed pages, which take no memory until they are used.
 
 use std::cell::UnsafeCell;
 use std::ops::Range;
-use std::sync::atomic::AtomicU32;
 
 /// An array of fixed size. Each element is written at most once, before it is read.
 pub(super) struct WriteOnce<T>(Box<[UnsafeCell<T>]>);
@@ -38,13 +36,13 @@ impl<T: Copy + Default> WriteOnce<T> {
 }
 
 /// The same bytes with a sign.
-pub(super) fn signed(bytes: &[u8]) -> &[i8] {
+pub(crate) fn signed(bytes: &[u8]) -> &[i8] {
     // SAFETY: both have one byte, of which every value is allowed.
     unsafe { std::slice::from_raw_parts(bytes.as_ptr().cast(), bytes.len()) }
 }
 
 /// The same bytes without a sign.
-pub(super) fn unsigned(bytes: &[i8]) -> &[u8] {
+pub(crate) fn unsigned(bytes: &[i8]) -> &[u8] {
     // SAFETY: both have one byte, of which every value is allowed.
     unsafe { std::slice::from_raw_parts(bytes.as_ptr().cast(), bytes.len()) }
 }
@@ -69,14 +67,6 @@ fn ask_for_huge_pages<T>(memory: &[T]) {
     let _ = memory;
 }
 
-/// Zeros.
-pub(super) fn atomics(len: usize) -> Box<[AtomicU32]> {
-    let zeros = vec![0u32; len].into_boxed_slice();
-    ask_for_huge_pages(&zeros);
-    // SAFETY: `AtomicU32` has the size and bits of `u32`, and on every platform with heap memory its alignment.
-    unsafe { Box::from_raw(Box::into_raw(zeros) as *mut [AtomicU32]) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -91,6 +81,5 @@ mod tests {
         };
         assert_eq!(read, [0, 7, 8, 0]);
         assert_eq!((signed(&[255, 1]), unsigned(&[-1, 1])), (&[-1, 1][..], &[255, 1][..]));
-        assert!(atomics(5).iter().all(|x| x.load(std::sync::atomic::Ordering::Relaxed) == 0));
     }
 }

@@ -12,31 +12,53 @@ pub(super) struct Rotation {
 }
 
 impl Rotation {
-    /// For vectors of an even `length`.
+    /// For vectors of an even `length`, at least 8.
     pub(super) fn new(length: usize) -> Self {
         let mut random = vec![0; ROUNDS * length];
         blake3::Hasher::new().update(b"omma rotation").finalize_xof().fill(&mut random);
         Self { signs: random.iter().map(|byte| if byte & 1 == 0 { 1.0 } else { -1.0 }).collect() }
     }
 
-    pub(super) fn apply(&self, numbers: &mut [f32]) {
-        let (length, block) = (numbers.len(), 1 << numbers.len().ilog2());
-        for (round, signs) in self.signs.chunks_exact(length).enumerate() {
-            numbers.iter_mut().zip(signs).for_each(|(number, sign)| *number *= sign);
+    /// Rotates an embedding, which is filled up with zeros.
+    pub(super) fn apply(&self, embedding: &[f32]) -> Vec<f32> {
+        let mut numbers = embedding.to_vec();
+        numbers.resize(self.signs.len() / ROUNDS, 0.0);
+        (0..3 * ROUNDS).for_each(|step| self.step(step, &mut numbers));
+        numbers
+    }
+
+    /// The first `dimension` numbers of what was rotated.
+    pub(super) fn undo(&self, mut numbers: Vec<f32>, dimension: usize) -> Vec<f32> {
+        (0..3 * ROUNDS).rev().for_each(|step| self.step(step, &mut numbers));
+        numbers.truncate(dimension);
+        numbers
+    }
+
+    /// Each step is its own inverse.
+    fn step(&self, step: usize, numbers: &mut [f32]) {
+        let (round, length, block) = (step / 3, numbers.len(), 1 << numbers.len().ilog2());
+        match step % 3 {
+            0 => numbers.iter_mut().zip(&self.signs[round * length..]).for_each(|(number, sign)| *number *= sign),
             // The transform needs a power of two. Of other lengths it takes each end in turn, and the halves are mixed in between.
-            hadamard(&mut numbers[if round % 2 == 0 { 0 } else { length - block }..][..block]);
-            if block < length {
-                butterflies(numbers, length / 2);
-            }
+            1 => hadamard(&mut numbers[if round % 2 == 0 { 0 } else { length - block }..][..block]),
+            _ if block < length => butterflies(numbers, length / 2),
+            _ => {}
         }
     }
 }
 
 fn hadamard(numbers: &mut [f32]) {
-    (0..numbers.len().ilog2()).for_each(|level| butterflies(numbers, 1 << level));
+    // With known distances, the compiler vectorises the first levels, too.
+    numbers
+        .as_chunks_mut::<8>()
+        .0
+        .iter_mut()
+        .for_each(|eight| [1, 2, 4].into_iter().for_each(|apart| butterflies(eight, apart)));
+    (3..numbers.len().ilog2()).for_each(|level| butterflies(numbers, 1 << level));
 }
 
 /// Turns each pair of numbers that are `apart` by 45 degrees.
+#[inline(always)]
 fn butterflies(numbers: &mut [f32], apart: usize) {
     for pairs in numbers.chunks_exact_mut(2 * apart) {
         let (first, second) = pairs.split_at_mut(apart);
@@ -57,8 +79,9 @@ mod tests {
             let rotated = [0, length - 1].map(|spike| {
                 let mut numbers = vec![0.0; length];
                 numbers[spike] = 1.0;
-                Rotation::new(length).apply(&mut numbers);
-                numbers
+                let rotated = Rotation::new(length).apply(&numbers);
+                assert!((Rotation::new(length).undo(rotated.clone(), length)[spike] - 1.0).abs() < 1e-4);
+                rotated
             });
             assert!((dot(&rotated[0], &rotated[0]) - 1.0).abs() < 1e-4 && dot(&rotated[0], &rotated[1]).abs() < 1e-4);
             for numbers in rotated {

@@ -1,6 +1,7 @@
 //! Inner products with vectors of bytes, and prefetching. The products are exact, and so the same on every processor.
 
 /// Inner product of a query's 16-bit numbers and a row of bytes, up to the shorter length. No partial sum may exceed 32 bits.
+#[inline]
 pub(super) fn dot_wide(query: &[i16], row: &[i8]) -> i32 {
     let n = query.len().min(row.len());
     let (query, row) = (&query[..n], &row[..n]);
@@ -18,21 +19,8 @@ pub(super) fn dot_wide(query: &[i16], row: &[i8]) -> i32 {
     wide(query, row)
 }
 
-/// Calls `each` with the [`dot_wide`] of each row, and with the row's second value. Faster than single calls.
-pub(super) fn dot_wide_each<'a, T>(
-    query: &[i16],
-    rows: impl Iterator<Item = (&'a [i8], T)>,
-    mut each: impl FnMut(i32, T),
-) {
-    #[cfg(target_arch = "x86_64")]
-    if is_x86_feature_detected!("avx512bw") {
-        // SAFETY: the processor has AVX-512 BW, which is all that the function asks for.
-        return unsafe { x86::wide_each_avx512(query, rows, each) };
-    }
-    rows.for_each(|(row, beside)| each(dot_wide(query, row), beside));
-}
-
 /// Inner product of two rows of bytes, up to the shorter length.
+#[inline]
 pub(super) fn dot(a: &[i8], b: &[i8]) -> i32 {
     let n = a.len().min(b.len());
     let (a, b) = (&a[..n], &b[..n]);
@@ -65,7 +53,7 @@ fn narrow(a: &[i8], b: &[i8]) -> i32 {
 
 /// Prefetches the memory of `row`.
 #[inline]
-pub(super) fn prefetch<T>(row: &[T]) {
+pub(crate) fn prefetch<T>(row: &[T]) {
     #[cfg(target_arch = "x86_64")]
     {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
@@ -82,7 +70,7 @@ pub(super) fn prefetch<T>(row: &[T]) {
 }
 
 #[cfg(target_arch = "x86_64")]
-mod x86 {
+pub(super) mod x86 {
     use std::arch::x86_64::*;
 
     /// Evaluates an expression with pointers to each pair of blocks of two slices. Afterwards the slices are the remainders.
@@ -98,19 +86,6 @@ mod x86 {
         };
     }
 
-    #[target_feature(enable = "avx512f,avx512bw")]
-    pub(super) fn wide_each_avx512<'a, T>(
-        query: &[i16],
-        rows: impl Iterator<Item = (&'a [i8], T)>,
-        mut each: impl FnMut(i32, T),
-    ) {
-        for (row, beside) in rows {
-            let n = query.len().min(row.len());
-            each(wide_avx512(&query[..n], &row[..n]), beside);
-        }
-    }
-
-    #[inline]
     #[target_feature(enable = "avx512f,avx512bw")]
     pub(super) fn wide_avx512(query: &[i16], row: &[i8]) -> i32 {
         let mut sum = _mm512_setzero_si512();
@@ -169,7 +144,7 @@ mod x86 {
     }
 
     #[target_feature(enable = "avx2")]
-    fn add_up(sum: __m256i) -> i32 {
+    pub(in crate::codec) fn add_up(sum: __m256i) -> i32 {
         let sum = _mm_add_epi32(_mm256_castsi256_si128(sum), _mm256_extracti128_si256::<1>(sum));
         let sum = _mm_add_epi32(sum, _mm_shuffle_epi32::<0b01_00_11_10>(sum));
         let sum = _mm_add_epi32(sum, _mm_shuffle_epi32::<0b10_11_00_01>(sum));
@@ -216,9 +191,6 @@ mod tests {
             for (name, wide, narrow) in all(&query, &a, &b) {
                 prop_assert_eq!((wide, narrow), (exact_wide, exact), "{}", name);
             }
-            let mut each = Vec::new();
-            dot_wide_each(&query, [(&a[..], 'a'), (&b[..], 'b')].into_iter(), |dot, name| each.push((dot, name)));
-            prop_assert_eq!(each, [(dot_wide(&query, &a), 'a'), (exact_wide, 'b')]);
         }
     }
 }

@@ -1,0 +1,90 @@
+//! A collection knows its recall, and reaches the one that it asks for. A node searches its groups together, with the same hits.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use omma_client::{CollectionChanges, CollectionOptions, Omma, SearchOptions, image_from_embedding, query};
+use omma_common::error::Reason;
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::folders::binary;
+use omma_integration_tests::vectors::{generator, seed, unit_vector};
+use omma_proto::v1::{Consistency, VectorSpace};
+
+const PATIENCE: Duration = Duration::from_secs(120);
+const DIMENSION: usize = 64;
+
+fn options(target_recall: Option<f64>) -> CollectionOptions {
+    let vector_space = Some(VectorSpace { id: "random".into(), dimension: DIMENSION as u32 });
+    CollectionOptions { vector_space, target_recall, ..CollectionOptions::default() }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> {
+    let flags = ["--codes-above-mib", "0", "--exact-search-below", "1"];
+    let cluster = Cluster::start(ClusterOptions::single("recall").shard_flags(&flags)).await?;
+    let (omma, rng) = (Omma::connect(cluster.address()?).await?, &mut generator(seed("recall"), 0));
+    let refused =
+        omma.create_collection_with("noise", options(Some(1.0))).await.err().context("no index can promise that")?;
+    ensure!(refused.reason() == Some(Reason::InvalidArgument), "{refused}");
+    omma.create_collection_with("noise", options(Some(0.5))).await?;
+    for first in (0..4_000).step_by(500) {
+        let images = (first..first + 500).map(|n| image_from_embedding(format!("v{n}"), unit_vector(rng, DIMENSION)));
+        omma.put_images("noise", images.collect()).await?;
+    }
+    let reports = async |is_right: fn(f64) -> bool| {
+        let is_reported = async |_: &Cluster, _| {
+            let recalls = omma.get_collection("noise").await?.recalls;
+            ensure!(recalls.values().any(|recall| is_right(*recall)), "{recalls:?}");
+            Ok(())
+        };
+        cluster.wait_until("the recall is reported", PATIENCE, is_reported).await
+    };
+    reports(|recall| recall < 0.93).await?;
+    omma.update_collection("noise", CollectionChanges { target_recall: Some(0.99), ..Default::default() }).await?;
+    reports(|recall| recall >= 0.99).await?;
+    let run = |words: &str| {
+        let output = std::process::Command::new(binary("omma")?)
+            .args(words.split(' '))
+            .args(["--endpoint", cluster.address()?])
+            .output()?;
+        Ok::<_, anyhow::Error>(String::from_utf8(output.stdout)?)
+    };
+    let shown = run("collection show noise")?;
+    ensure!(shown.contains("The measured recall is") && shown.contains("the target is 0.99."), "{shown}");
+    let measured: serde_json::Value = serde_json::from_str(&run("collection recall noise --queries 100 --json")?)?;
+    ensure!(measured["queries"] == 100 && measured["recall"].as_f64() > Some(0.97), "{measured}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_that_are_searched_together_find_the_best_of_all_in_one_call() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions { groups: 6, ..ClusterOptions::single("together") }).await?;
+    let (omma, rng) = (Omma::connect(cluster.address()?).await?, &mut generator(seed("together"), 0));
+    omma.create_collection_with("few", options(None)).await?;
+    // Each embedding is that of three images, so that ids must decide between groups.
+    let vectors = Vec::from_iter((0..100).map(|_| unit_vector(rng, DIMENSION)));
+    let images = (0..300).map(|n| image_from_embedding(format!("v{n:03}"), vectors[n % 100].clone()));
+    omma.put_images("few", images.collect()).await?;
+    for (round, consistency) in
+        [Consistency::Linearizable, Consistency::Session, Consistency::Any].repeat(5).into_iter().enumerate()
+    {
+        let (asked, options) = (unit_vector(rng, DIMENSION), SearchOptions { consistency, ..SearchOptions::default() });
+        let score = |n: &usize| vectors[n % 100].iter().zip(&asked).map(|(a, b)| a * b).sum::<f32>();
+        let mut best = Vec::from_iter(0..300);
+        best.sort_by(|a, b| score(b).total_cmp(&score(a)));
+        let (mut token, mut found) = (String::new(), Vec::new());
+        for _ in 0..3 {
+            let page =
+                omma.search_page("few", query::embedding(asked.clone(), 1 + round as u32), &options, &token).await?;
+            found.extend(page.hits.into_iter().map(|hit| hit.id));
+            token = page.next_page_token;
+        }
+        ensure!(
+            found == Vec::from_iter(best[..3 + 3 * round].iter().map(|n| format!("v{n:03}"))),
+            "{round}: {found:?}"
+        );
+    }
+    let samples = omma_integration_tests::admin::metrics(cluster.admin_ports()[0]).await?;
+    ensure!(format!("{samples:?}").contains("SearchGroups"), "each group was asked on its own");
+    Ok(())
+}

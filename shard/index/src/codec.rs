@@ -1,0 +1,158 @@
+//! Turns embeddings into rows, and compares queries with these: as [`bytes`], or as [`codes`] that take an eighth of that.
+
+mod bytes;
+mod codes;
+// These two use vector instructions.
+#[allow(unsafe_code)]
+pub(crate) mod int8;
+mod rotation;
+#[allow(unsafe_code)]
+mod two_bits;
+
+use std::cell::OnceCell;
+use std::sync::Arc;
+
+pub(crate) use self::codes::{Quantiser, code_bytes};
+use crate::{IndexConfig, Quantization};
+
+/// An encoded embedding.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Row<'a> {
+    /// The high byte of each number, or the code.
+    pub(crate) high: &'a [i8],
+    /// The low byte of each number, or nothing.
+    pub(crate) low: &'a [i8],
+    /// Each codec says what they mean.
+    pub(crate) scales: [f32; 2],
+}
+
+impl Row<'_> {
+    /// Its first bytes.
+    pub(crate) fn prefix(&self) -> u128 {
+        prefix(self.high)
+    }
+}
+
+fn prefix(high: &[i8]) -> u128 {
+    u128::from_be_bytes(std::array::from_fn(|at| high.get(at).map_or(0, |byte| byte.cast_unsigned())))
+}
+
+/// What a row tells of its score.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Estimate {
+    pub(crate) score: f32,
+    /// Rounding moves the score by this at most.
+    pub(crate) bound: f32,
+    /// The standard deviation of its further error, which is normally distributed.
+    pub(crate) deviation: f32,
+    /// How much lower the score that directs a walk is likely to be at most.
+    pub(crate) roughness: f32,
+}
+
+impl Estimate {
+    /// The highest exact score within so many deviations.
+    pub(crate) fn reach(&self, deviations: f32) -> f32 {
+        self.score + self.bound + deviations * self.deviation
+    }
+}
+
+/// The form of the rows of a segment.
+#[derive(Debug, Clone)]
+pub(crate) enum Codec {
+    /// With the dimension.
+    Bytes(usize, Quantization),
+    Codes(Arc<Quantiser>),
+}
+
+impl Codec {
+    pub(crate) fn bytes(config: &IndexConfig) -> Self {
+        Self::Bytes(config.dimension, config.quantization)
+    }
+
+    /// Any `centre` gives right estimates, and the mean of the embeddings gives the best ones.
+    pub(crate) fn codes(centre: Vec<f32>) -> Self {
+        Self::Codes(Arc::new(Quantiser::new(centre)))
+    }
+
+    pub(crate) fn is_codes(&self) -> bool {
+        matches!(self, Self::Codes(_))
+    }
+
+    /// The lengths of [`Row::high`] and [`Row::low`].
+    pub(crate) fn widths(&self) -> (usize, usize) {
+        match self {
+            Self::Bytes(dimension, Quantization::I16) => (*dimension, *dimension),
+            Self::Bytes(dimension, Quantization::I8) => (*dimension, 0),
+            Self::Codes(of) => (code_bytes(of.centre.len()), 0),
+        }
+    }
+
+    /// Calls `take` with the row of an embedding.
+    pub(crate) fn encode<T>(&self, embedding: &[f32], take: impl FnOnce(&Row) -> T) -> T {
+        let (high, low, scales) = match self {
+            Self::Bytes(..) => bytes::encode(embedding),
+            Self::Codes(of) => of.encode(embedding),
+        };
+        take(&Row { high: &high, low: &low[..self.widths().1], scales })
+    }
+
+    /// The embedding of a row. That of a code is a third of its distance from the centre off.
+    pub(crate) fn decode(&self, row: &Row) -> Vec<f32> {
+        if let Self::Codes(of) = self { of.decode(row) } else { bytes::decode(row) }
+    }
+
+    /// Grows with the distance of the embeddings of two rows.
+    #[inline]
+    pub(crate) fn distance(&self, a: &Row, b: &Row) -> f32 {
+        if self.is_codes() { codes::distance(a, b) } else { 1.0 - bytes::dot_of_rows(a, b) }
+    }
+
+    /// The query for an embedding of finite numbers. All codes share its `rotated` form.
+    pub(crate) fn query(&self, embedding: &[f32], rotated: &OnceCell<Vec<f32>>) -> Query {
+        match self {
+            Self::Bytes(..) => Query::Bytes(bytes::Query::new(embedding)),
+            Self::Codes(of) => Query::Codes(of.query(rotated.get_or_init(|| of.rotated(embedding)))),
+        }
+    }
+
+    /// The query for the embedding of a row.
+    pub(crate) fn query_of_row(&self, row: &Row) -> Query {
+        match self {
+            Self::Bytes(..) => Query::Bytes(bytes::Query::new(&bytes::decode(row))),
+            Self::Codes(of) => Query::Codes(of.query(&of.decode_rotated(row))),
+        }
+    }
+}
+
+/// What the rows of one codec are compared with.
+pub(crate) enum Query {
+    Bytes(bytes::Query),
+    Codes(codes::Query),
+}
+
+impl Query {
+    /// The score that directs a walk. It may be quicker and less precise than [`Query::estimate`], and does not read the low bytes.
+    #[inline]
+    pub(crate) fn rough(&self, row: &Row) -> f32 {
+        match self {
+            Self::Bytes(query) => query.rough(row),
+            Self::Codes(query) => query.score(row),
+        }
+    }
+
+    /// The [`Row::prefix`] that its embedding would have.
+    pub(crate) fn prefix(&self) -> u128 {
+        match self {
+            Self::Bytes(query) => prefix(&query.first),
+            Self::Codes(query) => prefix(&query.own),
+        }
+    }
+
+    /// The inner product with the embedding of a row, as exactly as that allows.
+    pub(crate) fn estimate(&self, row: &Row) -> Estimate {
+        match self {
+            Self::Bytes(query) => query.estimate(row),
+            Self::Codes(query) => query.estimate(row),
+        }
+    }
+}

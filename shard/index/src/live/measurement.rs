@@ -1,0 +1,187 @@
+//! Measures the recall of an index against exact search, and chooses the least effort that reaches its goal. It measures all segments
+//! together, because a search draws one line for all.
+//!
+//! *Near* queries are stored embeddings, each of which is hidden from its own search. *Far* ones are those that the index has lately got.
+//! Until it has enough of these, random directions through the data stand in for them.
+
+use std::collections::HashMap;
+
+use super::tuning::{Goal, MIN_QUERIES, QUERIES};
+use super::{LiveIndex, Stored, sample};
+use crate::activity::ThrottleGuard;
+use crate::search::Search;
+use crate::search::effort::{Efforts, K, weight};
+use crate::{SearchOptions, dot};
+
+/// A measurement takes no more queries once it has read so many keys. Only nearly equal embeddings need that.
+const MAX_READS: usize = 200_000;
+/// The range of efforts. Less would save little of a whole call, and more is a scan.
+const MIN_EFFORT: f32 = 40.0;
+const MAX_EFFORT: f32 = 20_000.0;
+
+/// A query with its exact answer.
+struct Trial {
+    query: Vec<f32>,
+    hidden: Option<u64>,
+    /// The exact scores that were read.
+    scores: HashMap<u64, Option<f32>>,
+    best: Vec<f32>,
+}
+
+/// One measurement. It changes the `efforts`.
+pub(super) struct Measurement<'a, E, F> {
+    pub(super) index: &'a LiveIndex,
+    pub(super) goal: Goal,
+    pub(super) stored: Stored<'a, E>,
+    pub(super) may_continue: F,
+    pub(super) efforts: Efforts,
+}
+
+impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
+    /// Sets the efforts, and returns the new [`Tuned::recalls`](super::tuning::Tuned::recalls); `None` if it may not continue.
+    pub(super) fn run(
+        &mut self,
+        mut recalls: [f32; 2],
+        with_near: bool,
+        far: Vec<Vec<f32>>,
+        seed: usize,
+    ) -> Result<Option<[f32; 2]>, E> {
+        let (segments, mut near) = (self.index.segments(), Vec::new());
+        for (rows, row) in
+            sample(&segments, 4 * QUERIES, seed).filter(|(rows, row)| !rows.is_removed(*row)).take(QUERIES)
+        {
+            let key = rows.key(row);
+            near.extend(
+                (self.stored)(key)?.into_iter().nth(row - rows.find(key).start).map(|query| (query, Some(key))),
+            );
+        }
+        drop(segments);
+        let is_real = far.len() >= MIN_QUERIES;
+        let far = if is_real { far } else { stand_ins(&near) };
+        let Some(mut near) = self.trials(if with_near { near } else { Vec::new() })? else { return Ok(None) };
+        let mut nearest = Vec::from_iter(near.iter().filter_map(|trial| trial.best.first().copied()));
+        nearest.sort_by(f32::total_cmp);
+        if let Some((worst, middle)) = nearest.first().zip(nearest.get(nearest.len() / 2)) {
+            self.efforts.far_below = worst - (middle - worst) / 2.0 - 0.02;
+        }
+        // After a restart, what real queries have shown is still the better guess.
+        let far = far.into_iter().filter(|_| is_real || recalls[1] == 0.0).map(|query| (query, None));
+        let Some(mut far) = self.trials(far.collect())? else { return Ok(None) };
+        if with_near {
+            let Some(recall) = self.choose(&mut near, MIN_EFFORT, |efforts| &mut efforts.near)? else {
+                return Ok(None);
+            };
+            recalls[0] = recall;
+        }
+        if !far.is_empty() {
+            let Some(recall) = self.choose(&mut far, self.efforts.near, |efforts| &mut efforts.far)? else {
+                return Ok(None);
+            };
+            recalls[1] = if is_real { recall } else { 0.0 };
+        }
+        Ok(Some(recalls))
+    }
+
+    fn trials(&mut self, queries: Vec<(Vec<f32>, Option<u64>)>) -> Result<Option<Vec<Trial>>, E> {
+        let (mut trials, mut reads) = (Vec::new(), 0);
+        for (query, hidden) in queries {
+            if !(self.may_continue)() {
+                return Ok(None);
+            }
+            let mut trial =
+                Trial { query, hidden, scores: HashMap::from_iter(hidden.map(|key| (key, None))), best: Vec::new() };
+            trial.best = self.search(&mut trial, SearchOptions::EXACT)?;
+            reads += trial.scores.len();
+            trials.push(trial);
+            if reads > MAX_READS {
+                break;
+            }
+        }
+        Ok(Some(trials))
+    }
+
+    /// The scores of the hits.
+    fn search(&self, trial: &mut Trial, accuracy: f32) -> Result<Vec<f32>, E> {
+        let options = SearchOptions { accuracy, share: self.goal.share, max_ties: 100, ..SearchOptions::new(K) };
+        let _work = ThrottleGuard::begin(1);
+        let (config, segments) = (&self.index.config, &self.index.segments());
+        let Trial { query, hidden, scores, .. } = trial;
+        let mut score = |key: &u64| {
+            if !scores.contains_key(key) {
+                scores.insert(*key, (self.stored)(*key)?.iter().map(|own| dot(query, own)).reduce(f32::max));
+            }
+            Ok(scores[key])
+        };
+        let search = Search { config, segments, options, efforts: self.efforts, hidden: *hidden };
+        let found = search.run(query, |keys| keys.iter().map(&mut score).collect())?;
+        Ok(found.hits.iter().take(K).map(|hit| hit.score).collect())
+    }
+
+    /// Sets one `effort` to the least that reaches the goal, to within a tenth, and returns its recall.
+    fn choose(
+        &mut self,
+        trials: &mut [Trial],
+        least: f32,
+        effort: impl Fn(&mut Efforts) -> &mut f32,
+    ) -> Result<Option<f32>, E> {
+        let (mut low, mut high, mut reached) = (least, least, None);
+        loop {
+            let tried = if reached.is_some() { (low * high).sqrt() } else { high };
+            *effort(&mut self.efforts) = tried;
+            let Some((recall, error)) = self.recall(trials)? else { return Ok(None) };
+            match recall - error >= self.goal.recall || tried >= MAX_EFFORT {
+                true => (high, reached) = (tried, Some(recall)),
+                false => (low, high) = (tried, if reached.is_some() { high } else { 2.0 * tried }),
+            }
+            if reached.is_some() && (high < 1.1 * low || high >= MAX_EFFORT) {
+                *effort(&mut self.efforts) = high;
+                return Ok(reached);
+            }
+        }
+    }
+
+    /// The mean recall of the trials, and its standard error.
+    fn recall(&mut self, trials: &mut [Trial]) -> Result<Option<(f32, f32)>, E> {
+        let mut all = Vec::with_capacity(trials.len());
+        for (number, trial) in trials.iter_mut().enumerate().filter(|(_, trial)| !trial.best.is_empty()) {
+            if number % 16 == 0 && !(self.may_continue)() {
+                return Ok(None);
+            }
+            let found = self.search(trial, 1.0)?;
+            all.push(recall(&trial.best, &found, self.goal.share));
+        }
+        let count = all.len().max(1) as f32;
+        let missed = all.iter().map(|recall| 1.0 - recall).sum::<f32>() / count;
+        let squares: f32 = all.iter().map(|recall| (1.0 - recall - missed).powi(2)).sum();
+        Ok(Some((1.0 - missed, squares.sqrt() / count)))
+    }
+}
+
+/// The share of the `best` scores that were `found`, by how much each one matters. Both are sorted, the highest first.
+fn recall(best: &[f32], found: &[f32], share: f32) -> f32 {
+    let mut found = found.iter().peekable();
+    let (mut sum, mut all) = (0.0, 0.0);
+    for (rank, score) in best.iter().enumerate() {
+        all += weight(rank, K, share);
+        sum += found.next_if(|found| *found >= score).map_or(0.0, |_| weight(rank, K, share));
+    }
+    sum / all
+}
+
+/// Queries that are like words: far from all embeddings, and along directions in which these differ.
+fn stand_ins(embeddings: &[(Vec<f32>, Option<u64>)]) -> Vec<Vec<f32>> {
+    let of = |six: &[(Vec<f32>, Option<u64>)]| {
+        let sum =
+            |at: usize| six.iter().zip([1.0, -1.0].iter().cycle()).map(|((own, _), sign)| own[at] * sign).sum::<f32>();
+        // The same numbers in reverse are a direction in which they hardly differ.
+        let dimension = six[0].0.len();
+        unit((0..dimension).map(|at| sum(at) + 2.0 * sum(dimension - 1 - at)).collect())
+    };
+    embeddings.chunks_exact(6).map(of).collect()
+}
+
+pub(super) fn unit(mut numbers: Vec<f32>) -> Vec<f32> {
+    let length = dot(&numbers, &numbers).sqrt().max(f32::MIN_POSITIVE);
+    numbers.iter_mut().for_each(|number| *number /= length);
+    numbers
+}

@@ -1,0 +1,131 @@
+//! Decides how far a search goes: which candidates it reads, and how wide its walks are.
+//!
+//! Reading needs no tuning. An estimate is normally distributed around the exact score, so each hit tells how likely it was to be passed
+//! over, and these chances add up to the recall that reading costs (after Horvitz and Thompson, 1952). No such law holds for a walk, so the index
+//! [measures](crate::LiveIndex::tune) what effort it needs.
+
+use super::{Hit, SearchOptions};
+use crate::graph::walk::MIN_WIDTH;
+
+/// No estimate is further off than so many of its deviations.
+pub(super) const CERTAIN: f32 = 5.0;
+/// Efforts and recalls are those for so many hits.
+pub(crate) const K: usize = 10;
+/// The share of all misses that reading may cause.
+const MISSES_OF_READING: f32 = 0.25;
+
+/// What an index has chosen. An effort is about the width of a walk for ten hits in a single graph.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Efforts {
+    /// The recall to reach, 0 to 1.
+    pub(crate) target: f32,
+    /// For queries that are like the stored embeddings.
+    pub(crate) near: f32,
+    /// For others, such as words. Their hits are scattered over the graph.
+    pub(crate) far: f32,
+    /// A query is far if no row scores as much as this.
+    pub(crate) far_below: f32,
+}
+
+/// A row is worth reading if its estimate and so many `deviations` reach the `score`.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Line {
+    pub(super) score: f32,
+    pub(super) deviations: f32,
+}
+
+/// The effort of one search.
+pub(super) struct Effort<'a> {
+    efforts: &'a Efforts,
+    options: &'a SearchOptions<'a>,
+    all_rows: usize,
+    is_far: bool,
+    hits: usize,
+}
+
+impl<'a> Effort<'a> {
+    pub(super) fn new(efforts: &'a Efforts, options: &'a SearchOptions<'a>, all_rows: usize) -> Self {
+        Self { efforts, options, all_rows, is_far: false, hits: options.k }
+    }
+
+    /// Notes the best estimate so far, and the number of hits.
+    pub(super) fn update(&mut self, nearest: f32, hits: usize) {
+        (self.is_far, self.hits) = (nearest < self.efforts.far_below, hits.min(self.options.k));
+    }
+
+    pub(super) fn lacks_hits(&self) -> bool {
+        self.hits < self.options.k
+    }
+
+    /// How many of these `rows` reach the line if the hits are spread evenly, and if so many of them are `allowed`.
+    pub(super) fn likely_depth(&self, rows: usize, allowed: usize) -> usize {
+        (self.options.k as f64 * rows as f64 / self.all_rows as f64 * rows as f64 / allowed.max(1) as f64) as usize
+    }
+
+    /// The width of a walk of a graph of so many `rows`, of which `depth` reach the line.
+    pub(super) fn width(&self, rows: usize, depth: usize) -> usize {
+        let SearchOptions { k, accuracy, share, .. } = *self.options;
+        let that_matter = depth as f32 * (k as f32 * share / self.hits.max(1) as f32).min(1.0);
+        // A single hit is not much easier to find than ten.
+        let depth = that_matter.max(K as f32 * share * rows as f32 / self.all_rows as f32);
+        let effort = accuracy * self.efforts.near.max(if self.is_far { self.efforts.far } else { 0.0 });
+        ((1.5 * depth + effort * (depth / K as f32).sqrt()) as usize).max(MIN_WIDTH)
+    }
+
+    /// The line for these hits, each of which has the deviation of its estimate.
+    pub(super) fn line(&self, hits: &[(Hit, f32)]) -> Line {
+        let SearchOptions { k, accuracy, share, least, .. } = *self.options;
+        let score = hits.get(k - 1).map_or(least, |(worst, _)| worst.score.max(least));
+        if accuracy >= SearchOptions::EXACT || hits.first().is_some_and(|(_, deviation)| *deviation == 0.0) {
+            return Line { score, deviations: CERTAIN };
+        }
+        let gaps = hits.iter().take_while(|(hit, _)| hit.score >= score);
+        // Another hit may be right on the line.
+        let gaps = gaps.map(|(hit, deviation)| (hit.score - score) / deviation.max(1e-9)).chain([0.0]).take(k);
+        let gaps = Vec::from_iter(gaps.enumerate().map(|(rank, gap)| (weight(rank, k, share), gap)));
+        let all: f32 = gaps.iter().map(|(weight, _)| weight).sum();
+        let allowed = all * (1.0 - self.efforts.target) * MISSES_OF_READING / (accuracy * accuracy);
+        let missed = |deviations: f32| gaps.iter().map(|(weight, gap)| weight * tail(deviations + gap)).sum::<f32>();
+        let halve = |(low, high): (f32, f32), _| {
+            let middle = low.midpoint(high);
+            if missed(middle) > allowed { (middle, high) } else { (low, middle) }
+        };
+        Line { score, deviations: (0..8).fold((0.0, CERTAIN), halve).1 }
+    }
+}
+
+/// How likely the hit of this `rank` (from 0) in a random `share` of all vectors is among the `k` best of all.
+pub(crate) fn weight(rank: usize, k: usize, share: f32) -> f32 {
+    let expected = k as f32 * share;
+    tail((rank as f32 + 0.5 - expected) / (expected * (1.0 - share)).sqrt().max(0.2))
+}
+
+/// How likely a normally distributed number exceeds its mean by so many standard deviations, to within 0.0002 (Page, 1977).
+fn tail(deviations: f32) -> f32 {
+    1.0 / (1.0 + (deviations * (1.5976 + 0.070_566 * deviations * deviations)).exp())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hits_that_lie_close_together_make_a_search_read_deeper() {
+        let (efforts, options) =
+            (Efforts { target: 0.96, near: 1.0, far: 1.0, far_below: 0.0 }, SearchOptions::new(10));
+        let deviations = |gap: f32| {
+            let hits = Vec::from_iter((0..10u8).map(|i| (Hit { key: 1, score: 0.9 - gap * f32::from(i) }, 0.01)));
+            Effort::new(&efforts, &options, 100).line(&hits).deviations
+        };
+        // One in a hundred may be missed: of all ten alike, or one in ten of the last one.
+        assert!((deviations(0.0) - 2.33).abs() < 0.03 && (deviations(0.05) - 1.28).abs() < 0.03);
+    }
+
+    #[test]
+    fn the_weights_add_up_to_the_share_of_the_hits() {
+        for (k, share) in [(10, 1.0), (10, 0.25), (10, 0.03), (1_000, 0.5)] {
+            let sum: f32 = (0..k).map(|rank| weight(rank, k, share)).sum();
+            assert!((sum / (k as f32 * share) - 1.0).abs() < 0.25, "{k}, {share}: {sum}");
+        }
+    }
+}
