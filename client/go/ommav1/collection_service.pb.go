@@ -176,8 +176,14 @@ type Collection struct {
 	Tenant string `protobuf:"bytes,17,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Further attributes in which searches look for their words: up to 8 names of at most 64 bytes. See Hit.matches.
 	TextAttributes []string `protobuf:"bytes,18,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
+	// search, and chooses the least effort that reaches this. Absent: 0.97.
+	TargetRecall *float64 `protobuf:"fixed64,19,opt,name=target_recall,json=targetRecall,proto3,oneof" json:"target_recall,omitempty"`
+	// The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
+	// present if one collection is read.
+	Recalls       map[string]float64 `protobuf:"bytes,20,rep,name=recalls,proto3" json:"recalls,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Collection) Reset() {
@@ -336,6 +342,20 @@ func (x *Collection) GetTextAttributes() []string {
 	return nil
 }
 
+func (x *Collection) GetTargetRecall() float64 {
+	if x != nil && x.TargetRecall != nil {
+		return *x.TargetRecall
+	}
+	return 0
+}
+
+func (x *Collection) GetRecalls() map[string]float64 {
+	if x != nil {
+		return x.Recalls
+	}
+	return nil
+}
+
 type CreateCollectionRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -364,8 +384,10 @@ type CreateCollectionRequest struct {
 	Tenant string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// See Collection.text_attributes.
 	TextAttributes []string `protobuf:"bytes,11,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// See Collection.target_recall.
+	TargetRecall  *float64 `protobuf:"fixed64,12,opt,name=target_recall,json=targetRecall,proto3,oneof" json:"target_recall,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateCollectionRequest) Reset() {
@@ -473,6 +495,13 @@ func (x *CreateCollectionRequest) GetTextAttributes() []string {
 		return x.TextAttributes
 	}
 	return nil
+}
+
+func (x *CreateCollectionRequest) GetTargetRecall() float64 {
+	if x != nil && x.TargetRecall != nil {
+		return *x.TargetRecall
+	}
+	return 0
 }
 
 type CreateCollectionResponse struct {
@@ -821,8 +850,10 @@ type UpdateCollectionRequest struct {
 	TextAttributes []string `protobuf:"bytes,8,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
 	// Empties Collection.text_attributes first.
 	ClearTextAttributes bool `protobuf:"varint,9,opt,name=clear_text_attributes,json=clearTextAttributes,proto3" json:"clear_text_attributes,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// See Collection.target_recall. The indexes follow within seconds for each million images. Absent: unchanged.
+	TargetRecall  *float64 `protobuf:"fixed64,10,opt,name=target_recall,json=targetRecall,proto3,oneof" json:"target_recall,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateCollectionRequest) Reset() {
@@ -916,6 +947,13 @@ func (x *UpdateCollectionRequest) GetClearTextAttributes() bool {
 		return x.ClearTextAttributes
 	}
 	return false
+}
+
+func (x *UpdateCollectionRequest) GetTargetRecall() float64 {
+	if x != nil && x.TargetRecall != nil {
+		return *x.TargetRecall
+	}
+	return 0
 }
 
 type UpdateCollectionResponse struct {
@@ -2062,7 +2100,7 @@ var File_omma_v1_collection_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\n" +
-	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xf9\x05\n" +
+	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xad\a\n" +
 	"\n" +
 	"Collection\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -2086,10 +2124,16 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\fmemory_bytes\x18\x0f \x01(\x04H\x02R\vmemoryBytes\x88\x01\x01\x12'\n" +
 	"\x0fembedding_field\x18\x10 \x01(\tR\x0eembeddingField\x12\x16\n" +
 	"\x06tenant\x18\x11 \x01(\tR\x06tenant\x12'\n" +
-	"\x0ftext_attributes\x18\x12 \x03(\tR\x0etextAttributesB\x0e\n" +
+	"\x0ftext_attributes\x18\x12 \x03(\tR\x0etextAttributes\x12(\n" +
+	"\rtarget_recall\x18\x13 \x01(\x01H\x03R\ftargetRecall\x88\x01\x01\x12:\n" +
+	"\arecalls\x18\x14 \x03(\v2 .omma.v1.Collection.RecallsEntryR\arecalls\x1a:\n" +
+	"\fRecallsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\x0e\n" +
 	"\f_image_countB\x12\n" +
 	"\x10_thumbnail_bytesB\x0f\n" +
-	"\r_memory_bytes\"\xcb\x03\n" +
+	"\r_memory_bytesB\x10\n" +
+	"\x0e_target_recall\"\x87\x04\n" +
 	"\x17CreateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2106,7 +2150,9 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\bkeep_gps\x18\t \x01(\bR\akeepGps\x12\x16\n" +
 	"\x06tenant\x18\n" +
 	" \x01(\tR\x06tenant\x12'\n" +
-	"\x0ftext_attributes\x18\v \x03(\tR\x0etextAttributes\"O\n" +
+	"\x0ftext_attributes\x18\v \x03(\tR\x0etextAttributes\x12(\n" +
+	"\rtarget_recall\x18\f \x01(\x01H\x00R\ftargetRecall\x88\x01\x01B\x10\n" +
+	"\x0e_target_recall\"O\n" +
 	"\x18CreateCollectionResponse\x123\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\v2\x13.omma.v1.CollectionR\n" +
@@ -2132,7 +2178,7 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"collection\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\"\x1a\n" +
-	"\x18DeleteCollectionResponse\"\xaf\x03\n" +
+	"\x18DeleteCollectionResponse\"\xeb\x03\n" +
 	"\x17UpdateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2146,11 +2192,14 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\bkeep_gps\x18\x06 \x01(\bR\akeepGps\x12\x1b\n" +
 	"\x06tenant\x18\a \x01(\tH\x03R\x06tenant\x88\x01\x01\x12'\n" +
 	"\x0ftext_attributes\x18\b \x03(\tR\x0etextAttributes\x122\n" +
-	"\x15clear_text_attributes\x18\t \x01(\bR\x13clearTextAttributesB\x13\n" +
+	"\x15clear_text_attributes\x18\t \x01(\bR\x13clearTextAttributes\x12(\n" +
+	"\rtarget_recall\x18\n" +
+	" \x01(\x01H\x04R\ftargetRecall\x88\x01\x01B\x13\n" +
 	"\x11_expiry_attributeB\x0e\n" +
 	"\f_picture_urlB\x10\n" +
 	"\x0e_default_fieldB\t\n" +
-	"\a_tenant\"O\n" +
+	"\a_tenantB\x10\n" +
+	"\x0e_target_recall\"O\n" +
 	"\x18UpdateCollectionResponse\x123\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\v2\x13.omma.v1.CollectionR\n" +
@@ -2291,7 +2340,7 @@ func file_omma_v1_collection_service_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_collection_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_omma_v1_collection_service_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_omma_v1_collection_service_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_omma_v1_collection_service_proto_goTypes = []any{
 	(Quantization)(0),                // 0: omma.v1.Quantization
 	(LearningMethod)(0),              // 1: omma.v1.LearningMethod
@@ -2325,68 +2374,70 @@ var file_omma_v1_collection_service_proto_goTypes = []any{
 	(*ListAliasesResponse)(nil),      // 29: omma.v1.ListAliasesResponse
 	(*DeleteAliasRequest)(nil),       // 30: omma.v1.DeleteAliasRequest
 	(*DeleteAliasResponse)(nil),      // 31: omma.v1.DeleteAliasResponse
-	nil,                              // 32: omma.v1.LearnProjectionRequest.LabelsEntry
-	(*VectorSpace)(nil),              // 33: omma.v1.VectorSpace
-	(*timestamppb.Timestamp)(nil),    // 34: google.protobuf.Timestamp
-	(*Field)(nil),                    // 35: omma.v1.Field
-	(*Projection)(nil),               // 36: omma.v1.Projection
+	nil,                              // 32: omma.v1.Collection.RecallsEntry
+	nil,                              // 33: omma.v1.LearnProjectionRequest.LabelsEntry
+	(*VectorSpace)(nil),              // 34: omma.v1.VectorSpace
+	(*timestamppb.Timestamp)(nil),    // 35: google.protobuf.Timestamp
+	(*Field)(nil),                    // 36: omma.v1.Field
+	(*Projection)(nil),               // 37: omma.v1.Projection
 }
 var file_omma_v1_collection_service_proto_depIdxs = []int32{
-	33, // 0: omma.v1.Collection.vector_space:type_name -> omma.v1.VectorSpace
-	34, // 1: omma.v1.Collection.create_time:type_name -> google.protobuf.Timestamp
+	34, // 0: omma.v1.Collection.vector_space:type_name -> omma.v1.VectorSpace
+	35, // 1: omma.v1.Collection.create_time:type_name -> google.protobuf.Timestamp
 	0,  // 2: omma.v1.Collection.quantization:type_name -> omma.v1.Quantization
-	35, // 3: omma.v1.Collection.fields:type_name -> omma.v1.Field
-	33, // 4: omma.v1.CreateCollectionRequest.vector_space:type_name -> omma.v1.VectorSpace
-	0,  // 5: omma.v1.CreateCollectionRequest.quantization:type_name -> omma.v1.Quantization
-	35, // 6: omma.v1.CreateCollectionRequest.fields:type_name -> omma.v1.Field
-	2,  // 7: omma.v1.CreateCollectionResponse.collection:type_name -> omma.v1.Collection
-	2,  // 8: omma.v1.GetCollectionResponse.collection:type_name -> omma.v1.Collection
-	2,  // 9: omma.v1.ListCollectionsResponse.collections:type_name -> omma.v1.Collection
-	2,  // 10: omma.v1.UpdateCollectionResponse.collection:type_name -> omma.v1.Collection
-	35, // 11: omma.v1.AddFieldRequest.field:type_name -> omma.v1.Field
-	2,  // 12: omma.v1.AddFieldResponse.collection:type_name -> omma.v1.Collection
-	2,  // 13: omma.v1.DropFieldResponse.collection:type_name -> omma.v1.Collection
-	32, // 14: omma.v1.LearnProjectionRequest.labels:type_name -> omma.v1.LearnProjectionRequest.LabelsEntry
-	19, // 15: omma.v1.LearnProjectionResponse.evaluations:type_name -> omma.v1.Evaluation
-	1,  // 16: omma.v1.LearnProjectionResponse.method:type_name -> omma.v1.LearningMethod
-	1,  // 17: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
-	20, // 18: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
-	20, // 19: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
-	36, // 20: omma.v1.GetProjectionResponse.projection:type_name -> omma.v1.Projection
-	23, // 21: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
-	23, // 22: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
-	23, // 23: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
-	3,  // 24: omma.v1.CollectionService.CreateCollection:input_type -> omma.v1.CreateCollectionRequest
-	5,  // 25: omma.v1.CollectionService.GetCollection:input_type -> omma.v1.GetCollectionRequest
-	7,  // 26: omma.v1.CollectionService.ListCollections:input_type -> omma.v1.ListCollectionsRequest
-	9,  // 27: omma.v1.CollectionService.DeleteCollection:input_type -> omma.v1.DeleteCollectionRequest
-	11, // 28: omma.v1.CollectionService.UpdateCollection:input_type -> omma.v1.UpdateCollectionRequest
-	13, // 29: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
-	15, // 30: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
-	17, // 31: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
-	21, // 32: omma.v1.CollectionService.GetProjection:input_type -> omma.v1.GetProjectionRequest
-	24, // 33: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
-	26, // 34: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
-	28, // 35: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
-	30, // 36: omma.v1.CollectionService.DeleteAlias:input_type -> omma.v1.DeleteAliasRequest
-	4,  // 37: omma.v1.CollectionService.CreateCollection:output_type -> omma.v1.CreateCollectionResponse
-	6,  // 38: omma.v1.CollectionService.GetCollection:output_type -> omma.v1.GetCollectionResponse
-	8,  // 39: omma.v1.CollectionService.ListCollections:output_type -> omma.v1.ListCollectionsResponse
-	10, // 40: omma.v1.CollectionService.DeleteCollection:output_type -> omma.v1.DeleteCollectionResponse
-	12, // 41: omma.v1.CollectionService.UpdateCollection:output_type -> omma.v1.UpdateCollectionResponse
-	14, // 42: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
-	16, // 43: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
-	18, // 44: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
-	22, // 45: omma.v1.CollectionService.GetProjection:output_type -> omma.v1.GetProjectionResponse
-	25, // 46: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
-	27, // 47: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
-	29, // 48: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse
-	31, // 49: omma.v1.CollectionService.DeleteAlias:output_type -> omma.v1.DeleteAliasResponse
-	37, // [37:50] is the sub-list for method output_type
-	24, // [24:37] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	36, // 3: omma.v1.Collection.fields:type_name -> omma.v1.Field
+	32, // 4: omma.v1.Collection.recalls:type_name -> omma.v1.Collection.RecallsEntry
+	34, // 5: omma.v1.CreateCollectionRequest.vector_space:type_name -> omma.v1.VectorSpace
+	0,  // 6: omma.v1.CreateCollectionRequest.quantization:type_name -> omma.v1.Quantization
+	36, // 7: omma.v1.CreateCollectionRequest.fields:type_name -> omma.v1.Field
+	2,  // 8: omma.v1.CreateCollectionResponse.collection:type_name -> omma.v1.Collection
+	2,  // 9: omma.v1.GetCollectionResponse.collection:type_name -> omma.v1.Collection
+	2,  // 10: omma.v1.ListCollectionsResponse.collections:type_name -> omma.v1.Collection
+	2,  // 11: omma.v1.UpdateCollectionResponse.collection:type_name -> omma.v1.Collection
+	36, // 12: omma.v1.AddFieldRequest.field:type_name -> omma.v1.Field
+	2,  // 13: omma.v1.AddFieldResponse.collection:type_name -> omma.v1.Collection
+	2,  // 14: omma.v1.DropFieldResponse.collection:type_name -> omma.v1.Collection
+	33, // 15: omma.v1.LearnProjectionRequest.labels:type_name -> omma.v1.LearnProjectionRequest.LabelsEntry
+	19, // 16: omma.v1.LearnProjectionResponse.evaluations:type_name -> omma.v1.Evaluation
+	1,  // 17: omma.v1.LearnProjectionResponse.method:type_name -> omma.v1.LearningMethod
+	1,  // 18: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
+	20, // 19: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
+	20, // 20: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
+	37, // 21: omma.v1.GetProjectionResponse.projection:type_name -> omma.v1.Projection
+	23, // 22: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
+	23, // 23: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
+	23, // 24: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
+	3,  // 25: omma.v1.CollectionService.CreateCollection:input_type -> omma.v1.CreateCollectionRequest
+	5,  // 26: omma.v1.CollectionService.GetCollection:input_type -> omma.v1.GetCollectionRequest
+	7,  // 27: omma.v1.CollectionService.ListCollections:input_type -> omma.v1.ListCollectionsRequest
+	9,  // 28: omma.v1.CollectionService.DeleteCollection:input_type -> omma.v1.DeleteCollectionRequest
+	11, // 29: omma.v1.CollectionService.UpdateCollection:input_type -> omma.v1.UpdateCollectionRequest
+	13, // 30: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
+	15, // 31: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
+	17, // 32: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
+	21, // 33: omma.v1.CollectionService.GetProjection:input_type -> omma.v1.GetProjectionRequest
+	24, // 34: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
+	26, // 35: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
+	28, // 36: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
+	30, // 37: omma.v1.CollectionService.DeleteAlias:input_type -> omma.v1.DeleteAliasRequest
+	4,  // 38: omma.v1.CollectionService.CreateCollection:output_type -> omma.v1.CreateCollectionResponse
+	6,  // 39: omma.v1.CollectionService.GetCollection:output_type -> omma.v1.GetCollectionResponse
+	8,  // 40: omma.v1.CollectionService.ListCollections:output_type -> omma.v1.ListCollectionsResponse
+	10, // 41: omma.v1.CollectionService.DeleteCollection:output_type -> omma.v1.DeleteCollectionResponse
+	12, // 42: omma.v1.CollectionService.UpdateCollection:output_type -> omma.v1.UpdateCollectionResponse
+	14, // 43: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
+	16, // 44: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
+	18, // 45: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
+	22, // 46: omma.v1.CollectionService.GetProjection:output_type -> omma.v1.GetProjectionResponse
+	25, // 47: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
+	27, // 48: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
+	29, // 49: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse
+	31, // 50: omma.v1.CollectionService.DeleteAlias:output_type -> omma.v1.DeleteAliasResponse
+	38, // [38:51] is the sub-list for method output_type
+	25, // [25:38] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_collection_service_proto_init() }
@@ -2396,6 +2447,7 @@ func file_omma_v1_collection_service_proto_init() {
 	}
 	file_omma_v1_field_proto_init()
 	file_omma_v1_collection_service_proto_msgTypes[0].OneofWrappers = []any{}
+	file_omma_v1_collection_service_proto_msgTypes[1].OneofWrappers = []any{}
 	file_omma_v1_collection_service_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2403,7 +2455,7 @@ func file_omma_v1_collection_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_collection_service_proto_rawDesc), len(file_omma_v1_collection_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -102,9 +102,8 @@ type Query struct {
 	Filter *Filter `protobuf:"bytes,6,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Limits the hits for each value of an attribute, for example to one per product.
 	GroupBy *GroupBy `protobuf:"bytes,9,opt,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"`
-	// How thoroughly to look, as a multiple of what is usual: 0.1 to 100. With 2, the index keeps twice as many
-	// candidates: more of the nearest images are found, in up to twice the time. Absent: 1. Filters that few images
-	// satisfy find all anyway.
+	// How thoroughly to look, as a multiple of the effort that reaches Collection.target_recall: 0.1 to 100. With 2, more of the
+	// nearest images are found, in up to twice the time. 100 compares all images, and so is an exact search. Absent: 1.
 	Accuracy *float32 `protobuf:"fixed32,10,opt,name=accuracy,proto3,oneof" json:"accuracy,omitempty"`
 	// Leave out hits with a lower relevance: 0 to 1. With 0.5, only images that really match remain, and perhaps none.
 	// FAILED_PRECONDITION if the hits would have no relevance.

@@ -27,8 +27,8 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
         omma.create_collection_with("noise", options(Some(1.0))).await.err().context("no index can promise that")?;
     ensure!(refused.reason() == Some(Reason::InvalidArgument), "{refused}");
     omma.create_collection_with("noise", options(Some(0.5))).await?;
-    for first in (0..4_000).step_by(500) {
-        let images = (first..first + 500).map(|n| image_from_embedding(format!("v{n}"), unit_vector(rng, DIMENSION)));
+    for first in (0..4_000).step_by(250) {
+        let images = (first..first + 250).map(|n| image_from_embedding(format!("v{n}"), unit_vector(rng, DIMENSION)));
         omma.put_images("noise", images.collect()).await?;
     }
     let reports = async |is_right: fn(f64) -> bool| {
@@ -62,15 +62,15 @@ async fn groups_that_are_searched_together_find_the_best_of_all_in_one_call() ->
     let (omma, rng) = (Omma::connect(cluster.address()?).await?, &mut generator(seed("together"), 0));
     omma.create_collection_with("few", options(None)).await?;
     // Each embedding is that of three images, so that ids must decide between groups.
-    let vectors = Vec::from_iter((0..100).map(|_| unit_vector(rng, DIMENSION)));
-    let images = (0..300).map(|n| image_from_embedding(format!("v{n:03}"), vectors[n % 100].clone()));
+    let vectors = Vec::from_iter((0..80).map(|_| unit_vector(rng, DIMENSION)));
+    let images = (0..240).map(|n| image_from_embedding(format!("v{n:03}"), vectors[n % 80].clone()));
     omma.put_images("few", images.collect()).await?;
     for (round, consistency) in
         [Consistency::Linearizable, Consistency::Session, Consistency::Any].repeat(5).into_iter().enumerate()
     {
         let (asked, options) = (unit_vector(rng, DIMENSION), SearchOptions { consistency, ..SearchOptions::default() });
-        let score = |n: &usize| vectors[n % 100].iter().zip(&asked).map(|(a, b)| a * b).sum::<f32>();
-        let mut best = Vec::from_iter(0..300);
+        let score = |n: &usize| vectors[n % 80].iter().zip(&asked).map(|(a, b)| a * b).sum::<f32>();
+        let mut best = Vec::from_iter(0..240);
         best.sort_by(|a, b| score(b).total_cmp(&score(a)));
         let (mut token, mut found) = (String::new(), Vec::new());
         for _ in 0..3 {

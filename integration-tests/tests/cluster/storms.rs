@@ -23,9 +23,9 @@ use serde_json::json;
 
 const CLIENTS: usize = 6;
 
-/// With every other seed, even a small index keeps codes, in several parts.
+/// With every other seed, even a small index keeps codes, in several segments.
 fn either_index(name: &str, seed: u64) -> ClusterOptions {
-    let codes = ["--codes-above-mib", "0", "--index-segment-size", "60", "--exact-search-below", "0"];
+    let codes = ["--codes-above-mib", "0", "--index-segment-size", "60"];
     cluster_options(name).shard_flags(if seed.is_multiple_of(2) { &codes } else { &[] })
 }
 

@@ -58,7 +58,7 @@ fn write_segment(segment: &Segment, out: &mut Output<impl Write>) -> std::io::Re
     }
     out.list(graph.entry.as_slice(), u32::to_le_bytes)?;
     out.list(&Vec::from_iter(graph.copies.iter().flat_map(|(row, next)| [*row, *next])), u32::to_le_bytes)?;
-    out.list(&graph.by_prefix, u32::to_le_bytes)?;
+    out.list(&graph.sorted, u32::to_le_bytes)?;
     out.large(graph.levels.len())?;
     let mut lists = graph.levels.iter().flat_map(|level| [&level.nodes, &level.starts, &level.targets]);
     lists.try_for_each(|list| out.list(list, u32::to_le_bytes))?;
@@ -97,12 +97,12 @@ fn read_segment(input: &mut Input<impl Read>, config: &IndexConfig) -> Result<Se
     (0..count).try_for_each(|_| read_row(input, &mut buffer, &rows))?;
     let entry = input.list(u32::from_le_bytes)?.pop();
     let copies = input.list(u32::from_le_bytes)?.as_chunks().0.iter().map(|[row, next]| (*row, *next)).collect();
-    let by_prefix = input.list(u32::from_le_bytes)?;
+    let sorted = input.list(u32::from_le_bytes)?;
     let levels = (0..input.large()?).map(|_| {
         let mut list = || input.list(u32::from_le_bytes);
         Ok(Level { nodes: list()?, starts: list()?, targets: list()? })
     });
-    let graph = Graph { levels: levels.collect::<Result<_, IndexError>>()?, entry, copies, by_prefix };
+    let graph = Graph { levels: levels.collect::<Result<_, IndexError>>()?, entry, copies, sorted };
     if linked > count || !graph.is_valid(linked) {
         return Err(damaged("a graph of other rows"));
     }

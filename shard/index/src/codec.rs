@@ -12,6 +12,8 @@ mod two_bits;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
+use omma_common::embeddings::Embeddings;
+
 pub(crate) use self::codes::{Quantiser, code_bytes};
 use crate::{IndexConfig, Quantization};
 
@@ -26,15 +28,25 @@ pub(crate) struct Row<'a> {
     pub(crate) scales: [f32; 2],
 }
 
-impl Row<'_> {
-    /// Its first bytes.
-    pub(crate) fn prefix(&self) -> u128 {
-        prefix(self.high)
-    }
+/// The embedding of a query, whose numbers are finite, with the forms of it that all segments share.
+pub(crate) struct Probe<'a> {
+    embedding: &'a [f32],
+    stored: OnceCell<Vec<f32>>,
+    rotated: OnceCell<Vec<f32>>,
 }
 
-fn prefix(high: &[i8]) -> u128 {
-    u128::from_be_bytes(std::array::from_fn(|at| high.get(at).map_or(0, |byte| byte.cast_unsigned())))
+impl<'a> Probe<'a> {
+    pub(crate) fn new(embedding: &'a [f32]) -> Self {
+        Self { embedding, stored: OnceCell::new(), rotated: OnceCell::new() }
+    }
+
+    /// Rounded as the store does it, so that its row is the very one of an image with this embedding.
+    fn stored(&self) -> &[f32] {
+        self.stored.get_or_init(|| {
+            let stored = Embeddings::from_value(&Embeddings::from(self.embedding.to_vec()).to_value()).ok();
+            stored.as_ref().and_then(|own| own.iter().next()).map_or(self.embedding, |(_, numbers)| numbers).to_vec()
+        })
+    }
 }
 
 /// What a row tells of its score.
@@ -107,11 +119,10 @@ impl Codec {
         if self.is_codes() { codes::distance(a, b) } else { 1.0 - bytes::dot_of_rows(a, b) }
     }
 
-    /// The query for an embedding of finite numbers. All codes share its `rotated` form.
-    pub(crate) fn query(&self, embedding: &[f32], rotated: &OnceCell<Vec<f32>>) -> Query {
+    pub(crate) fn query(&self, probe: &Probe) -> Query {
         match self {
-            Self::Bytes(..) => Query::Bytes(bytes::Query::new(embedding)),
-            Self::Codes(of) => Query::Codes(of.query(rotated.get_or_init(|| of.rotated(embedding)))),
+            Self::Bytes(..) => Query::Bytes(bytes::Query::new(probe.embedding)),
+            Self::Codes(of) => Query::Codes(of.query(probe.rotated.get_or_init(|| of.rotated(probe.stored())))),
         }
     }
 
@@ -140,12 +151,9 @@ impl Query {
         }
     }
 
-    /// The [`Row::prefix`] that its embedding would have.
-    pub(crate) fn prefix(&self) -> u128 {
-        match self {
-            Self::Bytes(query) => prefix(&query.first),
-            Self::Codes(query) => prefix(&query.own),
-        }
+    /// The [`Row::high`] that its `probe` would have.
+    pub(crate) fn as_row(&self, probe: &Probe) -> Vec<i8> {
+        if let Self::Codes(query) = self { query.own.clone() } else { bytes::encode(probe.stored()).0 }
     }
 
     /// The inner product with the embedding of a row, as exactly as that allows.

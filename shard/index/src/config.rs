@@ -49,7 +49,7 @@ impl IndexConfig {
             dimension,
             quantization: Quantization::default(),
             connectivity: 16,
-            expansion_add: 128,
+            expansion_add: 64,
             exact_below: DEFAULT_EXACT_BELOW,
             codes_above_bytes: DEFAULT_CODES_ABOVE_BYTES,
             segment_rows: DEFAULT_SEGMENT_ROWS,

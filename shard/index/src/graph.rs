@@ -7,6 +7,9 @@ pub(crate) mod builder;
 pub(crate) mod draft;
 pub(crate) mod walk;
 
+use crate::rows::Rows;
+use crate::rows::memory::unsigned;
+
 /// The links on one level. Those of the i-th node are `targets[starts[i]..starts[i + 1]]`.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Level {
@@ -47,15 +50,25 @@ pub(crate) struct Graph {
     /// Pairs of a row and the next one that is equal, ascending. Only the first of equal rows is a node: hundreds of equal nodes
     /// would link to each other only, and fill the beam of a search.
     pub(crate) copies: Vec<(u32, u32)>,
-    /// The nodes, sorted by [`Row::prefix`](crate::codec::Row::prefix). Here a search finds a row that is equal to its query, even if its
-    /// walk goes astray.
-    pub(crate) by_prefix: Vec<u32>,
+    /// The nodes, sorted by the bytes of their rows. Here a search finds a row that is equal to its query, even if its walk goes astray.
+    pub(crate) sorted: Vec<u32>,
 }
 
 impl Graph {
     /// Number of rows that it covers.
     pub(crate) fn rows(&self) -> usize {
         self.levels.first().map_or(0, |ground| ground.starts.len() - 1)
+    }
+
+    /// Sorts [`Graph::sorted`] for these `rows`.
+    pub(crate) fn sorted_for(mut self, rows: &Rows) -> Self {
+        let is_node = |row: &u32| !self.levels[0].links(*row as usize).is_empty();
+        self.sorted = (0..self.rows() as u32).filter(is_node).collect();
+        // The first bytes nearly always decide, and need no look at the row.
+        let key =
+            |row: &u32| Some(unsigned(rows.row(*row as usize).high)).map(|all| (all.first_chunk::<8>().copied(), all));
+        self.sorted.sort_by_cached_key(key);
+        self
     }
 
     /// The next row that is equal to this one.
@@ -75,14 +88,13 @@ impl Graph {
         self.levels.iter().all(|level| !level.starts.is_empty())
             && self.rows() <= rows
             && self.levels.iter().enumerate().all(is_valid)
-            && self.entry.iter().chain(&self.by_prefix).all(exists)
+            && self.entry.iter().chain(&self.sorted).all(exists)
             && self.copies.iter().all(|(row, next)| row < next && exists(next))
     }
 
     /// Its memory, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         let numbers = |level: &Level| level.nodes.len() + level.starts.len() + level.targets.len();
-        size_of::<u32>()
-            * (self.levels.iter().map(numbers).sum::<usize>() + 2 * self.copies.len() + self.by_prefix.len())
+        size_of::<u32>() * (self.levels.iter().map(numbers).sum::<usize>() + 2 * self.copies.len() + self.sorted.len())
     }
 }

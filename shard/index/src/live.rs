@@ -179,7 +179,9 @@ impl LiveIndex {
             let lacking = match segment.unlinked(&self.config) {
                 0 if is_sealed => 1,
                 0 if self.is_quiet() => before / 50,
-                waiting => (before / 4).max(2 * waiting).max(self.config.exact_below),
+                0 => (before / 4).max(self.config.exact_below),
+                _ if is_sealed => usize::MAX,
+                waiting => before.max(2 * waiting).max(self.config.exact_below),
             };
             is_publishing = is_publishing || segment.publish(&self.config, lacking, max)?;
             self.tuner.note_changes(segment.graph().rows() - before);

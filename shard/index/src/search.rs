@@ -7,7 +7,6 @@
 pub(crate) mod effort;
 mod source;
 
-use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -15,6 +14,7 @@ use std::sync::Arc;
 use self::effort::{Effort, Efforts};
 use self::source::{Candidate, Source, Target};
 use crate::IndexConfig;
+use crate::codec::Probe;
 use crate::segment::Segment;
 
 /// Most candidates of codes that a search reads besides its hits; its accuracy multiplies this.
@@ -96,8 +96,8 @@ impl Search<'_> {
         embedding: &[f32],
         mut exact: impl FnMut(&[u64]) -> Result<Vec<Option<f32>>, E>,
     ) -> Result<Found, E> {
-        let (rotated, SearchOptions { k, .. }) = (OnceCell::new(), self.options);
-        let targets = Vec::from_iter(self.segments.iter().map(|segment| Target::new(segment, embedding, &rotated)));
+        let (probe, SearchOptions { k, .. }) = (Probe::new(embedding), self.options);
+        let targets = Vec::from_iter(self.segments.iter().map(|segment| Target::new(segment, &probe)));
         let mut sources = Vec::from_iter(targets.iter().flat_map(|target| target.sources(self)));
         let (all_rows, mut state) = (sources.iter().map(Source::rows).sum::<usize>(), State::default());
         let mut effort = Effort::new(&self.efforts, &self.options, all_rows);

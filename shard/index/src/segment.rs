@@ -42,11 +42,10 @@ impl Segment {
         }
     }
 
-    /// Takes over the links of a segment that has the same rows in another form. They are checked again.
+    /// Takes over the links of a segment that has the same rows in another form.
     pub(crate) fn take_links(&self, old: &Self) {
-        let (graph, builder) = (old.graph(), std::mem::take(&mut old.work.lock().0));
-        *self.work.lock() = (builder, Some(Draft::new(Graph::clone(&graph))));
-        *self.graph.write() = graph;
+        self.work.lock().0 = std::mem::take(&mut old.work.lock().0);
+        *self.graph.write() = Arc::new(Graph::clone(&old.graph()).sorted_for(&self.rows));
         self.linked.store(old.linked(), Ordering::Release);
     }
 

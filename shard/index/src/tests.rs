@@ -9,6 +9,7 @@ mod stress;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use omma_common::embeddings::Embeddings;
 use omma_common::topk::TopK;
 
 use crate::*;
@@ -49,7 +50,9 @@ impl<'a> Indexed<'a> {
     }
 
     fn insert(&self, i: usize) {
-        self.index.insert_all(key(i), self.of_key(key(i)).iter().map(Vec::as_slice));
+        let stored = |vector: &Vec<f32>| Embeddings::from_value(&Embeddings::from(vector.clone()).to_value()).unwrap();
+        let stored = Vec::from_iter(self.of_key(key(i)).iter().map(stored));
+        self.index.insert_all(key(i), stored.iter().flat_map(Embeddings::iter).map(|(_, numbers)| numbers));
         self.index.shorten_if_due(false);
     }
 

@@ -146,6 +146,7 @@ class Client:
         quantization: Quantization | None = None,
         tenant: str = "",
         text_attributes: Sequence[str] = (),
+        target_recall: float | None = None,
     ) -> Collection:
         """Returns a collection.
 
@@ -164,6 +165,7 @@ class Client:
         - `quantization`: the precision of the embeddings in the search index. Default: the server's, usually `i16`.
         - `tenant`: who is charged with it; only an admin of all collections may choose. Default: that of the key.
         - `text_attributes`: up to 8 in which searches look for their words, besides the id, title, caption and keywords.
+        - `target_recall`: the share of the ten nearest images that searches should find, 0.5 to 0.999. Default: 0.97.
 
         Without `create`, this makes no call: the first use raises NotFoundError if the collection does not exist. Raises
         InvalidArgumentError if an existing collection has another dimension.
@@ -199,6 +201,7 @@ class Client:
                 quantization=QUANTIZATIONS[quantization] if quantization else None,
                 tenant=tenant,
                 text_attributes=check_names("text_attributes=", text_attributes) if text_attributes else [],
+                target_recall=target_recall,
             )
             try:
                 self._connection.call("CollectionService/CreateCollection", request, pb.CreateCollectionResponse)

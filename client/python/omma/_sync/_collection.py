@@ -80,6 +80,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionFields, Colle
         keep_gps: bool = False,
         tenant: str | None = None,
         text_attributes: Iterable[str] | None = None,
+        target_recall: float | None = None,
     ) -> CollectionInfo:
         """Changes settings of the collection: see `Client.collection`. None leaves a setting as it is, and an empty text
         removes it. `default_field` is the one that searches use unless they name others. `keep_gps` cannot be undone.
@@ -93,6 +94,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionFields, Colle
             tenant=tenant,
             text_attributes=check_names("text_attributes=", text_attributes) if text_attributes else [],
             clear_text_attributes=text_attributes is not None,
+            target_recall=target_recall,
             request_id=new_request_id(),
         )
         response = self._connection.call("CollectionService/UpdateCollection", request, pb.UpdateCollectionResponse)
@@ -157,7 +159,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionFields, Colle
         - `without_regions`: compare only whole images, even if the collection has regions.
         - `text_weight`: how much it counts that an image's texts have the words, 0 to 100. Default: 1. See `Hit.matches`.
         - `accuracy`: how thoroughly to search, 0.1 to 100 times as much as usual. 2 finds more of the most similar images,
-          and takes up to twice the time.
+          and takes up to twice the time. 100 compares all images.
         - `allow_partial`: accept an answer without some shard groups. `Hits.complete` tells whether all answered.
         - `attributes`: the names of those that the hits bring, or False for none. `thumbnail`: they bring theirs.
         - `after`: `Hits.next_page` of the previous page of the same query. Pages reach 10,000 hits deep.

@@ -68,8 +68,6 @@ pub(crate) struct Query {
     scale: f32,
     /// Length of the embedding: 1, except for rounding.
     length: f32,
-    /// The first high bytes that a row of it would have.
-    pub(super) first: [i8; 16],
 }
 
 impl Query {
@@ -80,8 +78,7 @@ impl Query {
         let longest = MAX_QUERY_NORM / (embedding.len() as f32).sqrt();
         let factor = (f32::from(i16::MAX) / largest).min(longest / length.max(f32::MIN_POSITIVE));
         let numbers = embedding.iter().map(|x| nearest(x * factor).clamp(-32_767, 32_767) as i16).collect();
-        let first = std::array::from_fn(|at| embedding.get(at).map_or(0, |x| split(x * (MAX_CODE / largest)).0));
-        Self { numbers, scale: factor.recip(), length, first }
+        Self { numbers, scale: factor.recip(), length }
     }
 
     #[inline]

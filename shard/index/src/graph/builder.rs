@@ -163,8 +163,7 @@ fn add(
     new: &[usize],
     threads: usize,
 ) -> Result<(), IndexError> {
-    // Large indexes have codes, and there the time to build counts more than the width of walks.
-    engine.change_expansion_add(config.expansion_add.div_ceil(if rows.codec.is_codes() { 2 } else { 1 }));
+    engine.change_expansion_add(config.expansion_add);
     let need = engine.size() + new.len();
     if need > engine.capacity() {
         let capacity = need.max(engine.capacity() + engine.capacity() / 4).max(FIRST_CAPACITY);

@@ -72,9 +72,7 @@ impl Draft {
         }
         tracing::debug!(links = new.targets.len() - ground.targets.len(), "a graph is checked and repaired");
         new.starts.shrink_to_fit();
-        graph.by_prefix = (0..new.starts.len() as u32 - 1).filter(|row| !new.links(*row as usize).is_empty()).collect();
-        graph.by_prefix.sort_by_cached_key(|row| rows.row(*row as usize).prefix());
         *ground = new;
-        graph
+        graph.sorted_for(rows)
     }
 }

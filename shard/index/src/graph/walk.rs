@@ -7,6 +7,7 @@ use super::{Graph, Level};
 use crate::codec::Query;
 use crate::codec::int8::prefetch;
 use crate::rows::Rows;
+use crate::rows::memory::unsigned;
 
 /// A walk follows the links of further rows until it has so many to compare: their waits for memory overlap.
 const MIN_BATCH: usize = 24;
@@ -87,10 +88,10 @@ impl<'a> Walk<'a> {
         self.compared[row / 64] |= 1 << (row % 64);
     }
 
-    /// It also begins at the rows whose first bytes are most like those of the query.
-    pub(crate) fn begin_at_equal(&mut self) {
-        let (sorted, own, mut near) = (&self.graph.by_prefix, self.query.prefix(), Vec::new());
-        let at = sorted.partition_point(|row| self.rows.row(*row as usize).prefix() < own);
+    /// It also begins at the rows whose bytes are sorted next to these.
+    pub(crate) fn begin_near(&mut self, high: &[i8]) {
+        let (sorted, mut near) = (&self.graph.sorted, Vec::new());
+        let at = sorted.partition_point(|row| unsigned(self.rows.row(*row as usize).high) < unsigned(high));
         push_new(&sorted[at.saturating_sub(2)..sorted.len().min(at + 2)], &mut self.compared, &mut near);
         let scored =
             near.into_iter().map(|row| Scored::new(row as usize, self.query.rough(&self.rows.row(row as usize))));

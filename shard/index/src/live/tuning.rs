@@ -132,7 +132,11 @@ impl LiveIndex {
         let is_stale = !has_goal || changes > if is_idle && self.is_quiet() { rows / 16 } else { rows };
         let traffic = self.tuner.traffic.lock();
         let (noted, new) = (traffic.noted, traffic.noted - traffic.measured);
-        if self.misses_nothing() || !(is_stale || new >= (3 * traffic.measured).clamp(MIN_QUERIES, 100_000)) {
+        // While many rows wait for their links, a measurement would mostly be one of scans.
+        if self.misses_nothing()
+            || self.unindexed() > rows / 8
+            || !(is_stale || new >= (3 * traffic.measured).clamp(MIN_QUERIES, 100_000))
+        {
             return Ok(false);
         }
         let far = Vec::from_iter(traffic.far.iter().map(|bytes| unit(bytes.iter().map(|x| f32::from(*x)).collect())));

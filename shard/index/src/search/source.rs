@@ -1,12 +1,11 @@
 //! Brings the candidates of some rows of a segment: by a walk of the graph, or by a scan if that is cheaper.
 
-use std::cell::OnceCell;
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::effort::{Effort, Line};
 use super::{AllowList, Search, SearchOptions};
-use crate::codec::{Estimate, Query};
+use crate::codec::{Estimate, Probe, Query};
 use crate::graph::Graph;
 use crate::graph::walk::{Scored, Walk};
 use crate::rows::Rows;
@@ -23,12 +22,13 @@ const MIN_KEPT: usize = 512;
 pub(super) struct Target<'a> {
     rows: &'a Rows,
     graph: Arc<Graph>,
+    probe: &'a Probe<'a>,
     query: Query,
 }
 
 impl<'a> Target<'a> {
-    pub(super) fn new(segment: &'a Segment, embedding: &[f32], rotated: &OnceCell<Vec<f32>>) -> Self {
-        Self { rows: &segment.rows, graph: segment.graph(), query: segment.rows.codec.query(embedding, rotated) }
+    pub(super) fn new(segment: &'a Segment, probe: &'a Probe<'a>) -> Self {
+        Self { rows: &segment.rows, graph: segment.graph(), probe, query: segment.rows.codec.query(probe) }
     }
 
     /// One for the rows of the graph, and one for the later ones.
@@ -143,7 +143,7 @@ impl<'a> Source<'a> {
 
     /// Returns `false` if the graph leads to too few rows.
     fn walk(&mut self, search: &Search, width: usize, out: &mut Vec<Candidate<'a>>) -> bool {
-        let Target { rows, graph, query } = self.target;
+        let Target { rows, graph, query, probe } = self.target;
         let mut walk = match std::mem::replace(&mut self.way, Way::Undecided) {
             Way::Walk(begun) => begun,
             _ => {
@@ -152,7 +152,7 @@ impl<'a> Source<'a> {
                 hidden
                     .filter(|row| *row < graph.rows() && graph.next_copy(*row).is_none())
                     .for_each(|row| walk.pass_over(row));
-                walk.begin_at_equal();
+                walk.begin_near(&query.as_row(probe));
                 walk
             }
         };

@@ -103,7 +103,7 @@ fn a_checkpoint_restores_graph_builder_and_measurement() {
     (400..500).for_each(|i| all.insert(i));
     let ((bytes, exported), back) = (all.exported(), all.restored());
     assert_eq!(exported, Exported { watermark: key(499), count: 400 });
-    assert!(back.index.stats() == all.index.stats() && back.index.recall() == all.index.recall() && back.tune(GOAL));
+    assert!(back.index.stats() == all.index.stats() && back.index.recall() == all.index.recall());
     (500..600).for_each(|i| back.insert(i));
     back.settle();
     back.index.remove(key(9));

@@ -173,7 +173,7 @@ fn records_count_only_once_they_are_stored() {
     index_changes.entry(1).or_default().push(IndexChange::AddEmbeddings { field: FIRST, doc: 1, value });
     let next = NextMoment { applied: 1, slots, batch: staged.batch, removed_bytes, collections, index_changes };
     assert!(matches!(data.publish(next), Err(StateError::Damaged { .. })));
-    assert_eq!(data.collections.live(1).unwrap().stats().unindexed, 2);
+    assert_eq!(data.collections.live(1).unwrap().stats().graph, 2);
     assert_eq!(data.collections.stored(1).unwrap().image_count, 0);
     assert_eq!(data.collections.digest(&HashMap::new()), digest::Digest::default());
 }

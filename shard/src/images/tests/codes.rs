@@ -49,7 +49,9 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
     until("the index has codes", || {
         state.data().collections.live(UID).unwrap().vector(FIRST).unwrap().index.has_codes()
     });
-    let frames = some(200, 4_000, &scene);
+    let mut frames = some(200, 4_000, &scene);
+    // As a leader rounds them.
+    frames.iter_mut().flat_map(|(_, frame)| frame).for_each(|x| *x = (*x * 32_767.0).round() / 32_767.0);
     (2..).zip(frames.chunks(1_000)).for_each(|(index, chunk)| put_in_eight_bits(&state, index, chunk));
     for (id, embedding) in frames.iter().rev().step_by(200) {
         assert_eq!(state.search(embedding, 1).unwrap()[0].id, *id);
