@@ -68,7 +68,7 @@ def first_answer_after_kill(cluster, data):
 
 
 def growth(count, dimension, memory, shard_flags):
-    """One server within `memory` bytes, while it grows to `count` vectors. Writes the plot of docs/large.md."""
+    """One server within `memory` bytes, while it grows to `count` vectors. Writes a plot."""
     head("images", "memory, MB", "at the peak", "disk, MB", "CPU min per million", "recall@10", "CPU ms", "median ms", "p99 ms")
     with Cluster(memory=memory, shard_flags=shard_flags) as cluster:
         peak, stored, points = watch_peak(cluster), 0, []

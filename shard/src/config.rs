@@ -266,7 +266,7 @@ impl ShardArgs {
                 exact_below: self.exact_search_below,
                 codes_above_bytes: self.codes_above_mib.saturating_mul(1 << 20),
                 segment_rows: self.index_segment_size as usize,
-                target_recalls: Default::default(),
+                goals: Default::default(),
                 memory: gauge,
                 disk_space: disk_space.clone(),
                 record_cache: RecordCache::new(cache_bytes),

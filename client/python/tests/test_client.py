@@ -316,3 +316,13 @@ def test_aliases_expiry_and_the_order_of_insertion(db: omma.Client) -> None:
     with pytest.raises(errors.NotFoundError, match="ALIAS_NOT_FOUND"):
         db.get_alias("current")
     assert db.aliases() == {}
+
+
+def test_a_collection_has_a_target_and_a_measured_recall(db: omma.Client) -> None:
+    few = db.collection("recall", create=True, dimension=2, target_recall=0.9)
+    few.put("a", [1, 0])
+    assert (few.info().target_recall, list(few.info().recalls.values())) == (0.9, [1.0])
+    assert few.update(picture_url="").target_recall == 0.9
+    assert few.update(target_recall=0.99).target_recall == 0.99
+    with pytest.raises(errors.InvalidArgumentError, match="target_recall"):
+        few.update(target_recall=1.0)

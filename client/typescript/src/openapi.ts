@@ -957,6 +957,19 @@ export interface components {
              */
             quantization?: components["schemas"]["Quantization"];
             /**
+             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
+             *     present if one collection is read.
+             */
+            recalls?: {
+                [key: string]: number;
+            };
+            /**
+             * Format: double
+             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
+             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             */
+            target_recall?: number;
+            /**
              * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
              *     the limits of the whole cluster apply.
              * @default
@@ -1333,6 +1346,19 @@ export interface components {
              */
             quantization?: components["schemas"]["Quantization"];
             /**
+             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
+             *     present if one collection is read.
+             */
+            recalls?: {
+                [key: string]: number;
+            };
+            /**
+             * Format: double
+             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
+             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             */
+            target_recall?: number;
+            /**
              * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
              *     the limits of the whole cluster apply.
              * @default
@@ -1474,6 +1500,19 @@ export interface components {
              * @default unspecified
              */
             quantization?: components["schemas"]["Quantization"];
+            /**
+             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
+             *     present if one collection is read.
+             */
+            recalls?: {
+                [key: string]: number;
+            };
+            /**
+             * Format: double
+             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
+             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             */
+            target_recall?: number;
             /**
              * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
              *     the limits of the whole cluster apply.
@@ -1647,6 +1686,19 @@ export interface components {
              * @default unspecified
              */
             quantization?: components["schemas"]["Quantization"];
+            /**
+             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
+             *     present if one collection is read.
+             */
+            recalls?: {
+                [key: string]: number;
+            };
+            /**
+             * Format: double
+             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
+             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             */
+            target_recall?: number;
             /**
              * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
              *     the limits of the whole cluster apply.
@@ -2089,6 +2141,19 @@ export interface components {
              * @default unspecified
              */
             quantization?: components["schemas"]["Quantization"];
+            /**
+             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
+             *     present if one collection is read.
+             */
+            recalls?: {
+                [key: string]: number;
+            };
+            /**
+             * Format: double
+             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
+             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             */
+            target_recall?: number;
             /**
              * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
              *     the limits of the whole cluster apply.
@@ -3223,6 +3288,19 @@ export interface components {
              */
             quantization?: components["schemas"]["Quantization"];
             /**
+             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
+             *     present if one collection is read.
+             */
+            recalls?: {
+                [key: string]: number;
+            };
+            /**
+             * Format: double
+             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
+             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             */
+            target_recall?: number;
+            /**
              * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
              *     the limits of the whole cluster apply.
              * @default
@@ -3564,6 +3642,19 @@ export interface components {
              * @default unspecified
              */
             quantization?: components["schemas"]["Quantization"];
+            /**
+             * @description The recall that the index of each field has measured, by the field's name. It lacks the fields that are not measured yet. Only
+             *     present if one collection is read.
+             */
+            recalls?: {
+                [key: string]: number;
+            };
+            /**
+             * Format: double
+             * @description The share of the ten nearest images that its searches should find: 0.5 to 0.999. Each index measures itself against exact
+             *     search, and chooses the least effort that reaches this. Absent: 0.97.
+             */
+            target_recall?: number;
             /**
              * @description The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
              *     the limits of the whole cluster apply.
@@ -4162,6 +4253,11 @@ export interface operations {
                      */
                     quantization?: components["schemas"]["Quantization"];
                     /**
+                     * Format: double
+                     * @description See Collection.target_recall.
+                     */
+                    target_recall?: number;
+                    /**
                      * @description See Collection.tenant; a name like that of a collection. Only an admin of all collections may choose it. The default is the
                      *     tenant of the credentials, or else the first collection that they name, or else this one's name.
                      * @default
@@ -4266,6 +4362,11 @@ export interface operations {
                     keep_gps?: boolean;
                     /** @description See CreateCollectionRequest.picture_url. Absent: unchanged. */
                     picture_url?: string;
+                    /**
+                     * Format: double
+                     * @description See Collection.target_recall. The indexes follow within seconds for each million images. Absent: unchanged.
+                     */
+                    target_recall?: number;
                     /** @description Hands the collection to another tenant, which only an admin of all collections may do. Absent: unchanged. */
                     tenant?: string;
                     /**

@@ -62,14 +62,16 @@ pub(super) async fn search(
         groups: groups.iter().map(asked).collect(),
     });
     let (begun, hedge) = (Instant::now(), &context.coordinator.search_hedge);
+    let has_others = groups.iter().any(|group| group.replicas.len() > 1);
     let answer = tokio::select! {
         biased;
-        answer = node.call(context.deadline, request) => answer.ok()?,
-        () = is_late(reader, groups, 2 * hedge.now()) => return None,
+        answer = node.call(context.deadline, request) => Some(answer.ok()?),
+        () = is_late(reader, groups, 2 * hedge.now()), if has_others => None,
     };
     if !freshness.needs_leader() {
         hedge.learn(begun.elapsed());
     }
+    let answer = answer?;
     context.reserve(&answer).ok()?;
     Some(answer.answers.into_iter().collect())
 }

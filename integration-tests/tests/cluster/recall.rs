@@ -8,7 +8,7 @@ use omma_common::error::Reason;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::binary;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
-use omma_proto::v1::{Consistency, VectorSpace};
+use omma_proto::v1::{Consistency, Query, VectorSpace};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 const DIMENSION: usize = 64;
@@ -21,13 +21,14 @@ fn options(target_recall: Option<f64>) -> CollectionOptions {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> {
     let flags = ["--codes-above-mib", "0", "--exact-search-below", "1"];
-    let cluster = Cluster::start(ClusterOptions::single("recall").shard_flags(&flags)).await?;
+    let cluster =
+        Cluster::start(ClusterOptions { groups: 3, ..ClusterOptions::single("recall") }.shard_flags(&flags)).await?;
     let (omma, rng) = (Omma::connect(cluster.address()?).await?, &mut generator(seed("recall"), 0));
     let refused =
         omma.create_collection_with("noise", options(Some(1.0))).await.err().context("no index can promise that")?;
     ensure!(refused.reason() == Some(Reason::InvalidArgument), "{refused}");
     omma.create_collection_with("noise", options(Some(0.5))).await?;
-    for first in (0..4_000).step_by(250) {
+    for first in (0..7_500).step_by(250) {
         let images = (first..first + 250).map(|n| image_from_embedding(format!("v{n}"), unit_vector(rng, DIMENSION)));
         omma.put_images("noise", images.collect()).await?;
     }
@@ -39,9 +40,16 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
         };
         cluster.wait_until("the recall is reported", PATIENCE, is_reported).await
     };
-    reports(|recall| recall < 0.93).await?;
+    reports(|recall| recall < 0.95).await?;
     omma.update_collection("noise", CollectionChanges { target_recall: Some(0.99), ..Default::default() }).await?;
     reports(|recall| recall >= 0.99).await?;
+    let (mut found, options) = (0, SearchOptions::default());
+    for _ in 0..150 {
+        let usual = query::embedding(unit_vector(rng, DIMENSION), 10);
+        let exact = omma.search("noise", Query { accuracy: Some(100.0), ..usual.clone() }, &options).await?.hits;
+        found += omma.search("noise", usual, &options).await?.hits.iter().filter(|hit| exact.contains(hit)).count();
+    }
+    ensure!(found >= 1_460, "new queries have found {found} of 1,500");
     let run = |words: &str| {
         let output = std::process::Command::new(binary("omma")?)
             .args(words.split(' '))
@@ -52,7 +60,7 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
     let shown = run("collection show noise")?;
     ensure!(shown.contains("The measured recall is") && shown.contains("the target is 0.99."), "{shown}");
     let measured: serde_json::Value = serde_json::from_str(&run("collection recall noise --queries 100 --json")?)?;
-    ensure!(measured["queries"] == 100 && measured["recall"].as_f64() > Some(0.97), "{measured}");
+    ensure!(measured["queries"] == 100 && measured["recall"].as_f64() > Some(0.975), "{measured}");
     Ok(())
 }
 

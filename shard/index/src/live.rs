@@ -160,10 +160,7 @@ impl LiveIndex {
         let (segments, efforts) = (self.segments(), self.tuner.efforts());
         let search = Search { config: &self.config, segments: &segments, options: *options, efforts, hidden: None };
         let found = search.run(query, exact)?;
-        // A filter can make any query seem far.
-        if options.allowed.is_none() {
-            self.tuner.note_search(query, found.nearest < efforts.far_below);
-        }
+        found.nearest.into_iter().for_each(|nearest| self.tuner.note_search(query, nearest < efforts.far_below));
         Ok(found.hits)
     }
 

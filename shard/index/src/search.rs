@@ -75,8 +75,8 @@ pub struct Hit {
 pub(crate) struct Found {
     /// The best first: `k`, and all further ones that it knows to be as good as the last one.
     pub(crate) hits: Vec<Hit>,
-    /// The best estimate.
-    pub(crate) nearest: f32,
+    /// The best estimate; `None` if it has only compared what a filter allows.
+    pub(crate) nearest: Option<f32>,
 }
 
 /// One search.
@@ -113,19 +113,24 @@ impl Search<'_> {
             let nearest = sources.iter().map(Source::nearest).fold(f32::MIN, f32::max);
             effort.update(nearest, state.hits.len());
             let known = state.unread.len();
-            let is_spent = state.hits.len() >= k && state.reads >= k.saturating_add(self.spare_reads());
+            let is_spent = self.is_spent(&state);
             if !is_spent {
                 sources.iter_mut().for_each(|source| source.widen(self, &effort, Some(line), &mut state.unread));
             }
             if is_spent || (batch.is_empty() && state.unread.len() == known) {
+                let nearest =
+                    Some(nearest).filter(|_| self.options.allowed.is_none() || sources.iter().any(Source::is_walked));
                 return Ok(Found { hits: state.hits.into_iter().map(|(hit, _)| hit).collect(), nearest });
             }
         }
     }
 
-    fn spare_reads(&self) -> usize {
+    /// Whether it has its hits, and has read all that it may.
+    fn is_spent(&self, state: &State) -> bool {
+        let SearchOptions { k, accuracy, max_ties, .. } = self.options;
         let has_codes = self.segments.iter().any(|segment| segment.rows.codec.is_codes());
-        if has_codes { (MAX_READS_OF_CODES * self.options.accuracy) as usize } else { self.options.max_ties }
+        let most = if has_codes { (MAX_READS_OF_CODES * accuracy) as usize } else { max_ties };
+        state.hits.len().checked_sub(k).is_some_and(|ties| ties >= max_ties || state.reads - k - ties >= most)
     }
 }
 

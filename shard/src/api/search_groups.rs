@@ -63,7 +63,9 @@ impl ShardApi {
             let (request, joint) = (request.clone(), joint.clone());
             blocking(move || search(&reads, request, &joint)).await;
         });
-        join_all(Vec::from_iter(threads)).await;
+        // A slow group must leave time to ask for those behind it.
+        let in_time = deadline.within(deadline.left() * 4 / 5);
+        drop(tokio::time::timeout_at(in_time.instant(), join_all(Vec::from_iter(threads))).await);
         let mut joint = joint.lock();
         let budget = std::mem::replace(&mut joint.budget, ResponseBudget::new(&self.node, client));
         let answers = std::mem::take(&mut joint.answers);

@@ -32,9 +32,7 @@ pub(super) async fn follow(node: &Node) {
         for peer in &metadata.nodes {
             node.addresses.set(peer.node_id, peer.address.clone());
         }
-        let collections = metadata.collections.iter().flat_map(|entry| &entry.collection);
-        *node.config.images.target_recalls.write() =
-            collections.filter_map(|own| Some((own.uid, own.target_recall?))).collect();
+        node.config.images.goals.follow(&metadata);
         node.rebuild_damaged(&metadata).await;
         let placed = metadata.groups.iter().filter(|g| is_placed_on(g, node.node_id));
         let starts = placed.map(|group| {

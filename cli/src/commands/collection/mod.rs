@@ -41,6 +41,7 @@ pub(crate) enum CollectionCommand {
     /// Measure how many of the nearest images its searches find
     ///
     /// The command searches twice with each query: as usual, and exactly. An exact search takes about 20 ms for each million images.
+    /// Stored images are easier queries than new pictures, whose recall `omma collection show` tells.
     Recall(recall::RecallArgs),
     /// Add a model to a collection, which answers all the while
     ///

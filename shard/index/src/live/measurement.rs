@@ -13,7 +13,7 @@ use crate::search::Search;
 use crate::search::effort::{Efforts, K, weight};
 use crate::{SearchOptions, dot};
 
-/// A measurement takes no more queries once it has read so many keys. Only nearly equal embeddings need that.
+/// A measurement makes do with the fewest queries once it has read so many keys. Only nearly equal embeddings need that.
 const MAX_READS: usize = 200_000;
 /// The range of efforts. Less would save little of a whole call, and more is a scan.
 const MIN_EFFORT: f32 = 40.0;
@@ -59,14 +59,13 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         let is_real = far.len() >= MIN_QUERIES;
         let far = if is_real { far } else { stand_ins(&near) };
         let Some(mut near) = self.trials(if with_near { near } else { Vec::new() })? else { return Ok(None) };
-        let mut nearest = Vec::from_iter(near.iter().filter_map(|trial| trial.best.first().copied()));
-        nearest.sort_by(f32::total_cmp);
-        if let Some((worst, middle)) = nearest.first().zip(nearest.get(nearest.len() / 2)) {
-            self.efforts.far_below = worst - (middle - worst) / 2.0 - 0.02;
+        if let Some((worst, poor)) = near.first().zip(near.get(near.len() / 8)) {
+            self.efforts.far_below = 2.0 * worst.best[0] - poor.best[0] - 0.02;
         }
         // After a restart, what real queries have shown is still the better guess.
         let far = far.into_iter().filter(|_| is_real || recalls[1] == 0.0).map(|query| (query, None));
         let Some(mut far) = self.trials(far.collect())? else { return Ok(None) };
+        far.retain(|trial| trial.best[0] < self.efforts.far_below);
         if with_near {
             let Some(recall) = self.choose(&mut near, MIN_EFFORT, |efforts| &mut efforts.near)? else {
                 return Ok(None);
@@ -82,6 +81,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         Ok(Some(recalls))
     }
 
+    /// Those that have hits, sorted by the best one, the lowest first.
     fn trials(&mut self, queries: Vec<(Vec<f32>, Option<u64>)>) -> Result<Option<Vec<Trial>>, E> {
         let (mut trials, mut reads) = (Vec::new(), 0);
         for (query, hidden) in queries {
@@ -92,11 +92,12 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
                 Trial { query, hidden, scores: HashMap::from_iter(hidden.map(|key| (key, None))), best: Vec::new() };
             trial.best = self.search(&mut trial, SearchOptions::EXACT)?;
             reads += trial.scores.len();
-            trials.push(trial);
-            if reads > MAX_READS {
+            trials.extend(Some(trial).filter(|trial| !trial.best.is_empty()));
+            if reads > MAX_READS && trials.len() >= MIN_QUERIES {
                 break;
             }
         }
+        trials.sort_by(|a, b| a.best[0].total_cmp(&b.best[0]));
         Ok(Some(trials))
     }
 
@@ -117,44 +118,60 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         Ok(found.hits.iter().take(K).map(|hit| hit.score).collect())
     }
 
-    /// Sets one `effort` to the least that reaches the goal, to within a tenth, and returns its recall.
+    /// Sets one `effort` to the least that reaches the goal, to within a tenth, and returns its recall. If more effort stops
+    /// helping before that, it is the least that does as well.
     fn choose(
         &mut self,
         trials: &mut [Trial],
         least: f32,
         effort: impl Fn(&mut Efforts) -> &mut f32,
     ) -> Result<Option<f32>, E> {
-        let (mut low, mut high, mut reached) = (least, least, None);
-        loop {
-            let tried = if reached.is_some() { (low * high).sqrt() } else { high };
+        let goal = self.goal.recall;
+        let mut measure = |tried: f32| {
             *effort(&mut self.efforts) = tried;
-            let Some((recall, error)) = self.recall(trials)? else { return Ok(None) };
-            match recall - error >= self.goal.recall || tried >= MAX_EFFORT {
-                true => (high, reached) = (tried, Some(recall)),
-                false => (low, high) = (tried, if reached.is_some() { high } else { 2.0 * tried }),
+            self.recall(trials)
+        };
+        let (mut low, mut tried, mut chosen) = (least, least, (least, Recall { mean: 0.0, sure: -1.0 }));
+        while chosen.1.sure < goal && tried <= MAX_EFFORT.min(8.0 * chosen.0).max(least) {
+            let Some(recall) = measure(tried)? else { return Ok(None) };
+            if recall.sure >= goal.min(chosen.1.sure + 0.002) {
+                (low, chosen) = (least.max(tried / 2.0), (tried, recall));
             }
-            if reached.is_some() && (high < 1.1 * low || high >= MAX_EFFORT) {
-                *effort(&mut self.efforts) = high;
-                return Ok(reached);
-            }
+            tried *= 2.0;
         }
+        while chosen.1.sure >= goal && chosen.0 > 1.1 * low {
+            let tried = (low * chosen.0).sqrt();
+            let Some(recall) = measure(tried)? else { return Ok(None) };
+            if recall.sure >= goal { chosen = (tried, recall) } else { low = tried }
+        }
+        *effort(&mut self.efforts) = chosen.0;
+        Ok(Some(chosen.1.mean))
     }
 
-    /// The mean recall of the trials, and its standard error.
-    fn recall(&mut self, trials: &mut [Trial]) -> Result<Option<(f32, f32)>, E> {
+    fn recall(&mut self, trials: &mut [Trial]) -> Result<Option<Recall>, E> {
         let mut all = Vec::with_capacity(trials.len());
-        for (number, trial) in trials.iter_mut().enumerate().filter(|(_, trial)| !trial.best.is_empty()) {
+        for (number, trial) in trials.iter_mut().enumerate() {
             if number % 16 == 0 && !(self.may_continue)() {
                 return Ok(None);
             }
             let found = self.search(trial, 1.0)?;
             all.push(recall(&trial.best, &found, self.goal.share));
         }
-        let count = all.len().max(1) as f32;
-        let missed = all.iter().map(|recall| 1.0 - recall).sum::<f32>() / count;
-        let squares: f32 = all.iter().map(|recall| (1.0 - recall - missed).powi(2)).sum();
-        Ok(Some((1.0 - missed, squares.sqrt() / count)))
+        let mean_of =
+            |some: &[f32]| 1.0 - some.iter().map(|recall| 1.0 - recall).sum::<f32>() / some.len().max(1) as f32;
+        let mean = mean_of(&all);
+        let error = all.iter().map(|recall| (recall - mean).powi(2)).sum::<f32>().sqrt() / all.len().max(1) as f32;
+        // Frames and copies are easy, and may be most of the sample. A new picture is more like the rest, which may miss a little more.
+        let of_lonely = mean_of(&all[..all.len() / 3]) + (1.0 - self.goal.recall) / 4.0;
+        Ok(Some(Recall { mean, sure: (mean - error).min(of_lonely) }))
     }
+}
+
+/// That of some trials.
+struct Recall {
+    mean: f32,
+    /// What other queries are likely to reach.
+    sure: f32,
 }
 
 /// The share of the `best` scores that were `found`, by how much each one matters. Both are sorted, the highest first.

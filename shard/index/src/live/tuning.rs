@@ -146,6 +146,13 @@ impl LiveIndex {
         let Some(recalls) = measurement.run(tuned.recalls, is_stale, far, changes)? else { return Ok(false) };
         tuned = Tuned { efforts: measurement.efforts, share: goal.share, recalls };
         tracing::debug!(?tuned, rows, "an index has measured its recall");
+        if is_stale && recalls[0] < goal.recall - 0.01 {
+            tracing::warn!(
+                recall = recalls[0],
+                rows,
+                "an index cannot reach its target: many embeddings may be nearly equal"
+            );
+        }
         *self.tuner.tuned.lock() = tuned;
         self.tuner.traffic.lock().measured = noted;
         self.tuner.changes.fetch_sub(usize::from(is_stale) * changes, Ordering::Relaxed);

@@ -100,6 +100,10 @@ impl<'a> Source<'a> {
         self.range.len()
     }
 
+    pub(super) fn is_walked(&self) -> bool {
+        matches!(self.way, Way::Walk(_))
+    }
+
     /// The best estimate of the rows that it has brought.
     pub(super) fn nearest(&self) -> f32 {
         self.brought.iter().map(|estimate| estimate.score).fold(f32::MIN, f32::max)

@@ -38,6 +38,16 @@ fn an_index_reaches_its_goal_and_knows_its_recall_on_any_data() {
 }
 
 #[test]
+fn easy_frames_do_not_hide_the_misses_among_single_pictures() {
+    let rng = &mut SmallRng::seed_from_u64(16);
+    let vectors = [frames(rng, 4_000, 64, 100, 0.05), far(rng, 2_000, 64)].concat();
+    let all = Indexed::of(&vectors, IndexConfig { connectivity: 8, ..IndexConfig::new(64) });
+    assert!(all.tune(GOAL));
+    let recall = all.recall(&far(rng, 300, 64), &SearchOptions::new(10));
+    assert!(recall >= 0.95, "{recall}");
+}
+
+#[test]
 fn an_index_learns_the_effort_for_far_queries_from_those_that_it_gets() {
     let rng = &mut SmallRng::seed_from_u64(13);
     let (vectors, words) = (overlapping(rng, 6_000, 256, 100), far(rng, 800, 256));
@@ -89,6 +99,7 @@ fn each_image_is_found_by_its_embedding_among_many_clusters_frames_and_duplicate
 #[test]
 fn thousands_of_duplicates_cost_only_the_reads_that_the_caller_allows() {
     let vectors = vec![far(&mut SmallRng::seed_from_u64(1), 1, 16).remove(0); 5_000];
+    assert_eq!(Indexed::of(&vectors, of_codes(16)).search(&vectors[0], 3).len(), 5_000);
     let all = Indexed::of(&vectors, IndexConfig::new(16));
     let (found, reads) = all.search_with(&vectors[0], &SearchOptions { max_ties: 20, ..SearchOptions::new(10) });
     assert!(found[0] == key(0) && reads < 50 && all.search(&vectors[0], 4_000).len() == 5_000, "{reads}");

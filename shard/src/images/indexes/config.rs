@@ -1,16 +1,13 @@
 //! The settings of indexes, and of the work on them.
 
-use std::collections::HashMap;
-use std::sync::Arc;
-
 use omma_common::ids::FieldId;
 use omma_common::schema::stored::has_embeddings;
 use omma_index::IndexConfig;
 use omma_proto::internal::v1::StoredCollection;
 use omma_proto::v1::Quantization;
-use parking_lot::RwLock;
 
 use super::cache::RecordCache;
+use super::goals::Goals;
 use crate::disk_space::DiskSpace;
 use crate::images::schema_of;
 use crate::memory::Memory;
@@ -31,8 +28,8 @@ pub struct ImagesConfig {
     pub codes_above_bytes: usize,
     /// Size of the first segments of an index: see [`omma_index::IndexConfig`].
     pub segment_rows: usize,
-    /// The recalls that collections ask for, by their uids. All groups share them.
-    pub target_recalls: Arc<RwLock<HashMap<u64, f64>>>,
+    /// What the indexes tune themselves for. All groups share it.
+    pub goals: Goals,
     /// Rebuilds and checkpoints wait while too little is free.
     pub memory: Memory,
     /// Checkpoints are written only while the disk has enough free space.
@@ -50,7 +47,7 @@ impl Default for ImagesConfig {
             exact_below,
             codes_above_bytes,
             segment_rows,
-            target_recalls: Arc::default(),
+            goals: Goals::default(),
             memory: Memory::default(),
             disk_space: DiskSpace::unchecked(),
             record_cache: RecordCache::new(DEFAULT_RECORD_CACHE_BYTES),

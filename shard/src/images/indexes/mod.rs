@@ -7,4 +7,5 @@ pub(super) mod checkpoint;
 mod checkpoint_store;
 pub(super) mod collection;
 pub(super) mod config;
+pub(super) mod goals;
 pub(super) mod vector;

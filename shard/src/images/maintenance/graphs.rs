@@ -7,9 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use omma_common::ids::FieldId;
-use omma_common::limits::DEFAULT_TARGET_RECALL;
-use omma_common::slot::SLOTS;
-use omma_index::{Goal, attributes};
+use omma_index::attributes;
 use rand::seq::SliceRandom;
 
 use super::{BATCH_SIZE, MIN_IDLE_WAIT};
@@ -37,12 +35,6 @@ pub(super) fn stored<'a>(
         let Some(value) = value.filter(|value| value.version == version) else { return Ok(Vec::new()) };
         Ok(open_embeddings(&value.bytes)?.iter().map(|(_, numbers)| numbers.to_vec()).collect())
     }
-}
-
-/// What the indexes of a collection tune themselves for.
-pub(super) fn goal(data: &ReplicaData, uid: u64) -> Goal {
-    let recall = data.config.target_recalls.read().get(&uid).copied().unwrap_or(DEFAULT_TARGET_RECALL) as f32;
-    Goal { recall, share: data.slots().readable_slots().len().max(1) as f32 / SLOTS as f32 }
 }
 
 /// What long work calls often. It lets the graphs go on, for about half of the time, and returns whether the work `is_needed`.

@@ -245,7 +245,7 @@ fn renew(
     }
     let is_needed = || schedule.is_needed(state, data, uid, vector);
     let is_idle = !is_busy && index.rebuild_bytes().is_none();
-    index.tune(graphs::goal(data, uid), is_idle, &stored, graphs::amid_work(data, is_needed))?;
+    index.tune(data.config.goals.of(uid, state.group), is_idle, &stored, graphs::amid_work(data, is_needed))?;
     Ok(is_needed())
 }
 
