@@ -152,7 +152,9 @@ impl<'a> State<'a> {
     fn next_batch(&mut self, options: &SearchOptions, line: effort::Line) -> Vec<Candidate<'a>> {
         let reach = |candidate: &Candidate| candidate.estimate.reach(line.deviations);
         let mut likely = Vec::from_iter(self.unread.extract_if(.., |one| reach(one) + self.surprise >= line.score));
-        likely.sort_unstable_by(|a, b| reach(a).total_cmp(&reach(b)).then_with(|| b.key().cmp(&a.key())));
+        // Not by their reach: thousands of uncertain ones could then use up the reads before a certain hit.
+        likely
+            .sort_unstable_by(|a, b| a.estimate.score.total_cmp(&b.estimate.score).then_with(|| b.key().cmp(&a.key())));
         let (size, mut batch) =
             (options.k.saturating_sub(self.hits.len()).max(self.asked.len() / 2).max(1), Vec::new());
         while batch.len() < size

@@ -86,6 +86,14 @@ fn check_saved(saved: &pb::Collection) -> Result<(), ApiError> {
         validate::collection_name(&at(part), name)?;
     }
     saved.vector_space.iter().try_for_each(|space| validate::vector_space(&at("vector_space"), space))?;
+    validate::at_most(
+        &at("recalls"),
+        ["has", "entries"],
+        saved.recalls.len(),
+        "fields",
+        omma_common::limits::MAX_FIELDS,
+    )?;
+    saved.recalls.keys().try_for_each(|name| validate::collection_name(&at("recalls"), name))?;
     validate::bytes_at_most(&at("digest"), saved.digest.len(), "digest bytes", blake3::OUT_LEN)
 }
 
