@@ -62,14 +62,16 @@ impl<'a> Effort<'a> {
         (self.options.k as f64 * rows as f64 / self.all_rows as f64 * rows as f64 / allowed.max(1) as f64) as usize
     }
 
-    /// The width of a walk of a graph of so many `rows`, of which `depth` reach the line.
-    pub(super) fn width(&self, rows: usize, depth: usize) -> usize {
+    /// The width of a walk of a graph of so many `rows`, of which so many are `allowed`, and `depth` reach the line.
+    pub(super) fn width(&self, rows: usize, allowed: usize, depth: usize) -> usize {
         let SearchOptions { k, accuracy, share, .. } = *self.options;
         let that_matter = depth as f32 * (k as f32 * share / self.hits.max(1) as f32).min(1.0);
         // A single hit is not much easier to find than ten.
         let depth = that_matter.max(K as f32 * share * rows as f32 / self.all_rows as f32);
         let effort = accuracy * self.efforts.near.max(if self.is_far { self.efforts.far } else { 0.0 });
-        ((1.5 * depth + effort * (depth / K as f32).sqrt()) as usize).max(MIN_WIDTH)
+        // The rows that a filter passes over lead to those that it allows, so they do not count fully.
+        let thinning = (allowed as f32 / rows as f32).clamp(0.1, 1.0).cbrt();
+        ((1.5 * depth + effort * (thinning * depth / K as f32).sqrt()) as usize).max(MIN_WIDTH)
     }
 
     /// The line for these hits, each of which has the deviation of its estimate.

@@ -117,7 +117,7 @@ impl<'a> Source<'a> {
         let mut depth = line.map_or_else(|| effort.likely_depth(self.rows(), self.allowed), reaches);
         if !matches!(self.way, Way::Scan { .. }) {
             let is_short = line.is_some() && effort.lacks_hits() && depth >= self.width;
-            let width = effort.width(self.rows(), depth).max(usize::from(is_short) * 2 * self.width);
+            let width = effort.width(self.rows(), self.allowed, depth).max(usize::from(is_short) * 2 * self.width);
             // A little more is not worth another round.
             if width <= self.width + self.width / 8
                 || (self.is_for_walk(search, width) && self.walk(search, width, out))
