@@ -127,7 +127,10 @@ type Query struct {
 	Diversity *float32 `protobuf:"fixed32,17,opt,name=diversity,proto3,oneof" json:"diversity,omitempty"`
 	// How much it counts that the texts of an image have the query's words: 0 to 100. See Hit.matches. With 0, only what the
 	// pictures show counts. Absent: 1.
-	TextWeight    *float32 `protobuf:"fixed32,18,opt,name=text_weight,json=textWeight,proto3,oneof" json:"text_weight,omitempty"`
+	TextWeight *float32 `protobuf:"fixed32,18,opt,name=text_weight,json=textWeight,proto3,oneof" json:"text_weight,omitempty"`
+	// For measuring recall: the index searches as if it had never had the stored image that is the first target. Otherwise its own
+	// links lead to its neighbours, which makes it an easier query than a new picture.
+	LeaveOneOut   bool `protobuf:"varint,19,opt,name=leave_one_out,json=leaveOneOut,proto3" json:"leave_one_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -301,6 +304,13 @@ func (x *Query) GetTextWeight() float32 {
 		return *x.TextWeight
 	}
 	return 0
+}
+
+func (x *Query) GetLeaveOneOut() bool {
+	if x != nil {
+		return x.LeaveOneOut
+	}
+	return false
 }
 
 type isQuery_Target interface {
@@ -1924,7 +1934,7 @@ var File_omma_v1_search_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xf7\x05\n" +
+	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\x9b\x06\n" +
 	"\x05Query\x12\x1a\n" +
 	"\apicture\x18\x01 \x01(\fH\x00R\apicture\x122\n" +
 	"\tembedding\x18\x02 \x01(\v2\x12.omma.v1.EmbeddingH\x00R\tembedding\x12\x1b\n" +
@@ -1945,7 +1955,8 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\x0fwithout_regions\x18\x10 \x01(\bR\x0ewithoutRegions\x12!\n" +
 	"\tdiversity\x18\x11 \x01(\x02H\x04R\tdiversity\x88\x01\x01\x12$\n" +
 	"\vtext_weight\x18\x12 \x01(\x02H\x05R\n" +
-	"textWeight\x88\x01\x01B\b\n" +
+	"textWeight\x88\x01\x01\x12\"\n" +
+	"\rleave_one_out\x18\x13 \x01(\bR\vleaveOneOutB\b\n" +
 	"\x06targetB\f\n" +
 	"\n" +
 	"_min_scoreB\v\n" +

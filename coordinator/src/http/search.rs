@@ -200,6 +200,7 @@ impl JsonQuery {
             include_hidden: self.include_hidden,
             r#box: self.r#box.map(|given| given.0),
             without_regions: self.without_regions,
+            leave_one_out: false,
         })
     }
 }

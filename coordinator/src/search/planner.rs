@@ -85,6 +85,7 @@ async fn of_terms(
         collapse,
         accuracy,
         excluded_ids: terms.iter().filter_map(own_image).collect(),
+        leave_one_out: query.leave_one_out,
         ..plan.query
     };
     let has_box = terms.iter().any(|term| term.crop.is_some());

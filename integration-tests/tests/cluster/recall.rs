@@ -41,27 +41,38 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
         cluster.wait_until("the recall is reported", PATIENCE, is_reported).await
     };
     reports(|recall| recall < 0.95).await?;
+    let of_new = found_by_new_queries(&omma, rng).await? as f64 / 1_500.0;
+    let measured = measured_by_command(&cluster)?;
+    ensure!((measured - of_new).abs() < 0.05, "the command measures {measured}, and new queries get {of_new}");
     omma.update_collection("noise", CollectionChanges { target_recall: Some(0.99), ..Default::default() }).await?;
     reports(|recall| recall >= 0.99).await?;
+    let found = found_by_new_queries(&omma, rng).await?;
+    ensure!(found >= 1_460, "new queries have found {found} of 1,500");
+    let shown = run(&cluster, "collection show noise")?;
+    ensure!(shown.contains("The measured recall is") && shown.contains("the target is 0.99."), "{shown}");
+    ensure!(measured_by_command(&cluster)? > 0.975);
+    Ok(())
+}
+
+/// How many of the ten nearest 150 searches find.
+async fn found_by_new_queries(omma: &Omma, rng: &mut rand::rngs::StdRng) -> Result<usize> {
     let (mut found, options) = (0, SearchOptions::default());
     for _ in 0..150 {
         let usual = query::embedding(unit_vector(rng, DIMENSION), 10);
         let exact = omma.search("noise", Query { accuracy: Some(100.0), ..usual.clone() }, &options).await?.hits;
         found += omma.search("noise", usual, &options).await?.hits.iter().filter(|hit| exact.contains(hit)).count();
     }
-    ensure!(found >= 1_460, "new queries have found {found} of 1,500");
-    let run = |words: &str| {
-        let output = std::process::Command::new(binary("omma")?)
-            .args(words.split(' '))
-            .args(["--endpoint", cluster.address()?])
-            .output()?;
-        Ok::<_, anyhow::Error>(String::from_utf8(output.stdout)?)
-    };
-    let shown = run("collection show noise")?;
-    ensure!(shown.contains("The measured recall is") && shown.contains("the target is 0.99."), "{shown}");
-    let measured: serde_json::Value = serde_json::from_str(&run("collection recall noise --queries 100 --json")?)?;
-    ensure!(measured["queries"] == 100 && measured["recall"].as_f64() > Some(0.975), "{measured}");
-    Ok(())
+    Ok(found)
+}
+
+fn measured_by_command(cluster: &Cluster) -> Result<f64> {
+    let said: serde_json::Value = serde_json::from_str(&run(cluster, "collection recall noise --queries 150 --json")?)?;
+    said["recall"].as_f64().filter(|_| said["queries"] == 150).with_context(|| said.to_string())
+}
+
+fn run(cluster: &Cluster, words: &str) -> Result<String> {
+    let mut command = std::process::Command::new(binary("omma")?);
+    Ok(String::from_utf8(command.args(words.split(' ')).args(["--endpoint", cluster.address()?]).output()?.stdout)?)
 }
 
 #[tokio::test(flavor = "multi_thread")]

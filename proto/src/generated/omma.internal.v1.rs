@@ -30,6 +30,9 @@ pub struct GroupQuery {
     /// Absent for a first page.
     #[prost(message, optional, tag = "10")]
     pub shown: ::core::option::Option<Shown>,
+    /// For the first of excluded_ids: see Query.leave_one_out.
+    #[prost(bool, tag = "11")]
+    pub leave_one_out: bool,
 }
 impl ::prost::Name for GroupQuery {
     const NAME: &'static str = "GroupQuery";

@@ -616,6 +616,10 @@ pub struct Query {
     /// pictures show counts. Absent: 1.
     #[prost(float, optional, tag = "18")]
     pub text_weight: ::core::option::Option<f32>,
+    /// For measuring recall: the index searches as if it had never had the stored image that is the first target. Otherwise its own
+    /// links lead to its neighbours, which makes it an easier query than a new picture.
+    #[prost(bool, tag = "19")]
+    pub leave_one_out: bool,
     /// Absent if there are terms.
     #[prost(oneof = "query::Target", tags = "1, 2, 3, 7")]
     pub target: ::core::option::Option<query::Target>,

@@ -50,6 +50,8 @@ pub struct SearchOptions<'a> {
     /// Most keys that it reads besides its hits because their scores are equal, or too close for the index to tell apart. Among more,
     /// it chooses by age.
     pub max_ties: usize,
+    /// Walks go as if this key had never been inserted. The caller gives it no score.
+    pub left_out: Option<u64>,
 }
 
 impl SearchOptions<'_> {
@@ -58,7 +60,7 @@ impl SearchOptions<'_> {
 
     /// The usual search for `k` hits.
     pub fn new(k: usize) -> Self {
-        Self { k, accuracy: 1.0, share: 1.0, allowed: None, least: f32::MIN, max_ties: 10_000 }
+        Self { k, accuracy: 1.0, share: 1.0, allowed: None, least: f32::MIN, max_ties: 10_000, left_out: None }
     }
 }
 
@@ -85,8 +87,6 @@ pub(crate) struct Search<'a> {
     pub(crate) segments: &'a [Arc<Segment>],
     pub(crate) options: SearchOptions<'a>,
     pub(crate) efforts: Efforts,
-    /// It searches as if this key had never been inserted.
-    pub(crate) hidden: Option<u64>,
 }
 
 impl Search<'_> {

@@ -40,8 +40,12 @@ pub struct Reading<'a> {
 pub fn answer(state: &ImageState, reading: Reading, query: &GroupQuery) -> Result<GroupHits, StateError> {
     let (snapshot, mut selected) =
         state.snapshot_with(reading.uid, reading.slots, |now| Selected::of(now, query, reading.expiry))?;
-    for id in &query.excluded_ids {
-        selected.scope.skipped.extend(snapshot.doc_of(id)?);
+    for (at, id) in query.excluded_ids.iter().enumerate() {
+        let doc = snapshot.doc_of(id)?;
+        selected.scope.skipped.extend(doc);
+        if query.leave_one_out && at == 0 {
+            selected.scope.left_out = doc;
+        }
     }
     let search = Search::new(&snapshot, query, &selected);
     let mut best = match &query.collapse {

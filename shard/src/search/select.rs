@@ -1,6 +1,6 @@
 //! Evaluates all filters of a query at the moment of its snapshot.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use omma_index::AllowList;
 use omma_index::attributes::Selection;
@@ -37,8 +37,8 @@ impl Selected {
         let everything = || now.index.select(&Filter::default());
         let mut scope = Scope {
             allowed: query.filter.as_ref().map(|filter| now.satisfying(filter)),
-            skipped: HashSet::new(),
             max_ties: query.max_ties,
+            ..Scope::default()
         };
         if scope.allowed.is_none() && excluded.iter().map(Selection::len).sum::<usize>() <= MAX_SKIPPED {
             scope.skipped.extend(excluded.iter().flat_map(Selection::keys));

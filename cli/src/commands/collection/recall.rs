@@ -20,7 +20,7 @@ const MAX_PAGES: usize = 2_000;
 pub(crate) struct RecallArgs {
     /// Name of the collection.
     name: String,
-    /// Number of queries: stored images, chosen at random among the first two million.
+    /// Number of queries: stored images, chosen at random among the first two million. Each is searched for like a new picture.
     #[arg(long, default_value_t = 400, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     queries: u16,
     /// Search with the first lines of this file instead.
@@ -48,8 +48,8 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
     let fields = Vec::from_iter(args.model.map(|name| WeightedField { name, ..WeightedField::default() }));
     let (bar, mut recalls, mut refusal) = (progress::bar(queries.len() as u64, "recall"), Vec::new(), None);
     for query in queries {
-        let both =
-            [None, Some(EXACT_ACCURACY)].map(|accuracy| Query { accuracy, fields: fields.clone(), ..query.clone() });
+        let query = Query { fields: fields.clone(), leave_one_out: true, ..query };
+        let both = [None, Some(EXACT_ACCURACY)].map(|accuracy| Query { accuracy, ..query.clone() });
         let answers = omma.batch_search(&args.name, both.into(), &SearchOptions::default()).await?;
         // An image may have been deleted since, or lack the field.
         match answers.into_iter().collect::<Result<Vec<_>, _>>().as_deref() {

@@ -103,17 +103,18 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
 
     /// The scores of the hits.
     fn search(&self, trial: &mut Trial, accuracy: f32) -> Result<Vec<f32>, E> {
-        let options = SearchOptions { accuracy, share: self.goal.share, max_ties: 100, ..SearchOptions::new(K) };
+        let (share, left_out) = (self.goal.share, trial.hidden);
+        let options = SearchOptions { accuracy, share, left_out, max_ties: 100, ..SearchOptions::new(K) };
         let _work = ThrottleGuard::begin(1);
         let (config, segments) = (&self.index.config, &self.index.segments());
-        let Trial { query, hidden, scores, .. } = trial;
+        let Trial { query, scores, .. } = trial;
         let mut score = |key: &u64| {
             if !scores.contains_key(key) {
                 scores.insert(*key, (self.stored)(*key)?.iter().map(|own| dot(query, own)).reduce(f32::max));
             }
             Ok(scores[key])
         };
-        let search = Search { config, segments, options, efforts: self.efforts, hidden: *hidden };
+        let search = Search { config, segments, options, efforts: self.efforts };
         let found = search.run(query, |keys| keys.iter().map(&mut score).collect())?;
         Ok(found.hits.iter().take(K).map(|hit| hit.score).collect())
     }

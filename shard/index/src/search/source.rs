@@ -152,7 +152,7 @@ impl<'a> Source<'a> {
             Way::Walk(begun) => begun,
             _ => {
                 let mut walk = Walk::new(graph, rows, query);
-                let hidden = search.hidden.into_iter().flat_map(|key| rows.find(key));
+                let hidden = search.options.left_out.into_iter().flat_map(|key| rows.find(key));
                 hidden
                     .filter(|row| *row < graph.rows() && graph.next_copy(*row).is_none())
                     .for_each(|row| walk.pass_over(row));

@@ -14,6 +14,7 @@ use super::snapshot::Snapshot;
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
 use crate::images::indexes::cache::CachedRecord;
+use crate::images::indexes::vector::VectorIndex;
 use crate::images::store::keys::Version;
 
 impl Snapshot {
@@ -51,7 +52,8 @@ impl Snapshot {
         };
         let usual = SearchOptions::new(k);
         let max_ties = scope.max_ties.map_or(usual.max_ties, |most| usual.max_ties.min(most as usize));
-        let options = SearchOptions { accuracy, share: self.share, least, max_ties, ..usual };
+        let left_out = scope.left_out.and_then(|doc| self.version_of(vector, doc));
+        let options = SearchOptions { accuracy, share: self.share, least, max_ties, left_out, ..usual };
         let hits = vector.search(embedding, options, scope.allowed.as_ref(), exact)?;
         let (versions, mut top) =
             (Vec::from_iter(hits.iter().filter(|hit| hit.score >= least).map(|hit| hit.key)), TopK::new(k));
@@ -68,12 +70,13 @@ impl Snapshot {
     /// The score of a document by a field; `None` if it has no value.
     pub(crate) fn score(&self, field: FieldId, embedding: &[f32], doc: DocId) -> Result<Option<Score>, StateError> {
         let Some(vector) = self.moment.vectors.get(&field) else { return Ok(None) };
+        let Some(version) = self.version_of(vector, doc) else { return Ok(None) };
+        Ok(self.reader(field).record(doc, version)?.and_then(|record| best_part(embedding, &record.embeddings)))
+    }
+
+    fn version_of(&self, vector: &VectorIndex, doc: DocId) -> Option<Version> {
         let mut versions = Vec::new();
         vector.versions_of(doc, |version| versions.push(version));
-        let Some(version) = versions.into_iter().rfind(|version| vector.is_visible(*version, self.moment.applied))
-        else {
-            return Ok(None);
-        };
-        Ok(self.reader(field).record(doc, version)?.and_then(|record| best_part(embedding, &record.embeddings)))
+        versions.into_iter().rfind(|version| vector.is_visible(*version, self.moment.applied))
     }
 }

@@ -40,6 +40,8 @@ pub(crate) struct Scope {
     pub(crate) allowed: Option<Selection>,
     /// But not these. The index does not know of them, and so searches as quickly as without a filter.
     pub(crate) skipped: HashSet<DocId>,
+    /// One of them that the index does not even visit: see `Query.leave_one_out`.
+    pub(crate) left_out: Option<DocId>,
     /// See `GroupQuery.max_ties`.
     pub(crate) max_ties: Option<u32>,
 }
