@@ -11,7 +11,7 @@ use super::{LiveIndex, Stored, sample};
 use crate::activity::ThrottleGuard;
 use crate::search::Search;
 use crate::search::effort::{Efforts, K, weight};
-use crate::{SearchOptions, dot};
+use crate::{Hit, SearchOptions, dot};
 
 /// A measurement makes do with the fewest queries once it has read so many keys. Only nearly equal embeddings need that.
 const MAX_READS: usize = 200_000;
@@ -25,7 +25,7 @@ struct Trial {
     hidden: Option<u64>,
     /// The exact scores that were read.
     scores: HashMap<u64, Option<f32>>,
-    best: Vec<f32>,
+    best: Vec<Hit>,
 }
 
 /// One measurement. It changes the `efforts`.
@@ -59,13 +59,14 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         let is_real = far.len() >= MIN_QUERIES;
         let far = if is_real { far } else { stand_ins(&near) };
         let Some(mut near) = self.trials(if with_near { near } else { Vec::new() })? else { return Ok(None) };
-        if let Some((worst, poor)) = near.first().zip(near.get(near.len() / 8)) {
-            self.efforts.far_below = 2.0 * worst.best[0] - poor.best[0] - 0.02;
+        if let Some((poor, usual)) = near.get(near.len() / 3).zip(near.get(near.len() / 2)) {
+            self.efforts.far_below = far_below(poor.best[0].score, usual.best[0].score);
         }
+        near.retain(|trial| trial.best[0].score >= self.efforts.far_below);
         // After a restart, what real queries have shown is still the better guess.
         let far = far.into_iter().filter(|_| is_real || recalls[1] == 0.0).map(|query| (query, None));
         let Some(mut far) = self.trials(far.collect())? else { return Ok(None) };
-        far.retain(|trial| trial.best[0] < self.efforts.far_below);
+        far.retain(|trial| trial.best[0].score < self.efforts.far_below);
         if with_near {
             let Some(recall) = self.choose(&mut near, MIN_EFFORT, |efforts| &mut efforts.near)? else {
                 return Ok(None);
@@ -97,12 +98,11 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
                 break;
             }
         }
-        trials.sort_by(|a, b| a.best[0].total_cmp(&b.best[0]));
+        trials.sort_by(|a, b| a.best[0].score.total_cmp(&b.best[0].score));
         Ok(Some(trials))
     }
 
-    /// The scores of the hits.
-    fn search(&self, trial: &mut Trial, accuracy: f32) -> Result<Vec<f32>, E> {
+    fn search(&self, trial: &mut Trial, accuracy: f32) -> Result<Vec<Hit>, E> {
         let (share, left_out) = (self.goal.share, trial.hidden);
         let options = SearchOptions { accuracy, share, left_out, max_ties: 100, ..SearchOptions::new(K) };
         let _work = ThrottleGuard::begin(1);
@@ -116,7 +116,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         };
         let search = Search { config, segments, options, efforts: self.efforts };
         let found = search.run(query, |keys| keys.iter().map(&mut score).collect())?;
-        Ok(found.hits.iter().take(K).map(|hit| hit.score).collect())
+        Ok(found.hits.into_iter().take(K).collect())
     }
 
     /// Sets one `effort` to the least that reaches the goal, to within a tenth, and returns its recall. If more effort stops
@@ -156,7 +156,9 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
                 return Ok(None);
             }
             let found = self.search(trial, 1.0)?;
-            all.push(recall(&trial.best, &found, self.goal.share));
+            // What has been removed since is not missed.
+            trial.best.retain(|hit| !self.index.is_removed(hit.key));
+            all.extend((!trial.best.is_empty()).then(|| recall(&trial.best, &found, self.goal.share)));
         }
         let mean_of =
             |some: &[f32]| 1.0 - some.iter().map(|recall| 1.0 - recall).sum::<f32>() / some.len().max(1) as f32;
@@ -175,13 +177,20 @@ struct Recall {
     sure: f32,
 }
 
+/// The score below which the best hit of a query makes it far. A third of the stored embeddings have a `poor` best hit or a worse one,
+/// and half of them the `usual` one. Where most have copies, any new picture is far.
+fn far_below(poor: f32, usual: f32) -> f32 {
+    // That is five standard deviations of a normal distribution, unless the copies begin between the two.
+    poor - (10.0 * (usual - poor)).min(poor.abs() / 4.0) - 0.02
+}
+
 /// The share of the `best` scores that were `found`, by how much each one matters. Both are sorted, the highest first.
-fn recall(best: &[f32], found: &[f32], share: f32) -> f32 {
+fn recall(best: &[Hit], found: &[Hit], share: f32) -> f32 {
     let mut found = found.iter().peekable();
     let (mut sum, mut all) = (0.0, 0.0);
-    for (rank, score) in best.iter().enumerate() {
+    for (rank, best) in best.iter().enumerate() {
         all += weight(rank, K, share);
-        sum += found.next_if(|found| *found >= score).map_or(0.0, |_| weight(rank, K, share));
+        sum += found.next_if(|found| found.score >= best.score).map_or(0.0, |_| weight(rank, K, share));
     }
     sum / all
 }

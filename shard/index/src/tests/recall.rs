@@ -38,13 +38,29 @@ fn an_index_reaches_its_goal_and_knows_its_recall_on_any_data() {
 }
 
 #[test]
-fn easy_frames_do_not_hide_the_misses_among_single_pictures() {
+fn easy_frames_and_copies_do_not_hide_the_misses_of_new_pictures() {
     let rng = &mut SmallRng::seed_from_u64(16);
-    let vectors = [frames(rng, 4_000, 64, 100, 0.05), far(rng, 2_000, 64)].concat();
-    let all = Indexed::of(&vectors, IndexConfig { connectivity: 8, ..IndexConfig::new(64) });
-    assert!(all.tune(GOAL));
-    let recall = all.recall(&far(rng, 300, 64), &SearchOptions::new(10));
-    assert!(recall >= 0.95, "{recall}");
+    for (scenes, single) in [(100, 2_400), (200, 1_200), (1_400, 300), (3_000, 0)] {
+        let vectors = [frames(rng, 6_000 - single, 64, scenes, 0.05), far(rng, single, 64)].concat();
+        let all = Indexed::of(&vectors, IndexConfig { connectivity: 8, ..IndexConfig::new(64) });
+        assert!(all.tune(GOAL));
+        let first = all.recall(&far(rng, 300, 64), &SearchOptions::new(10));
+        all.tune(GOAL);
+        let (recall, reported) = (all.recall(&far(rng, 300, 64), &SearchOptions::new(10)), all.index.recall().unwrap());
+        assert!(
+            first >= 0.95 && recall >= 0.955 && reported < recall + 0.025,
+            "{scenes}: {first}, {recall}, {reported}"
+        );
+    }
+}
+
+#[test]
+fn what_is_removed_during_a_measurement_is_not_missed() {
+    let vectors = far(&mut SmallRng::seed_from_u64(17), 3_000, 32);
+    let (all, mut calls) = (Indexed::of(&vectors, sparse(IndexConfig::new(32))), 0..);
+    let remove = || calls.next().inspect(|call| all.index.remove(key(*call))).is_some();
+    assert!(all.index.tune(GOAL, true, &all.stored(), remove).unwrap());
+    assert!(all.index.recall() > Some(GOAL.recall), "{:?}", all.index.recall());
 }
 
 #[test]
