@@ -1,4 +1,4 @@
-//! The field `sharpness`: backfilled and put, in filters and orders, over REST, and after a restore.
+//! The field `sharpness`: backfilled and put, in filters and orders, over REST, and after a restore. And the others of its kind.
 
 use std::time::Duration;
 
@@ -67,6 +67,30 @@ async fn sharpness_is_backfilled_put_filtered_ordered_and_restored() -> Result<(
     omma.drop_field("photos", "sharpness").await?;
     ensure!(ranked(&omma, "photos", "sharpness >= 0").await?.is_empty(), "filters see a dropped field");
     omma.add_field("photos", Field { source: "sharpness".into(), ..Field::default() }).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_way_to_spoil_a_picture_has_a_field_that_finds_it() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::single("spoiled")).await?;
+    let omma = Omma::connect(cluster.address()?).await?;
+    omma.create_collection("photos", None).await?;
+    type Spoil = fn(u8) -> u8;
+    let spoiled: [(_, Spoil); 3] =
+        [("darkness", |level| level / 3), ("overexposure", |level| level.saturating_mul(3)), ("emptiness", |_| 128)];
+    put(&cluster, "photos", "good", &scene(1)).await?;
+    for (source, spoil) in spoiled {
+        let mut picture = scene(1);
+        picture.iter_mut().for_each(|level| *level = spoil(*level));
+        put(&cluster, "photos", source, &picture).await?;
+    }
+    for (source, _) in spoiled {
+        let added = omma.add_field("photos", Field { source: source.into(), ..Field::default() }).await?;
+        cluster.client()?.wait_for_job(added.job_id, PATIENCE).await?;
+        let order = Some(ImageOrder { attribute: source.into(), descending: true, ..Default::default() });
+        let images = omma.list_images("photos", &ListOptions { order, ..Default::default() }, "").await?.images;
+        ensure!(images.len() == 4 && images[0].id == source, "{source}: {images:?}");
+    }
     Ok(())
 }
 

@@ -12,6 +12,7 @@ use omma_common::schema::FieldView;
 use omma_common::schema::built_in::{FILE, THUMBNAIL};
 use omma_common::schema::values::{self, Values};
 use omma_encoder::{Encoded, Flow, RgbImage};
+use omma_proto::attributes::float;
 use omma_proto::internal::v1::{EncodePictureRequest, PictureParts};
 use omma_proto::v1::{BoundingBox, FieldKind};
 
@@ -25,6 +26,13 @@ pub(crate) struct Source {
     pub(crate) addable: Option<(FieldKind, &'static str)>,
     /// `None` if a job of its own sets its values.
     pub(crate) deriver: Option<&'static dyn Deriver>,
+}
+
+impl Source {
+    /// One of numbers, which needs no settings.
+    pub(crate) const fn number(name: &'static str, description: &'static str, deriver: &'static dyn Deriver) -> Self {
+        Self { name, addable: Some((FieldKind::Number, description)), deriver: Some(deriver) }
+    }
 }
 
 /// What the values of a field are computed from.
@@ -62,6 +70,21 @@ pub(crate) trait Deriver: Sync {
     /// # Errors
     /// With the code `INVALID_ARGUMENT` if the image is unusable. After others it is tried again.
     async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError>;
+}
+
+/// Computes a finite number from the [`Draft::pixels`], on a thread that may block.
+pub(crate) struct OfPixels(pub(crate) fn(&RgbImage) -> f64);
+
+#[tonic::async_trait]
+impl Deriver for OfPixels {
+    fn input(&self) -> Input {
+        Input::Thumbnail
+    }
+
+    async fn derive(&self, _: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
+        let (number, pixels) = (self.0, image.pixels().await?);
+        Ok(values::of_scalar(&float(image.node.compute(image.flow.client, move || number(&pixels)).await)))
+    }
 }
 
 /// An image whose values are being computed.

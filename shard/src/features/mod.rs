@@ -2,12 +2,15 @@
 //! and the backfill job run it.
 
 pub(crate) mod colours;
+mod darkness;
 pub(crate) mod deriver;
 pub(crate) mod duplicates;
 mod embedding;
+mod emptiness;
 mod file;
 mod ocr;
 pub(crate) mod on_write;
+mod overexposure;
 pub(crate) mod projection;
 mod regions;
 mod sharpness;
@@ -22,10 +25,13 @@ use self::deriver::{Deriver, Source};
 /// All sources that the nodes run.
 const SOURCES: &[Source] = &[
     colours::SOURCE,
+    darkness::SOURCE,
     duplicates::SOURCE,
     embedding::SOURCE,
+    emptiness::SOURCE,
     file::SOURCE,
     ocr::SOURCE,
+    overexposure::SOURCE,
     projection::SOURCE,
     regions::SOURCE,
     sharpness::SOURCE,

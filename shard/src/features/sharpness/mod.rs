@@ -4,38 +4,16 @@
 //! new no-reference perceptual blur metric", Proc. SPIE 6492, 2007. It is a ratio of differences, so brightness and contrast
 //! cancel out, which they do not in the variance of the Laplacian.
 
-use bytes::Bytes;
-use omma_common::error::ApiError;
-use omma_common::schema::{FieldView, values};
 use omma_encoder::RgbImage;
-use omma_proto::attributes::float;
-use omma_proto::v1::FieldKind;
 
-use super::deriver::{Deriver, Draft, Input, Source};
+use super::deriver::{OfPixels, Source};
 
-pub(super) const SOURCE: Source = Source {
-    name: "sharpness",
-    addable: Some((FieldKind::Number, "from 0 for blurred or blank to 1 for sharp")),
-    deriver: Some(&Sharpness),
-};
+pub(super) const SOURCE: Source =
+    Source::number("sharpness", "from 0 for blurred or blank to 1 for sharp", &OfPixels(sharpness));
 
 /// The paper blurs with the mean of 9 pixels in a line. With another size, new values would not compare with stored ones.
 const RADIUS: usize = 4;
 const WINDOW: u64 = 2 * RADIUS as u64 + 1;
-
-struct Sharpness;
-
-#[tonic::async_trait]
-impl Deriver for Sharpness {
-    fn input(&self) -> Input {
-        Input::Thumbnail
-    }
-
-    async fn derive(&self, _: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
-        let pixels = image.pixels().await?;
-        Ok(values::of_scalar(&float(image.node.compute(image.flow.client, move || sharpness(&pixels)).await)))
-    }
-}
 
 /// From 0 to 1; 0 for a blank picture.
 fn sharpness(pixels: &RgbImage) -> f64 {
