@@ -38,9 +38,9 @@ pub(crate) fn write(
     out: &mut dyn Write,
 ) -> std::io::Result<()> {
     let mut out = Output(BufWriter::with_capacity(1 << 20, out));
-    let Tuned { efforts: Efforts { target, near, far, far_below }, share, recalls } = tuned;
+    let Tuned { efforts: Efforts { target, near, far, far_below, astray }, share, recalls } = tuned;
     out.0.write_all(head(config).as_flattened())?;
-    out.list(&[target, near, far, far_below, share, recalls[0], recalls[1]], f32::to_le_bytes)?;
+    out.list(&[target, near, far, far_below, share, recalls[0], recalls[1], astray], f32::to_le_bytes)?;
     out.large(changes)?;
     out.large(segments.len())?;
     segments.iter().try_for_each(|segment| write_segment(segment, &mut out))?;
@@ -73,10 +73,11 @@ pub(crate) fn read(export: impl Read, config: &IndexConfig) -> Result<(Vec<Arc<S
         return Err(damaged("another version, dimension or quantization"));
     }
     let numbers = Some(input.list(f32::from_le_bytes)?).filter(|all| all.iter().all(|number| number.abs() < 1e6));
-    let Some(&[target, near, far, far_below, share, of_near, of_far]) = numbers.as_deref() else {
+    let Some(&[target, near, far, far_below, share, of_near, of_far, ref later @ ..]) = numbers.as_deref() else {
         return Err(damaged("an invalid measurement"));
     };
-    let tuned = Tuned { efforts: Efforts { target, near, far, far_below }, share, recalls: [of_near, of_far] };
+    let astray = later.first().copied().unwrap_or(0.0);
+    let tuned = Tuned { efforts: Efforts { target, near, far, far_below, astray }, share, recalls: [of_near, of_far] };
     let changes = input.large()?;
     let segments = (0..input.large()?).map(|_| read_segment(&mut input, config).map(Arc::new));
     let segments = segments.collect::<Result<Vec<_>, _>>()?;

@@ -157,7 +157,7 @@ impl LiveIndex {
             return Ok(Vec::new());
         }
         activity::note_search();
-        let (segments, efforts) = (self.segments(), self.tuner.efforts());
+        let (segments, efforts) = (self.segments(), self.efforts());
         let search = Search { config: &self.config, segments: &segments, options: *options, efforts };
         let found = search.run(query, exact)?;
         found.nearest.into_iter().for_each(|nearest| self.tuner.note_search(query, nearest < efforts.far_below));

@@ -79,6 +79,8 @@ pub(crate) struct Found {
     pub(crate) hits: Vec<Hit>,
     /// The best estimate; `None` if it has only compared what a filter allows.
     pub(crate) nearest: Option<f32>,
+    /// Its cost, in rows of a walk's width.
+    pub(crate) work: usize,
 }
 
 /// One search.
@@ -120,7 +122,8 @@ impl Search<'_> {
             if is_spent || (batch.is_empty() && state.unread.len() == known) {
                 let nearest =
                     Some(nearest).filter(|_| self.options.allowed.is_none() || sources.iter().any(Source::is_walked));
-                return Ok(Found { hits: state.hits.into_iter().map(|(hit, _)| hit).collect(), nearest });
+                let hits = state.hits.into_iter().map(|(hit, _)| hit).collect();
+                return Ok(Found { hits, nearest, work: sources.iter().map(Source::work).sum() });
             }
         }
     }

@@ -9,8 +9,8 @@ use std::collections::HashMap;
 use super::tuning::{Goal, MIN_QUERIES, QUERIES};
 use super::{LiveIndex, Stored, sample};
 use crate::activity::ThrottleGuard;
-use crate::search::Search;
 use crate::search::effort::{Efforts, K, weight};
+use crate::search::{Found, Search};
 use crate::{Hit, SearchOptions, dot};
 
 /// A measurement makes do with the fewest queries once it has read so many keys. Only nearly equal embeddings need that.
@@ -68,16 +68,14 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         let Some(mut far) = self.trials(far.collect())? else { return Ok(None) };
         far.retain(|trial| trial.best[0].score < self.efforts.far_below);
         if with_near {
-            let Some(recall) = self.choose(&mut near, MIN_EFFORT, |efforts| &mut efforts.near)? else {
-                return Ok(None);
-            };
-            recalls[0] = recall;
+            let Some(recall) = self.choose_near(&mut near)? else { return Ok(None) };
+            recalls[0] = recall.mean;
         }
         if !far.is_empty() {
             let Some(recall) = self.choose(&mut far, self.efforts.near, |efforts| &mut efforts.far)? else {
                 return Ok(None);
             };
-            recalls[1] = if is_real { recall } else { 0.0 };
+            recalls[1] = if is_real { recall.mean } else { 0.0 };
         }
         Ok(Some(recalls))
     }
@@ -91,7 +89,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             }
             let mut trial =
                 Trial { query, hidden, scores: HashMap::from_iter(hidden.map(|key| (key, None))), best: Vec::new() };
-            trial.best = self.search(&mut trial, SearchOptions::EXACT)?;
+            trial.best = self.search(&mut trial, SearchOptions::EXACT)?.hits;
             reads += trial.scores.len();
             trials.extend(Some(trial).filter(|trial| !trial.best.is_empty()));
             if reads > MAX_READS && trials.len() >= MIN_QUERIES {
@@ -102,7 +100,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         Ok(Some(trials))
     }
 
-    fn search(&self, trial: &mut Trial, accuracy: f32) -> Result<Vec<Hit>, E> {
+    fn search(&self, trial: &mut Trial, accuracy: f32) -> Result<Found, E> {
         let (share, left_out) = (self.goal.share, trial.hidden);
         let options = SearchOptions { accuracy, share, left_out, max_ties: 100, ..SearchOptions::new(K) };
         let _work = ThrottleGuard::begin(1);
@@ -115,8 +113,24 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             Ok(scores[key])
         };
         let search = Search { config, segments, options, efforts: self.efforts };
-        let found = search.run(query, |keys| keys.iter().map(&mut score).collect())?;
-        Ok(found.hits.into_iter().take(K).collect())
+        let mut found = search.run(query, |keys| keys.iter().map(&mut score).collect())?;
+        found.hits.truncate(K);
+        Ok(found)
+    }
+
+    /// Sets the effort for near queries: the same for all walks, or more for those that are astray if that is less work.
+    fn choose_near(&mut self, trials: &mut [Trial]) -> Result<Option<Recall>, E> {
+        self.efforts.astray = 0.0;
+        let Some(even) = self.choose(trials, MIN_EFFORT, |efforts| &mut efforts.near)? else { return Ok(None) };
+        let efforts = self.efforts;
+        if efforts.near > 2.0 * MIN_EFFORT {
+            self.efforts.astray = 2.0 * efforts.near;
+            match self.choose(trials, MIN_EFFORT, |efforts| &mut efforts.near)? {
+                Some(uneven) if uneven.sure < self.goal.recall || uneven.work >= even.work => self.efforts = efforts,
+                uneven => return Ok(uneven),
+            }
+        }
+        Ok(Some(even))
     }
 
     /// Sets one `effort` to the least that reaches the goal, to within a tenth, and returns its recall. If more effort stops
@@ -126,13 +140,13 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         trials: &mut [Trial],
         least: f32,
         effort: impl Fn(&mut Efforts) -> &mut f32,
-    ) -> Result<Option<f32>, E> {
+    ) -> Result<Option<Recall>, E> {
         let goal = self.goal.recall;
         let mut measure = |tried: f32| {
             *effort(&mut self.efforts) = tried;
             self.recall(trials)
         };
-        let (mut low, mut tried, mut chosen) = (least, least, (least, Recall { mean: 0.0, sure: -1.0 }));
+        let (mut low, mut tried, mut chosen) = (least, least, (least, Recall { mean: 0.0, sure: -1.0, work: 0 }));
         while chosen.1.sure < goal && tried <= MAX_EFFORT.min(8.0 * chosen.0).max(least) {
             let Some(recall) = measure(tried)? else { return Ok(None) };
             if recall.sure >= goal.min(chosen.1.sure + 0.002) {
@@ -146,27 +160,22 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             if recall.sure >= goal { chosen = (tried, recall) } else { low = tried }
         }
         *effort(&mut self.efforts) = chosen.0;
-        Ok(Some(chosen.1.mean))
+        Ok(Some(chosen.1))
     }
 
     fn recall(&mut self, trials: &mut [Trial]) -> Result<Option<Recall>, E> {
-        let mut all = Vec::with_capacity(trials.len());
+        let (mut all, mut work) = (Vec::with_capacity(trials.len()), 0);
         for (number, trial) in trials.iter_mut().enumerate() {
             if number % 16 == 0 && !(self.may_continue)() {
                 return Ok(None);
             }
             let found = self.search(trial, 1.0)?;
+            work += found.work;
             // What has been removed since is not missed.
             trial.best.retain(|hit| !self.index.is_removed(hit.key));
-            all.extend((!trial.best.is_empty()).then(|| recall(&trial.best, &found, self.goal.share)));
+            all.extend(trial.best.first().map(|best| (best.score, recall(&trial.best, &found.hits, self.goal.share))));
         }
-        let mean_of =
-            |some: &[f32]| 1.0 - some.iter().map(|recall| 1.0 - recall).sum::<f32>() / some.len().max(1) as f32;
-        let mean = mean_of(&all);
-        let error = all.iter().map(|recall| (recall - mean).powi(2)).sum::<f32>().sqrt() / all.len().max(1) as f32;
-        // Frames and copies are easy, and may be most of the sample. A new picture is more like the rest, which may miss a little more.
-        let of_lonely = mean_of(&all[..all.len() / 3]) + (1.0 - self.goal.recall) / 4.0;
-        Ok(Some(Recall { mean, sure: (mean - error).min(of_lonely) }))
+        Ok(Some(Recall::of(&all, self.goal.recall, work)))
     }
 }
 
@@ -175,6 +184,33 @@ struct Recall {
     mean: f32,
     /// What other queries are likely to reach.
     sure: f32,
+    /// See [`Found::work`].
+    work: usize,
+}
+
+impl Recall {
+    /// `trials` has the best score and the recall of each, the lowest score first.
+    fn of(trials: &[(f32, f32)], goal: f32, work: usize) -> Self {
+        let of = |some: &[(f32, f32)]| {
+            let count = some.len().max(1) as f32;
+            let mean = 1.0 - some.iter().map(|(_, recall)| 1.0 - recall).sum::<f32>() / count;
+            Self {
+                work,
+                mean,
+                sure: mean - some.iter().map(|(_, recall)| (recall - mean).powi(2)).sum::<f32>().sqrt() / count,
+            }
+        };
+        // Frames and copies are easy, and may be most of the sample. A new picture is like the rest.
+        let lonely = &trials[..trials.len() / 3];
+        let of_copies = lonely.last().map_or(1.0, |(poor, _)| 1.0 - (1.0 - poor) / 4.0);
+        let [all, rest] = [trials, &trials[..trials.partition_point(|(best, _)| *best <= of_copies)]].map(of);
+        // The loneliest may miss a little more.
+        Self {
+            work,
+            mean: all.mean.min(rest.mean),
+            sure: all.sure.min(rest.sure).min(of(lonely).mean + (1.0 - goal) / 4.0),
+        }
+    }
 }
 
 /// The score below which the best hit of a query makes it far. A third of the stored embeddings have a `poor` best hit or a worse one,

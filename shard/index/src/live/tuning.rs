@@ -36,7 +36,7 @@ pub(crate) struct Tuned {
 impl Default for Tuned {
     fn default() -> Self {
         Self {
-            efforts: Efforts { target: 0.97, near: 200.0, far: 200.0, far_below: -1.0 },
+            efforts: Efforts { target: 0.97, near: 200.0, far: 200.0, far_below: -1.0, astray: 0.0 },
             share: 0.0,
             recalls: [0.0; 2],
         }
@@ -70,10 +70,6 @@ impl Tuner {
 
     pub(super) fn tuned(&self) -> Tuned {
         *self.tuned.lock()
-    }
-
-    pub(super) fn efforts(&self) -> Efforts {
-        self.tuned().efforts
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
@@ -110,6 +106,10 @@ impl LiveIndex {
             (self.tuner.tuned(), self.tuner.traffic.lock().counts);
         let of_far = if far > 0.0 { counts[1] as f32 / (counts[0] + counts[1]).max(1) as f32 } else { 0.0 };
         if self.misses_nothing() { Some(1.0) } else { (share > 0.0).then_some(near + (far - near) * of_far) }
+    }
+
+    pub(crate) fn efforts(&self) -> Efforts {
+        self.tuner.tuned().efforts
     }
 
     fn misses_nothing(&self) -> bool {

@@ -25,6 +25,9 @@ pub(crate) struct Efforts {
     pub(crate) far: f32,
     /// A query is far if no row scores as much as this.
     pub(crate) far_below: f32,
+    /// A walk whose best row is nearer to that than to the hits may be in the wrong cluster. It goes on until it finds better ones, up to this width. 0 where that
+    /// does not pay, such as where each segment has other things.
+    pub(crate) astray: f32,
 }
 
 /// A row is worth reading if its estimate and so many `deviations` reach the `score`.
@@ -74,6 +77,14 @@ impl<'a> Effort<'a> {
         ((1.5 * depth + effort * (thinning * depth / K as f32).sqrt()) as usize).max(MIN_WIDTH)
     }
 
+    /// The next width of a walk that `has` one, would usually get this `width`, and whose best estimate is `nearest`.
+    pub(super) fn next_width(&self, has: usize, width: usize, nearest: f32, line: Line) -> usize {
+        let is_astray = nearest < self.efforts.far_below.midpoint(line.score.max(self.efforts.far_below));
+        let most = (self.options.accuracy * self.efforts.astray) as usize;
+        // In steps, because the first row of the right cluster ends it.
+        if most > 0 && is_astray { width.max(most).min(2 * has) } else { width }
+    }
+
     /// The line for these hits, each of which has the deviation of its estimate.
     pub(super) fn line(&self, hits: &[(Hit, f32)]) -> Line {
         let SearchOptions { k, accuracy, share, least, .. } = *self.options;
@@ -114,7 +125,7 @@ mod tests {
     #[test]
     fn hits_that_lie_close_together_make_a_search_read_deeper() {
         let (efforts, options) =
-            (Efforts { target: 0.96, near: 1.0, far: 1.0, far_below: 0.0 }, SearchOptions::new(10));
+            (Efforts { target: 0.96, near: 1.0, far: 1.0, far_below: 0.0, astray: 0.0 }, SearchOptions::new(10));
         let deviations = |gap: f32| {
             let hits = Vec::from_iter((0..10u8).map(|i| (Hit { key: 1, score: 0.9 - gap * f32::from(i) }, 0.01)));
             Effort::new(&efforts, &options, 100).line(&hits).deviations

@@ -100,6 +100,11 @@ impl<'a> Source<'a> {
         self.range.len()
     }
 
+    /// Its cost so far, in rows of a walk's width.
+    pub(super) fn work(&self) -> usize {
+        if self.is_walked() { self.width } else { self.allowed / SCANNED_PER_WALKED }
+    }
+
     pub(super) fn is_walked(&self) -> bool {
         matches!(self.way, Way::Walk(_))
     }
@@ -117,7 +122,10 @@ impl<'a> Source<'a> {
         let mut depth = line.map_or_else(|| effort.likely_depth(self.rows(), self.allowed), reaches);
         if !matches!(self.way, Way::Scan { .. }) {
             let is_short = line.is_some() && effort.lacks_hits() && depth >= self.width;
-            let width = effort.width(self.rows(), self.allowed, depth).max(usize::from(is_short) * 2 * self.width);
+            let usual = effort.width(self.rows(), self.allowed, depth);
+            let width = line
+                .map_or(usual, |line| effort.next_width(self.width, usual, self.nearest(), line))
+                .max(usize::from(is_short) * 2 * self.width);
             // A little more is not worth another round.
             if width <= self.width + self.width / 8
                 || (self.is_for_walk(search, width) && self.walk(search, width, out))

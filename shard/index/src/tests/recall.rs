@@ -40,17 +40,31 @@ fn an_index_reaches_its_goal_and_knows_its_recall_on_any_data() {
 #[test]
 fn easy_frames_and_copies_do_not_hide_the_misses_of_new_pictures() {
     let rng = &mut SmallRng::seed_from_u64(16);
-    for (scenes, single) in [(100, 2_400), (200, 1_200), (1_400, 300), (3_000, 0)] {
+    for (scenes, single) in [(100, 2_400), (150, 2_000), (200, 1_200), (1_400, 300), (3_000, 0)] {
         let vectors = [frames(rng, 6_000 - single, 64, scenes, 0.05), far(rng, single, 64)].concat();
-        let all = Indexed::of(&vectors, IndexConfig { connectivity: 8, ..IndexConfig::new(64) });
+        // With one thread, the graph is always the same.
+        let all = Indexed::of(&vectors, IndexConfig { connectivity: 8, threads: 1, ..IndexConfig::new(64) });
         assert!(all.tune(GOAL));
         let first = all.recall(&far(rng, 300, 64), &SearchOptions::new(10));
         all.tune(GOAL);
         let (recall, reported) = (all.recall(&far(rng, 300, 64), &SearchOptions::new(10)), all.index.recall().unwrap());
         assert!(
-            first >= 0.95 && recall >= 0.955 && reported < recall + 0.025,
+            first >= 0.95 && recall >= 0.955 && reported < recall + 0.015,
             "{scenes}: {first}, {recall}, {reported}"
         );
+    }
+}
+
+#[test]
+fn only_walks_in_the_wrong_cluster_get_more_effort_and_only_if_each_segment_has_each_cluster() {
+    let mut vectors = overlapping(&mut SmallRng::seed_from_u64(18), 16_300, 128, 130);
+    let queries = vectors.split_off(16_000);
+    let by_cluster = Vec::from_iter((0..130).flat_map(|cluster| vectors[cluster..].iter().step_by(130).cloned()));
+    for (vectors, is_mixed) in [(&vectors, true), (&by_cluster, false)] {
+        let all = Indexed::of(vectors, IndexConfig { threads: 1, connectivity: 14, ..sparse(IndexConfig::new(128)) });
+        assert!(all.tune(GOAL));
+        let (efforts, recall) = (all.restored().index.efforts(), all.recall(&queries, &SearchOptions::new(10)));
+        assert!((efforts.astray > 0.0) == is_mixed && recall >= 0.96, "{efforts:?}, {recall}");
     }
 }
 
