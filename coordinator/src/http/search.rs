@@ -60,6 +60,8 @@ struct JsonQuery {
     include_hidden: bool,
     /// Compares only whole images, even if the collection has regions.
     without_regions: bool,
+    /// For measuring recall: searches as if the index had never had the image `image_id`.
+    leave_one_out: bool,
     /// Returns the attributes of the hits.
     include_attributes: bool,
     /// Returns only these attributes of the hits: up to 64.
@@ -146,6 +148,7 @@ impl JsonQuery {
             text: self.text.or(other.text),
             r#box: self.r#box.or(other.r#box),
             without_regions: self.without_regions || other.without_regions,
+            leave_one_out: self.leave_one_out || other.leave_one_out,
             terms: self.terms,
             fields: if self.fields.is_empty() { other.fields } else { self.fields },
             k: if self.k == 0 { other.k } else { self.k },
@@ -200,7 +203,7 @@ impl JsonQuery {
             include_hidden: self.include_hidden,
             r#box: self.r#box.map(|given| given.0),
             without_regions: self.without_regions,
-            leave_one_out: false,
+            leave_one_out: self.leave_one_out,
         })
     }
 }
