@@ -65,8 +65,9 @@ async fn wait(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<Job, Client
 
 /// Whether a waiting job has noticed the latest writes: only the images that it has skipped lack its field.
 fn is_up_to_date(job: &Job, collection: &Collection) -> bool {
-    collection.fields.iter().find(|field| field.name == job.field).is_none_or(|field| {
-        let lacking = collection.image_count().saturating_sub(field.image_count());
+    Schema::from(collection).named(&job.field).is_none_or(|field| {
+        let possible = field.computed_from().map_or(collection.image_count(), |input| input.image_count());
+        let lacking = possible.saturating_sub(field.image_count());
         lacking == job.skipped_count && (lacking > 0 || field.state() == FieldState::Ready)
     })
 }
@@ -174,6 +175,7 @@ fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> Stri
     lines.push(match others.as_slice() {
         _ if field.is_text() => format!("Searches find the words that it reads, and filters know them by the name {model}."),
         _ if field.is_scalar() => format!("Filters and orders know it now by the name {model}."),
+        _ if !field.attributes.is_empty() => format!("Filters and orders know {} now.", field.attributes.join(", ")),
         _ if field.is_regions() => "Searches by a picture now also find things inside the images, and say where.".to_owned(),
         _ if default != model && field.state() == FieldState::Backfilling => format!(
             "Until then, {default} stays the default; `omma collection update {name} --default-model {model}` switches now."
@@ -209,9 +211,9 @@ mod tests {
     #[test]
     fn a_waiting_job_that_has_not_seen_the_latest_writes_is_waited_for() {
         let is_up_to_date = |seen, skipped_count, state: FieldState| {
-            let field = Field { image_count: Some(seen), state: state.into(), ..Field::default() };
+            let field = Field { name: "a".into(), image_count: Some(seen), state: state.into(), ..Field::default() };
             let collection = Collection { image_count: Some(10), fields: vec![field], ..Collection::default() };
-            is_up_to_date(&Job { skipped_count, ..Job::default() }, &collection)
+            is_up_to_date(&Job { field: "a".into(), skipped_count, ..Job::default() }, &collection)
         };
         assert!(is_up_to_date(7, 3, FieldState::Backfilling) && is_up_to_date(10, 0, FieldState::Ready));
         assert!(!is_up_to_date(10, 3, FieldState::Backfilling) && !is_up_to_date(10, 0, FieldState::Backfilling));

@@ -13,6 +13,7 @@ mod handover;
 mod hub;
 mod job_progress;
 mod json;
+mod originals;
 mod output;
 mod processes;
 mod progress;

@@ -129,7 +129,7 @@ pub(crate) async fn coordinator_command(flags: Vec<OsString>) -> Result<(), CliE
         Some(address) => Some(bind(address).await?),
         None => None,
     };
-    run_coordinator(flags, probes, None, http, shutdown).await
+    run_coordinator(flags, probes, None, None, http, shutdown).await
 }
 
 /// Runs a shard node in this process until `shutdown`. Opens no admin port: the caller may. A coordinator in the same
@@ -154,12 +154,13 @@ pub(crate) async fn run_coordinator(
     flags: Vec<OsString>,
     probes: Probes,
     in_process: Option<InProcess>,
+    originals: Option<std::sync::Arc<dyn omma_coordinator::Originals>>,
     http: Option<TcpListener>,
     shutdown: Shutdown,
 ) -> Result<(), CliError> {
     let args = read::<CoordinatorCommand>("omma coordinator", flags).args;
     let grpc = bind(&args.listen).await?;
-    omma_coordinator::run(grpc, http, omma_coordinator::Args { probes, in_process, ..args }, shutdown)
+    omma_coordinator::run(grpc, http, omma_coordinator::Args { probes, in_process, originals, ..args }, shutdown)
         .await
         .map_err(|e| CliError::Failed(format!("the coordinator ended: {e}")))
 }

@@ -1,5 +1,8 @@
 //! The fields of a collection.
 
+use std::time::Duration;
+
+use omma_common::schema::source;
 use omma_proto::v1::{
     AddFieldRequest, AddFieldResponse, Collection, DropFieldRequest, Field, GetProjectionRequest,
     LearnProjectionRequest, LearnProjectionResponse, Projection,
@@ -8,14 +11,19 @@ use omma_proto::v1::{
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
+/// The least deadline for adding tags or a map, for which the server embeds words and lays out a sample.
+const TIME_FOR_WEIGHTS: Duration = Duration::from_secs(300);
+
 impl Omma {
     /// Adds a field. If Omma computes it, the answer names the job that backfills it: see [`Omma::wait_for_job`]. For a
     /// field that the collection has, this finds its job, or starts it again.
     pub async fn add_field(&self, collection: &str, field: Field) -> Result<AddFieldResponse, ClientError> {
+        let is_slow = [source::TAGS, source::MAP].contains(&field.source.as_str());
+        let least = if is_slow { TIME_FOR_WEIGHTS } else { Duration::ZERO };
         let request =
             AddFieldRequest { collection: collection.to_owned(), field: Some(field), request_id: new_request_id() };
         let send = |request| async move { self.collections().add_field(request).await };
-        self.call("AddField", request, send).await
+        self.with_timeout(self.timeout().max(least)).call("AddField", request, send).await
     }
 
     /// Learns a projection from labels, and adds it as a field if it is better than its input. The request id is set here.

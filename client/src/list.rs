@@ -2,7 +2,7 @@
 
 use omma_proto::v1::{
     Consistency, CountImagesRequest, CountImagesResponse, DeleteMatchingImagesRequest, Filter, Image, ImageOrder, Job,
-    JobState, ListImagesRequest, ListImagesResponse,
+    JobState, ListImagesRequest, ListImagesResponse, Period,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -77,11 +77,24 @@ impl Omma {
         attributes: Vec<String>,
         max_values: u32,
     ) -> Result<CountImagesResponse, ClientError> {
+        self.count_by_period(collection, filter, attributes, Period::Unspecified, max_values).await
+    }
+
+    /// As [`Omma::count_images`], with each time as the beginning of its day, month or year in UTC.
+    pub async fn count_by_period(
+        &self,
+        collection: &str,
+        filter: Option<Filter>,
+        attributes: Vec<String>,
+        period: Period,
+        max_values: u32,
+    ) -> Result<CountImagesResponse, ClientError> {
         let request = CountImagesRequest {
             collection: collection.to_owned(),
             filter,
             attributes,
             max_values,
+            period: period.into(),
             session_tokens: self.session_tokens(),
             ..CountImagesRequest::default()
         };

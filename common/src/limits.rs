@@ -18,6 +18,10 @@ pub const MAX_PROJECTED_DIMENSION: usize = 2048;
 pub const MAX_PROJECTIONS: (usize, u64) = (64, 128 << 20);
 /// Most bytes of the weights of one collection. With its subscriptions, they fit into the message that restores it.
 pub const MAX_PROJECTION_BYTES_OF_COLLECTION: u64 = 24 << 20;
+/// Most words of a field, and the most bytes of each. Each request to a shard group has them.
+pub const MAX_FIELD_WORDS: (usize, usize) = (256, 64);
+/// Rows of the projection of a map.
+pub const MAP_ROWS: usize = 64;
 /// Most labels of one request.
 pub const MAX_LABELS: usize = 50_000;
 /// Most subscriptions of a collection.

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Number of slots. It can never change: the placement of stored data depends on it.
 pub const SLOTS: u16 = 4096;
@@ -11,6 +11,11 @@ pub const SLOTS: u16 = 4096;
 pub fn slot_of(id: &str) -> u16 {
     const SHIFT: u32 = u64::BITS - SLOTS.trailing_zeros();
     (xxh3_64(id.as_bytes()) >> SHIFT) as u16
+}
+
+/// The position of an image id in a shuffled list. It does not depend on the id's slot.
+pub fn shuffled(id: &[u8]) -> [u8; 8] {
+    xxh3_64_with_seed(id, 1).to_be_bytes()
 }
 
 /// A set of slots.

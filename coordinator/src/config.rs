@@ -4,6 +4,7 @@ mod quotas;
 
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use omma_common::admin::Probes;
@@ -17,6 +18,7 @@ use omma_common::tls::args::{PeerTlsArgs, PublicTlsArgs};
 
 use self::quotas::QuotaArgs;
 use crate::access::JwtConfig;
+use crate::http::originals::Originals;
 
 /// Smallest limit of a message's bytes. Clients send pictures of the default size, and a message that is too large would end
 /// their whole stream.
@@ -61,6 +63,9 @@ pub struct Args {
     /// In-process connection to a shard node in the same process.
     #[arg(skip)]
     pub in_process: Option<InProcess>,
+    /// The files of the pictures, if this process has them.
+    #[arg(skip)]
+    pub originals: Option<Arc<dyn Originals>>,
     /// Health of this coordinator for the admin port.
     #[arg(skip)]
     pub probes: Probes,

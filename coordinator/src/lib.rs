@@ -26,4 +26,5 @@ mod server;
 mod validate;
 
 pub use config::{AccessArgs, Args, HttpArgs, Limits};
+pub use http::originals::Originals;
 pub use server::run;

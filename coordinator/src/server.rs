@@ -24,6 +24,7 @@ use crate::api::{Api, CALLS, transport_errors};
 use crate::cluster_map::ClusterCache;
 use crate::config::Args;
 use crate::context::Coordinator;
+use crate::http::originals::Darkroom;
 use crate::http::{self, Gateway};
 use crate::node_client::Nodes;
 
@@ -76,12 +77,14 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
         })
         .map_response(move |answer| transport_errors::explain(answer, max_bytes));
     let http = http.zip(http_security).map(|(listener, security)| {
-        let gateway = Gateway::new(
+        let mut gateway = Gateway::new(
             layers.service(routes.clone()),
             max_bytes,
             coordinator.clients.clone(),
             coordinator.access.clone(),
         );
+        gateway.darkroom =
+            args.originals.clone().map(|originals| Darkroom::new(originals, coordinator.cluster.watch()));
         let connections = ConnectionLimits { max_connections: connections.max_connections.div_ceil(4), ..connections };
         // For programs on this machine.
         let local =

@@ -1,7 +1,8 @@
 //! `omma list` and `omma count`.
 
 use clap::Args;
-use omma_client::proto::{AttributeCounts, Filter, Image, ImageOrder};
+use omma_client::proto::attribute_value::Kind;
+use omma_client::proto::{AttributeCounts, Filter, Image, ImageOrder, Period, ValueCount};
 use omma_client::{ListOptions, filter};
 use omma_common::limits::MAX_IDS;
 use serde_json::json;
@@ -11,6 +12,7 @@ use super::get::table;
 use super::nothing_found::{compared, tell_wrong_name};
 use crate::args::InCollection;
 use crate::exit::CliError;
+use crate::originals::print_paths;
 use crate::output::note;
 use crate::table::Table;
 
@@ -37,6 +39,12 @@ pub(crate) struct ListArgs {
     /// The earliest images first.
     #[arg(long, conflicts_with_all = ["order_by", "newest"])]
     oldest: bool,
+    /// In a random order, which is always the same: the first images are a sample.
+    #[arg(long, conflicts_with_all = ["order_by", "newest", "oldest"])]
+    shuffled: bool,
+    /// Print only the paths of the images' files, one on each line. This machine must have indexed their folder.
+    #[arg(long, conflicts_with = "json")]
+    paths: bool,
     /// Most images to list; 0 for all.
     #[arg(short = 'n', long, value_name = "IMAGES", default_value_t = 100)]
     limit: usize,
@@ -52,6 +60,9 @@ pub(crate) struct CountArgs {
     /// Also count the images for each value of this attribute. Can be repeated.
     #[arg(long, value_name = "ATTRIBUTE")]
     by: Vec<String>,
+    /// With --by: count times by their day, month or year.
+    #[arg(long, requires = "by", value_parser = ["day", "month", "year"])]
+    per: Option<String>,
     /// With --by: most values to show, those with most images first.
     #[arg(short = 'n', long, value_name = "VALUES", default_value_t = 100, requires = "by",
           value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_VALUES)))]
@@ -62,18 +73,19 @@ fn order(text: &str) -> Result<ImageOrder, String> {
     let (attribute, descending) = text.strip_prefix('-').map_or((text, false), |name| (name, true));
     match attribute {
         "" => Err("name an attribute".to_owned()),
-        name => Ok(ImageOrder { attribute: name.to_owned(), descending, by_create_time: false }),
+        name => Ok(ImageOrder { attribute: name.to_owned(), descending, by_create_time: false, shuffled: false }),
     }
 }
 
 pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
     let limit = if args.limit == 0 { usize::MAX } else { args.limit };
-    let by_age = ImageOrder { attribute: String::new(), descending: args.newest, by_create_time: true };
+    let (by_create_time, shuffled) = (args.newest || args.oldest, args.shuffled);
+    let other_order = ImageOrder { attribute: String::new(), descending: args.newest, by_create_time, shuffled };
     let options = ListOptions {
         filter: args.filter,
         id_prefix: args.prefix,
-        order: args.order_by.or((args.newest || args.oldest).then_some(by_age)),
+        order: args.order_by.or((by_create_time || shuffled).then_some(other_order)),
         page_size: limit.saturating_add(1).min(MAX_IDS) as u32,
         ..ListOptions::default()
     };
@@ -88,14 +100,17 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
     let collection = &args.within.collection;
     omma.each_image(collection, &options, take).await?;
     if images.is_empty() {
-        let order = options.order.iter().filter(|order| !order.by_create_time);
+        let order = options.order.iter().filter(|order| !order.attribute.is_empty());
         // Without a filter, an order by numbers or times lists some: so the attribute has another type.
         let number = options.filter.is_none().then(|| omma_client::attributes::integer(0));
         let order = order.map(|order| (order.attribute.as_str(), number.as_ref()));
         let filter = options.filter.iter().flat_map(compared);
         tell_wrong_name(&omma, collection, order.chain(filter).collect()).await?;
     }
-    context.output.result(|| json!({ "images": images, "more": more }), || table(&images))?;
+    match args.paths {
+        true => print_paths(&omma, collection, images.into_iter().map(|image| image.id).collect()).await?,
+        false => context.output.result(|| json!({ "images": images, "more": more }), || table(&images))?,
+    }
     if more {
         note(format!(
             "omma: there are more images; list all with -n 0, or twice as many with -n {}",
@@ -108,7 +123,9 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
 pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
     let collection = &args.within.collection;
-    let counts = omma.count_images(collection, args.filter.clone(), args.by, args.limit).await?;
+    let period =
+        args.per.and_then(|name| Period::from_str_name(&format!("PERIOD_{}", name.to_uppercase()))).unwrap_or_default();
+    let counts = omma.count_by_period(collection, args.filter.clone(), args.by, period, args.limit).await?;
     if counts.image_count == 0 {
         tell_wrong_name(&omma, collection, args.filter.iter().flat_map(compared).collect()).await?;
     }
@@ -120,17 +137,27 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
     context.output.result(
         || json!(counts),
         || {
-            let tables = counts.attributes.iter().map(values);
+            let tables = counts.attributes.iter().map(|one| values(one, period));
             std::iter::once(format!("{}\n", counts.image_count)).chain(tables).collect::<Vec<_>>().join("\n")
         },
     )
 }
 
-fn values(counts: &AttributeCounts) -> String {
+/// Periods are in the order of time.
+fn values(counts: &AttributeCounts, period: Period) -> String {
     let mut table = Table::new(&["value", ">images"]);
-    for value in &counts.values {
-        let name = json!(value.value);
-        table.row([name.to_string(), value.image_count.to_string()]);
+    let name = |value: &ValueCount| match (value.value.as_ref().and_then(|own| own.kind.as_ref()), period) {
+        (Some(Kind::TimestampValue(time)), Period::Day) => format!("{:.10}", time.to_string()),
+        (Some(Kind::TimestampValue(time)), Period::Month) => format!("{:.7}", time.to_string()),
+        (Some(Kind::TimestampValue(time)), Period::Year) => format!("{:.4}", time.to_string()),
+        _ => json!(value.value).to_string(),
+    };
+    let mut rows = Vec::from_iter(counts.values.iter().map(|value| [name(value), value.image_count.to_string()]));
+    if period != Period::Unspecified {
+        rows.sort();
+    }
+    for row in rows {
+        table.row(row);
     }
     format!("{}:\n{}", counts.attribute, table.render())
 }

@@ -4,7 +4,7 @@ use omma_client::proto::filter::Condition;
 use omma_client::proto::range_condition::{Lower, Upper};
 use omma_client::proto::{AttributeValue, Filter, Image, Query};
 use omma_client::{ClientError, ListOptions, Omma, SearchOptions, filter};
-use omma_common::schema::{FieldView, Schema};
+use omma_common::schema::Schema;
 use omma_proto::v1::query::Target;
 
 use crate::exit::CliError;
@@ -74,7 +74,7 @@ async fn wrong_name(
         let having = some(Some(filter::exists(attribute))).await?;
         if having.is_empty() {
             let described = omma.get_collection(collection).await?;
-            if Schema::from(&described).named(attribute).is_some_and(FieldView::is_scalar) {
+            if Schema::from(&described).with_attribute(attribute).is_some() {
                 return Ok(Some(format!("No image has a value of {attribute} yet: see `omma jobs`.")));
             }
             return Ok(Some(no_such_attribute(attribute, &some(None).await?)));

@@ -22,6 +22,7 @@ use super::hit_table::hit_table;
 use super::{Context, duplicates, nothing_found};
 use crate::args::InCollection;
 use crate::exit::CliError;
+use crate::originals::print_paths;
 use crate::text::{count, duration, proto_duration};
 
 #[derive(Debug, Args)]
@@ -93,6 +94,9 @@ pub(crate) struct SearchArgs {
     /// Accept an answer that lacks some shard groups.
     #[arg(long)]
     allow_partial: bool,
+    /// Print only the paths of the hits' files, one on each line. This machine must have indexed their folder.
+    #[arg(long, conflicts_with_all = ["copies", "json"])]
+    paths: bool,
     #[command(flatten)]
     page: PageArgs,
 }
@@ -198,6 +202,9 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         answer = omma.search_page(collection, query.clone(), &options, token).await;
     }
     let answer = answer?;
+    if args.paths {
+        return print_paths(&omma, collection, answer.hits.into_iter().map(|hit| hit.id).collect()).await;
+    }
     if answer.hits.is_empty() {
         let why = match (token.is_empty(), answer.fields.is_empty() && !answer.unknown_words.is_empty()) {
             (false, _) => "There are no more hits.".to_owned(),

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -23,6 +24,7 @@ use super::Context;
 use super::model::fetch_if_recommended;
 use crate::args::EncoderArgs;
 use crate::exit::CliError;
+use crate::originals::{NamedFolders, named_folder};
 use crate::output::{Output, note};
 use crate::processes::{bind, coordinator_flags, given, run_coordinator, run_shard, shard_flags, telemetry};
 use crate::runtime_library;
@@ -45,6 +47,10 @@ pub(crate) struct ServeArgs {
     /// With --tls-cert it serves HTTPS.
     #[arg(long, value_name = "HOST:PORT", env = "OMMA_HTTP")]
     http: Option<String>,
+    /// Let the page show the pictures of a collection in full size, from the folder that was indexed into it. Whoever may read an
+    /// image may see its file, and no other. Can be repeated.
+    #[arg(long, value_name = "COLLECTION=FOLDER", value_parser = named_folder)]
+    originals: Vec<(String, PathBuf)>,
     /// Address of the shard node in this process. Use the same one at every start.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7701")]
     shard_listen: String,
@@ -151,12 +157,16 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
     let page = http.as_ref().and_then(|http| http.local_addr().ok());
     let ((stop, stopping), (stop_shard, shard_stopping)) = (shutdown::channel(), shutdown::channel());
     let in_process = InProcess::at(&args.shard_listen);
+    let originals = Some(Arc::new(NamedFolders(args.originals)) as Arc<_>);
     let servers = async {
         // When one server ends, so does the other: neither is of use alone. The coordinator goes first, since its last
         // requests need the shard node.
         let (shard, coordinator) = tokio::join!(
             ending(run_shard(shard, of_shard.clone(), Some(in_process.clone()), shard_stopping), &stop),
-            ending(run_coordinator(coordinator, of_coordinator, Some(in_process), http, stopping.clone()), &stop_shard),
+            ending(
+                run_coordinator(coordinator, of_coordinator, Some(in_process), originals, http, stopping.clone()),
+                &stop_shard
+            ),
         );
         shard.and(coordinator)
     };

@@ -70,7 +70,8 @@ pub(super) fn learned(collection: &Collection, fields: &[WeightedField]) -> Vec<
         [] => name == collection.default_field,
         _ => fields.iter().any(|field| field.name == name),
     };
-    let is_learned = |field: &FieldView| field.computed_from().is_some() && is_compared(&field.name);
+    let is_learned =
+        |field: &FieldView| field.is_vector() && field.computed_from().is_some() && is_compared(&field.name);
     Schema::from(collection).added().filter(is_learned).map(|field| field.name.clone()).collect()
 }
 

@@ -100,6 +100,11 @@ pub(crate) fn container_of(id: &str) -> Option<&str> {
     archive.or_else(|| frame_of(id).map(|(film, _)| film)).or_else(paged)
 }
 
+/// The page of its file that an image is, from 0. `None` for a frame or a member.
+pub(crate) fn page_of(id: &str) -> Option<u32> {
+    container_of(id).map_or(Some(0), |file| id[file.len()..].strip_prefix(PAGE)?.parse::<u32>().ok()?.checked_sub(1))
+}
+
 /// The id of an image's file.
 pub(crate) fn file_of(id: &str) -> &str {
     container_of(id).unwrap_or(id)

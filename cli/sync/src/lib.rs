@@ -18,6 +18,7 @@ mod kind;
 mod lookup;
 mod observer;
 mod options;
+pub mod originals;
 mod record;
 mod send;
 mod sources;

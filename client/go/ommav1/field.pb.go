@@ -165,17 +165,24 @@ type Field struct {
 	//   - "projection": it maps the embeddings of the input. Queries are those of the input, also embeddings, and pass through it.
 	//   - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_picture. A collection
 	//     has at most one such field.
+	//   - "tags": the one of the words that fits the input's embedding best, or none.
+	//   - "map": a place on a map of the collection, where alike images lie together: NAME.x and NAME.y from 0 to 1, and
+	//     NAME.cluster. The call lays out a sample of the images, which may take a minute; all others are put beside these.
+	//   - "outlier": how far an image is from its nearest neighbours, from 0 to 2.
+	//   - "mislabelled": NAME.label is the label that its neighbours suggest, and NAME.score how much they contradict its own, from
+	//     0 to 1. This field and the previous one are as of the time when they were computed, and always in the background.
 	//   - Another source of the shard nodes, which needs no further settings. The error for an unknown one lists them.
 	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
 	// Name of the field that this one belongs to: a ready VECTOR that is no projection. Empty in a request for regions: the
-	// field with their model, or else the default field.
+	// field with their model, or else the default field. For tags, a map, outliers and labels: the default field, or its input.
 	Input string `protobuf:"bytes,5,opt,name=input,proto3" json:"input,omitempty"`
 	// One of the cluster's models: see ModelService.
 	Model string `protobuf:"bytes,6,opt,name=model,proto3" json:"model,omitempty"`
 	// Of embeddings. With a model, absent in a request means that it sees all of each picture: the id is then the model's,
 	// followed by "-whole". The model's own vector space means that pictures are prepared as by its publisher, who may crop them.
 	VectorSpace *VectorSpace `protobuf:"bytes,7,opt,name=vector_space,json=vectorSpace,proto3" json:"vector_space,omitempty"`
-	// Its weights are only in requests, and in the answer to GetProjection.
+	// Its weights are only in requests, and in the answer to GetProjection. Tags and a map have one, too, which the server makes if a
+	// request has none.
 	Projection *Projection `protobuf:"bytes,8,opt,name=projection,proto3" json:"projection,omitempty"`
 	// Writes do not wait for its values: a job follows them. The source must need no more than the thumbnail.
 	Background bool `protobuf:"varint,9,opt,name=background,proto3" json:"background,omitempty"`
@@ -184,7 +191,14 @@ type Field struct {
 	// Output only: the number of images that have a value. Present with Collection.image_count.
 	ImageCount *uint64 `protobuf:"varint,11,opt,name=image_count,json=imageCount,proto3,oneof" json:"image_count,omitempty"`
 	// For text that a model reads: pictures in whose thumbnail it sees none are not read. That is much quicker, and misses small text.
-	Gated         bool `protobuf:"varint,12,opt,name=gated,proto3" json:"gated,omitempty"`
+	Gated bool `protobuf:"varint,12,opt,name=gated,proto3" json:"gated,omitempty"`
+	// Up to 256 of at most 64 bytes. For tags: the tags. For a map: the names of its clusters; in a request without a projection, the
+	// words to choose them from. Empty there: everyday words.
+	Words []string `protobuf:"bytes,13,rep,name=words,proto3" json:"words,omitempty"`
+	// For "mislabelled": the attribute with the labels, as strings, numbers or bools. Of a list, the first string counts.
+	LabelAttribute string `protobuf:"bytes,14,opt,name=label_attribute,json=labelAttribute,proto3" json:"label_attribute,omitempty"`
+	// Output only, of the kind ATTRIBUTES: the names by which filters, counts and orders know its values.
+	Attributes    []string `protobuf:"bytes,15,rep,name=attributes,proto3" json:"attributes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -303,6 +317,27 @@ func (x *Field) GetGated() bool {
 	return false
 }
 
+func (x *Field) GetWords() []string {
+	if x != nil {
+		return x.Words
+	}
+	return nil
+}
+
+func (x *Field) GetLabelAttribute() string {
+	if x != nil {
+		return x.LabelAttribute
+	}
+	return ""
+}
+
+func (x *Field) GetAttributes() []string {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
+}
+
 // What makes embeddings comparable: model, preprocessing and dimension.
 type VectorSpace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -363,7 +398,8 @@ func (x *VectorSpace) GetDimension() uint32 {
 type Projection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Packed little-endian floats: the centre, then a row for each dimension of the result. The input has at most 2048
-	// dimensions, and there are at most as many rows.
+	// dimensions, and there are at most as many rows. Tags have a row for each word, whose product is the word's score. A map has 64
+	// rows, and then for each image of its sample the 64 products, x, y, and the position of its cluster among the words.
 	Weights []byte `protobuf:"bytes,1,opt,name=weights,proto3" json:"weights,omitempty"`
 	// The usual score of unrelated images, and the lowest one of images that match. If they are equal, hits have no relevance.
 	UnrelatedScore float32 `protobuf:"fixed32,2,opt,name=unrelated_score,json=unrelatedScore,proto3" json:"unrelated_score,omitempty"`
@@ -670,7 +706,7 @@ var File_omma_v1_field_proto protoreflect.FileDescriptor
 
 const file_omma_v1_field_proto_rawDesc = "" +
 	"\n" +
-	"\x13omma/v1/field.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\x9c\x03\n" +
+	"\x13omma/v1/field.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\xfb\x03\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\rR\x02id\x12&\n" +
@@ -689,7 +725,12 @@ const file_omma_v1_field_proto_rawDesc = "" +
 	" \x01(\x0e2\x13.omma.v1.FieldStateR\x05state\x12$\n" +
 	"\vimage_count\x18\v \x01(\x04H\x00R\n" +
 	"imageCount\x88\x01\x01\x12\x14\n" +
-	"\x05gated\x18\f \x01(\bR\x05gatedB\x0e\n" +
+	"\x05gated\x18\f \x01(\bR\x05gated\x12\x14\n" +
+	"\x05words\x18\r \x03(\tR\x05words\x12'\n" +
+	"\x0flabel_attribute\x18\x0e \x01(\tR\x0elabelAttribute\x12\x1e\n" +
+	"\n" +
+	"attributes\x18\x0f \x03(\tR\n" +
+	"attributesB\x0e\n" +
 	"\f_image_count\";\n" +
 	"\vVectorSpace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +

@@ -77,6 +77,59 @@ func (PutEffect) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{0}
 }
 
+// A unit of the calendar.
+type Period int32
+
+const (
+	Period_PERIOD_UNSPECIFIED Period = 0
+	Period_PERIOD_DAY         Period = 1
+	Period_PERIOD_MONTH       Period = 2
+	Period_PERIOD_YEAR        Period = 3
+)
+
+// Enum value maps for Period.
+var (
+	Period_name = map[int32]string{
+		0: "PERIOD_UNSPECIFIED",
+		1: "PERIOD_DAY",
+		2: "PERIOD_MONTH",
+		3: "PERIOD_YEAR",
+	}
+	Period_value = map[string]int32{
+		"PERIOD_UNSPECIFIED": 0,
+		"PERIOD_DAY":         1,
+		"PERIOD_MONTH":       2,
+		"PERIOD_YEAR":        3,
+	}
+)
+
+func (x Period) Enum() *Period {
+	p := new(Period)
+	*p = x
+	return p
+}
+
+func (x Period) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Period) Descriptor() protoreflect.EnumDescriptor {
+	return file_omma_v1_image_service_proto_enumTypes[1].Descriptor()
+}
+
+func (Period) Type() protoreflect.EnumType {
+	return &file_omma_v1_image_service_proto_enumTypes[1]
+}
+
+func (x Period) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Period.Descriptor instead.
+func (Period) EnumDescriptor() ([]byte, []int) {
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{1}
+}
+
 // An image to store.
 type NewImage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1578,7 +1631,9 @@ type ImageOrder struct {
 	Attribute  string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
 	Descending bool                   `protobuf:"varint,2,opt,name=descending,proto3" json:"descending,omitempty"`
 	// Order by Image.create_time instead of an attribute.
-	ByCreateTime  bool `protobuf:"varint,3,opt,name=by_create_time,json=byCreateTime,proto3" json:"by_create_time,omitempty"`
+	ByCreateTime bool `protobuf:"varint,3,opt,name=by_create_time,json=byCreateTime,proto3" json:"by_create_time,omitempty"`
+	// Order by a hash of the id instead, so that the first images are a random sample, and always the same one.
+	Shuffled      bool `protobuf:"varint,4,opt,name=shuffled,proto3" json:"shuffled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1630,6 +1685,13 @@ func (x *ImageOrder) GetDescending() bool {
 func (x *ImageOrder) GetByCreateTime() bool {
 	if x != nil {
 		return x.ByCreateTime
+	}
+	return false
+}
+
+func (x *ImageOrder) GetShuffled() bool {
+	if x != nil {
+		return x.Shuffled
 	}
 	return false
 }
@@ -1716,6 +1778,8 @@ type CountImagesRequest struct {
 	MaxValues     uint32          `protobuf:"varint,4,opt,name=max_values,json=maxValues,proto3" json:"max_values,omitempty"`
 	Consistency   Consistency     `protobuf:"varint,5,opt,name=consistency,proto3,enum=omma.v1.Consistency" json:"consistency,omitempty"`
 	SessionTokens []*SessionToken `protobuf:"bytes,6,rep,name=session_tokens,json=sessionTokens,proto3" json:"session_tokens,omitempty"`
+	// Counts each time as the beginning of its day, month or year in UTC. Unspecified: as it is.
+	Period        Period `protobuf:"varint,7,opt,name=period,proto3,enum=omma.v1.Period" json:"period,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1790,6 +1854,13 @@ func (x *CountImagesRequest) GetSessionTokens() []*SessionToken {
 		return x.SessionTokens
 	}
 	return nil
+}
+
+func (x *CountImagesRequest) GetPeriod() Period {
+	if x != nil {
+		return x.Period
+	}
+	return Period_PERIOD_UNSPECIFIED
 }
 
 type CountImagesResponse struct {
@@ -2291,19 +2362,20 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x11include_thumbnail\x18\b \x01(\bR\x10includeThumbnail\x126\n" +
 	"\vconsistency\x18\t \x01(\x0e2\x14.omma.v1.ConsistencyR\vconsistency\x12<\n" +
 	"\x0esession_tokens\x18\n" +
-	" \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\"p\n" +
+	" \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\"\x8c\x01\n" +
 	"\n" +
 	"ImageOrder\x12\x1c\n" +
 	"\tattribute\x18\x01 \x01(\tR\tattribute\x12\x1e\n" +
 	"\n" +
 	"descending\x18\x02 \x01(\bR\n" +
 	"descending\x12$\n" +
-	"\x0eby_create_time\x18\x03 \x01(\bR\fbyCreateTime\"\xc4\x01\n" +
+	"\x0eby_create_time\x18\x03 \x01(\bR\fbyCreateTime\x12\x1a\n" +
+	"\bshuffled\x18\x04 \x01(\bR\bshuffled\"\xc4\x01\n" +
 	"\x12ListImagesResponse\x12&\n" +
 	"\x06images\x18\x01 \x03(\v2\x0e.omma.v1.ImageR\x06images\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12-\n" +
 	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes\x12/\n" +
-	"\x13mistyped_attributes\x18\x04 \x03(\tR\x12mistypedAttributes\"\x92\x02\n" +
+	"\x13mistyped_attributes\x18\x04 \x03(\tR\x12mistypedAttributes\"\xbb\x02\n" +
 	"\x12CountImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2315,7 +2387,8 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\n" +
 	"max_values\x18\x04 \x01(\rR\tmaxValues\x126\n" +
 	"\vconsistency\x18\x05 \x01(\x0e2\x14.omma.v1.ConsistencyR\vconsistency\x12<\n" +
-	"\x0esession_tokens\x18\x06 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\"\xd0\x01\n" +
+	"\x0esession_tokens\x18\x06 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\x12'\n" +
+	"\x06period\x18\a \x01(\x0e2\x0f.omma.v1.PeriodR\x06period\"\xd0\x01\n" +
 	"\x13CountImagesResponse\x12\x1f\n" +
 	"\vimage_count\x18\x01 \x01(\x04R\n" +
 	"imageCount\x128\n" +
@@ -2350,7 +2423,13 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x16PUT_EFFECT_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12PUT_EFFECT_CREATED\x10\x01\x12\x17\n" +
 	"\x13PUT_EFFECT_REPLACED\x10\x02\x12\x18\n" +
-	"\x14PUT_EFFECT_UNCHANGED\x10\x032\xb8\x06\n" +
+	"\x14PUT_EFFECT_UNCHANGED\x10\x03*S\n" +
+	"\x06Period\x12\x16\n" +
+	"\x12PERIOD_UNSPECIFIED\x10\x00\x12\x0e\n" +
+	"\n" +
+	"PERIOD_DAY\x10\x01\x12\x10\n" +
+	"\fPERIOD_MONTH\x10\x02\x12\x0f\n" +
+	"\vPERIOD_YEAR\x10\x032\xb8\x06\n" +
 	"\fImageService\x12B\n" +
 	"\tPutImages\x12\x19.omma.v1.PutImagesRequest\x1a\x1a.omma.v1.PutImagesResponse\x12O\n" +
 	"\fIngestImages\x12\x1c.omma.v1.IngestImagesRequest\x1a\x1d.omma.v1.IngestImagesResponse(\x010\x01\x12W\n" +
@@ -2376,130 +2455,132 @@ func file_omma_v1_image_service_proto_rawDescGZIP() []byte {
 	return file_omma_v1_image_service_proto_rawDescData
 }
 
-var file_omma_v1_image_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_omma_v1_image_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_omma_v1_image_service_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_omma_v1_image_service_proto_goTypes = []any{
 	(PutEffect)(0),                       // 0: omma.v1.PutEffect
-	(*NewImage)(nil),                     // 1: omma.v1.NewImage
-	(*PutResult)(nil),                    // 2: omma.v1.PutResult
-	(*PutImagesRequest)(nil),             // 3: omma.v1.PutImagesRequest
-	(*PutImagesResponse)(nil),            // 4: omma.v1.PutImagesResponse
-	(*IngestImagesRequest)(nil),          // 5: omma.v1.IngestImagesRequest
-	(*IngestImagesResponse)(nil),         // 6: omma.v1.IngestImagesResponse
-	(*AttributeUpdate)(nil),              // 7: omma.v1.AttributeUpdate
-	(*UpdateAttributesRequest)(nil),      // 8: omma.v1.UpdateAttributesRequest
-	(*UpdateAttributesResponse)(nil),     // 9: omma.v1.UpdateAttributesResponse
-	(*UpdateMatchingImagesRequest)(nil),  // 10: omma.v1.UpdateMatchingImagesRequest
-	(*UpdateMatchingImagesResponse)(nil), // 11: omma.v1.UpdateMatchingImagesResponse
-	(*GetImageRequest)(nil),              // 12: omma.v1.GetImageRequest
-	(*GetImageResponse)(nil),             // 13: omma.v1.GetImageResponse
-	(*BatchGetImagesRequest)(nil),        // 14: omma.v1.BatchGetImagesRequest
-	(*BatchGetImagesResponse)(nil),       // 15: omma.v1.BatchGetImagesResponse
-	(*DeleteImagesRequest)(nil),          // 16: omma.v1.DeleteImagesRequest
-	(*DeleteImagesResponse)(nil),         // 17: omma.v1.DeleteImagesResponse
-	(*ListImagesRequest)(nil),            // 18: omma.v1.ListImagesRequest
-	(*ImageOrder)(nil),                   // 19: omma.v1.ImageOrder
-	(*ListImagesResponse)(nil),           // 20: omma.v1.ListImagesResponse
-	(*CountImagesRequest)(nil),           // 21: omma.v1.CountImagesRequest
-	(*CountImagesResponse)(nil),          // 22: omma.v1.CountImagesResponse
-	(*AttributeCounts)(nil),              // 23: omma.v1.AttributeCounts
-	(*ValueCount)(nil),                   // 24: omma.v1.ValueCount
-	(*DeleteMatchingImagesRequest)(nil),  // 25: omma.v1.DeleteMatchingImagesRequest
-	(*DeleteMatchingImagesResponse)(nil), // 26: omma.v1.DeleteMatchingImagesResponse
-	nil,                                  // 27: omma.v1.NewImage.AttributesEntry
-	nil,                                  // 28: omma.v1.NewImage.EmbeddingsEntry
-	nil,                                  // 29: omma.v1.NewImage.FileAttributesEntry
-	nil,                                  // 30: omma.v1.AttributeUpdate.SetEntry
-	nil,                                  // 31: omma.v1.AttributeUpdate.FileAttributesEntry
-	nil,                                  // 32: omma.v1.UpdateMatchingImagesRequest.SetEntry
-	nil,                                  // 33: omma.v1.DeleteImagesRequest.IfMatchEntry
-	(*Embedding)(nil),                    // 34: omma.v1.Embedding
-	(*BoundingBox)(nil),                  // 35: omma.v1.BoundingBox
-	(*Status)(nil),                       // 36: omma.v1.Status
-	(*Duplicate)(nil),                    // 37: omma.v1.Duplicate
-	(*SessionToken)(nil),                 // 38: omma.v1.SessionToken
-	(*Filter)(nil),                       // 39: omma.v1.Filter
-	(*Job)(nil),                          // 40: omma.v1.Job
-	(Consistency)(0),                     // 41: omma.v1.Consistency
-	(*Image)(nil),                        // 42: omma.v1.Image
-	(*AttributeValue)(nil),               // 43: omma.v1.AttributeValue
+	(Period)(0),                          // 1: omma.v1.Period
+	(*NewImage)(nil),                     // 2: omma.v1.NewImage
+	(*PutResult)(nil),                    // 3: omma.v1.PutResult
+	(*PutImagesRequest)(nil),             // 4: omma.v1.PutImagesRequest
+	(*PutImagesResponse)(nil),            // 5: omma.v1.PutImagesResponse
+	(*IngestImagesRequest)(nil),          // 6: omma.v1.IngestImagesRequest
+	(*IngestImagesResponse)(nil),         // 7: omma.v1.IngestImagesResponse
+	(*AttributeUpdate)(nil),              // 8: omma.v1.AttributeUpdate
+	(*UpdateAttributesRequest)(nil),      // 9: omma.v1.UpdateAttributesRequest
+	(*UpdateAttributesResponse)(nil),     // 10: omma.v1.UpdateAttributesResponse
+	(*UpdateMatchingImagesRequest)(nil),  // 11: omma.v1.UpdateMatchingImagesRequest
+	(*UpdateMatchingImagesResponse)(nil), // 12: omma.v1.UpdateMatchingImagesResponse
+	(*GetImageRequest)(nil),              // 13: omma.v1.GetImageRequest
+	(*GetImageResponse)(nil),             // 14: omma.v1.GetImageResponse
+	(*BatchGetImagesRequest)(nil),        // 15: omma.v1.BatchGetImagesRequest
+	(*BatchGetImagesResponse)(nil),       // 16: omma.v1.BatchGetImagesResponse
+	(*DeleteImagesRequest)(nil),          // 17: omma.v1.DeleteImagesRequest
+	(*DeleteImagesResponse)(nil),         // 18: omma.v1.DeleteImagesResponse
+	(*ListImagesRequest)(nil),            // 19: omma.v1.ListImagesRequest
+	(*ImageOrder)(nil),                   // 20: omma.v1.ImageOrder
+	(*ListImagesResponse)(nil),           // 21: omma.v1.ListImagesResponse
+	(*CountImagesRequest)(nil),           // 22: omma.v1.CountImagesRequest
+	(*CountImagesResponse)(nil),          // 23: omma.v1.CountImagesResponse
+	(*AttributeCounts)(nil),              // 24: omma.v1.AttributeCounts
+	(*ValueCount)(nil),                   // 25: omma.v1.ValueCount
+	(*DeleteMatchingImagesRequest)(nil),  // 26: omma.v1.DeleteMatchingImagesRequest
+	(*DeleteMatchingImagesResponse)(nil), // 27: omma.v1.DeleteMatchingImagesResponse
+	nil,                                  // 28: omma.v1.NewImage.AttributesEntry
+	nil,                                  // 29: omma.v1.NewImage.EmbeddingsEntry
+	nil,                                  // 30: omma.v1.NewImage.FileAttributesEntry
+	nil,                                  // 31: omma.v1.AttributeUpdate.SetEntry
+	nil,                                  // 32: omma.v1.AttributeUpdate.FileAttributesEntry
+	nil,                                  // 33: omma.v1.UpdateMatchingImagesRequest.SetEntry
+	nil,                                  // 34: omma.v1.DeleteImagesRequest.IfMatchEntry
+	(*Embedding)(nil),                    // 35: omma.v1.Embedding
+	(*BoundingBox)(nil),                  // 36: omma.v1.BoundingBox
+	(*Status)(nil),                       // 37: omma.v1.Status
+	(*Duplicate)(nil),                    // 38: omma.v1.Duplicate
+	(*SessionToken)(nil),                 // 39: omma.v1.SessionToken
+	(*Filter)(nil),                       // 40: omma.v1.Filter
+	(*Job)(nil),                          // 41: omma.v1.Job
+	(Consistency)(0),                     // 42: omma.v1.Consistency
+	(*Image)(nil),                        // 43: omma.v1.Image
+	(*AttributeValue)(nil),               // 44: omma.v1.AttributeValue
 }
 var file_omma_v1_image_service_proto_depIdxs = []int32{
-	34, // 0: omma.v1.NewImage.embedding:type_name -> omma.v1.Embedding
-	27, // 1: omma.v1.NewImage.attributes:type_name -> omma.v1.NewImage.AttributesEntry
-	28, // 2: omma.v1.NewImage.embeddings:type_name -> omma.v1.NewImage.EmbeddingsEntry
-	29, // 3: omma.v1.NewImage.file_attributes:type_name -> omma.v1.NewImage.FileAttributesEntry
-	35, // 4: omma.v1.NewImage.boxes:type_name -> omma.v1.BoundingBox
+	35, // 0: omma.v1.NewImage.embedding:type_name -> omma.v1.Embedding
+	28, // 1: omma.v1.NewImage.attributes:type_name -> omma.v1.NewImage.AttributesEntry
+	29, // 2: omma.v1.NewImage.embeddings:type_name -> omma.v1.NewImage.EmbeddingsEntry
+	30, // 3: omma.v1.NewImage.file_attributes:type_name -> omma.v1.NewImage.FileAttributesEntry
+	36, // 4: omma.v1.NewImage.boxes:type_name -> omma.v1.BoundingBox
 	0,  // 5: omma.v1.PutResult.effect:type_name -> omma.v1.PutEffect
-	36, // 6: omma.v1.PutResult.error:type_name -> omma.v1.Status
-	37, // 7: omma.v1.PutResult.duplicates:type_name -> omma.v1.Duplicate
-	1,  // 8: omma.v1.PutImagesRequest.images:type_name -> omma.v1.NewImage
-	2,  // 9: omma.v1.PutImagesResponse.results:type_name -> omma.v1.PutResult
-	38, // 10: omma.v1.PutImagesResponse.session_token:type_name -> omma.v1.SessionToken
-	1,  // 11: omma.v1.IngestImagesRequest.image:type_name -> omma.v1.NewImage
-	2,  // 12: omma.v1.IngestImagesResponse.result:type_name -> omma.v1.PutResult
-	38, // 13: omma.v1.IngestImagesResponse.session_token:type_name -> omma.v1.SessionToken
-	30, // 14: omma.v1.AttributeUpdate.set:type_name -> omma.v1.AttributeUpdate.SetEntry
-	39, // 15: omma.v1.AttributeUpdate.condition:type_name -> omma.v1.Filter
-	31, // 16: omma.v1.AttributeUpdate.file_attributes:type_name -> omma.v1.AttributeUpdate.FileAttributesEntry
-	7,  // 17: omma.v1.UpdateAttributesRequest.updates:type_name -> omma.v1.AttributeUpdate
-	2,  // 18: omma.v1.UpdateAttributesResponse.results:type_name -> omma.v1.PutResult
-	38, // 19: omma.v1.UpdateAttributesResponse.session_token:type_name -> omma.v1.SessionToken
-	39, // 20: omma.v1.UpdateMatchingImagesRequest.filter:type_name -> omma.v1.Filter
-	32, // 21: omma.v1.UpdateMatchingImagesRequest.set:type_name -> omma.v1.UpdateMatchingImagesRequest.SetEntry
-	40, // 22: omma.v1.UpdateMatchingImagesResponse.job:type_name -> omma.v1.Job
-	41, // 23: omma.v1.GetImageRequest.consistency:type_name -> omma.v1.Consistency
-	38, // 24: omma.v1.GetImageRequest.session_tokens:type_name -> omma.v1.SessionToken
-	42, // 25: omma.v1.GetImageResponse.image:type_name -> omma.v1.Image
-	41, // 26: omma.v1.BatchGetImagesRequest.consistency:type_name -> omma.v1.Consistency
-	38, // 27: omma.v1.BatchGetImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	42, // 28: omma.v1.BatchGetImagesResponse.images:type_name -> omma.v1.Image
-	33, // 29: omma.v1.DeleteImagesRequest.if_match:type_name -> omma.v1.DeleteImagesRequest.IfMatchEntry
-	38, // 30: omma.v1.DeleteImagesResponse.session_token:type_name -> omma.v1.SessionToken
-	39, // 31: omma.v1.ListImagesRequest.filter:type_name -> omma.v1.Filter
-	19, // 32: omma.v1.ListImagesRequest.order:type_name -> omma.v1.ImageOrder
-	41, // 33: omma.v1.ListImagesRequest.consistency:type_name -> omma.v1.Consistency
-	38, // 34: omma.v1.ListImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	42, // 35: omma.v1.ListImagesResponse.images:type_name -> omma.v1.Image
-	39, // 36: omma.v1.CountImagesRequest.filter:type_name -> omma.v1.Filter
-	41, // 37: omma.v1.CountImagesRequest.consistency:type_name -> omma.v1.Consistency
-	38, // 38: omma.v1.CountImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	23, // 39: omma.v1.CountImagesResponse.attributes:type_name -> omma.v1.AttributeCounts
-	24, // 40: omma.v1.AttributeCounts.values:type_name -> omma.v1.ValueCount
-	43, // 41: omma.v1.ValueCount.value:type_name -> omma.v1.AttributeValue
-	39, // 42: omma.v1.DeleteMatchingImagesRequest.filter:type_name -> omma.v1.Filter
-	40, // 43: omma.v1.DeleteMatchingImagesResponse.job:type_name -> omma.v1.Job
-	43, // 44: omma.v1.NewImage.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	34, // 45: omma.v1.NewImage.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
-	43, // 46: omma.v1.NewImage.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	43, // 47: omma.v1.AttributeUpdate.SetEntry.value:type_name -> omma.v1.AttributeValue
-	43, // 48: omma.v1.AttributeUpdate.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	43, // 49: omma.v1.UpdateMatchingImagesRequest.SetEntry.value:type_name -> omma.v1.AttributeValue
-	3,  // 50: omma.v1.ImageService.PutImages:input_type -> omma.v1.PutImagesRequest
-	5,  // 51: omma.v1.ImageService.IngestImages:input_type -> omma.v1.IngestImagesRequest
-	8,  // 52: omma.v1.ImageService.UpdateAttributes:input_type -> omma.v1.UpdateAttributesRequest
-	10, // 53: omma.v1.ImageService.UpdateMatchingImages:input_type -> omma.v1.UpdateMatchingImagesRequest
-	12, // 54: omma.v1.ImageService.GetImage:input_type -> omma.v1.GetImageRequest
-	14, // 55: omma.v1.ImageService.BatchGetImages:input_type -> omma.v1.BatchGetImagesRequest
-	16, // 56: omma.v1.ImageService.DeleteImages:input_type -> omma.v1.DeleteImagesRequest
-	18, // 57: omma.v1.ImageService.ListImages:input_type -> omma.v1.ListImagesRequest
-	21, // 58: omma.v1.ImageService.CountImages:input_type -> omma.v1.CountImagesRequest
-	25, // 59: omma.v1.ImageService.DeleteMatchingImages:input_type -> omma.v1.DeleteMatchingImagesRequest
-	4,  // 60: omma.v1.ImageService.PutImages:output_type -> omma.v1.PutImagesResponse
-	6,  // 61: omma.v1.ImageService.IngestImages:output_type -> omma.v1.IngestImagesResponse
-	9,  // 62: omma.v1.ImageService.UpdateAttributes:output_type -> omma.v1.UpdateAttributesResponse
-	11, // 63: omma.v1.ImageService.UpdateMatchingImages:output_type -> omma.v1.UpdateMatchingImagesResponse
-	13, // 64: omma.v1.ImageService.GetImage:output_type -> omma.v1.GetImageResponse
-	15, // 65: omma.v1.ImageService.BatchGetImages:output_type -> omma.v1.BatchGetImagesResponse
-	17, // 66: omma.v1.ImageService.DeleteImages:output_type -> omma.v1.DeleteImagesResponse
-	20, // 67: omma.v1.ImageService.ListImages:output_type -> omma.v1.ListImagesResponse
-	22, // 68: omma.v1.ImageService.CountImages:output_type -> omma.v1.CountImagesResponse
-	26, // 69: omma.v1.ImageService.DeleteMatchingImages:output_type -> omma.v1.DeleteMatchingImagesResponse
-	60, // [60:70] is the sub-list for method output_type
-	50, // [50:60] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	37, // 6: omma.v1.PutResult.error:type_name -> omma.v1.Status
+	38, // 7: omma.v1.PutResult.duplicates:type_name -> omma.v1.Duplicate
+	2,  // 8: omma.v1.PutImagesRequest.images:type_name -> omma.v1.NewImage
+	3,  // 9: omma.v1.PutImagesResponse.results:type_name -> omma.v1.PutResult
+	39, // 10: omma.v1.PutImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	2,  // 11: omma.v1.IngestImagesRequest.image:type_name -> omma.v1.NewImage
+	3,  // 12: omma.v1.IngestImagesResponse.result:type_name -> omma.v1.PutResult
+	39, // 13: omma.v1.IngestImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	31, // 14: omma.v1.AttributeUpdate.set:type_name -> omma.v1.AttributeUpdate.SetEntry
+	40, // 15: omma.v1.AttributeUpdate.condition:type_name -> omma.v1.Filter
+	32, // 16: omma.v1.AttributeUpdate.file_attributes:type_name -> omma.v1.AttributeUpdate.FileAttributesEntry
+	8,  // 17: omma.v1.UpdateAttributesRequest.updates:type_name -> omma.v1.AttributeUpdate
+	3,  // 18: omma.v1.UpdateAttributesResponse.results:type_name -> omma.v1.PutResult
+	39, // 19: omma.v1.UpdateAttributesResponse.session_token:type_name -> omma.v1.SessionToken
+	40, // 20: omma.v1.UpdateMatchingImagesRequest.filter:type_name -> omma.v1.Filter
+	33, // 21: omma.v1.UpdateMatchingImagesRequest.set:type_name -> omma.v1.UpdateMatchingImagesRequest.SetEntry
+	41, // 22: omma.v1.UpdateMatchingImagesResponse.job:type_name -> omma.v1.Job
+	42, // 23: omma.v1.GetImageRequest.consistency:type_name -> omma.v1.Consistency
+	39, // 24: omma.v1.GetImageRequest.session_tokens:type_name -> omma.v1.SessionToken
+	43, // 25: omma.v1.GetImageResponse.image:type_name -> omma.v1.Image
+	42, // 26: omma.v1.BatchGetImagesRequest.consistency:type_name -> omma.v1.Consistency
+	39, // 27: omma.v1.BatchGetImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	43, // 28: omma.v1.BatchGetImagesResponse.images:type_name -> omma.v1.Image
+	34, // 29: omma.v1.DeleteImagesRequest.if_match:type_name -> omma.v1.DeleteImagesRequest.IfMatchEntry
+	39, // 30: omma.v1.DeleteImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	40, // 31: omma.v1.ListImagesRequest.filter:type_name -> omma.v1.Filter
+	20, // 32: omma.v1.ListImagesRequest.order:type_name -> omma.v1.ImageOrder
+	42, // 33: omma.v1.ListImagesRequest.consistency:type_name -> omma.v1.Consistency
+	39, // 34: omma.v1.ListImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	43, // 35: omma.v1.ListImagesResponse.images:type_name -> omma.v1.Image
+	40, // 36: omma.v1.CountImagesRequest.filter:type_name -> omma.v1.Filter
+	42, // 37: omma.v1.CountImagesRequest.consistency:type_name -> omma.v1.Consistency
+	39, // 38: omma.v1.CountImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	1,  // 39: omma.v1.CountImagesRequest.period:type_name -> omma.v1.Period
+	24, // 40: omma.v1.CountImagesResponse.attributes:type_name -> omma.v1.AttributeCounts
+	25, // 41: omma.v1.AttributeCounts.values:type_name -> omma.v1.ValueCount
+	44, // 42: omma.v1.ValueCount.value:type_name -> omma.v1.AttributeValue
+	40, // 43: omma.v1.DeleteMatchingImagesRequest.filter:type_name -> omma.v1.Filter
+	41, // 44: omma.v1.DeleteMatchingImagesResponse.job:type_name -> omma.v1.Job
+	44, // 45: omma.v1.NewImage.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	35, // 46: omma.v1.NewImage.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
+	44, // 47: omma.v1.NewImage.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	44, // 48: omma.v1.AttributeUpdate.SetEntry.value:type_name -> omma.v1.AttributeValue
+	44, // 49: omma.v1.AttributeUpdate.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	44, // 50: omma.v1.UpdateMatchingImagesRequest.SetEntry.value:type_name -> omma.v1.AttributeValue
+	4,  // 51: omma.v1.ImageService.PutImages:input_type -> omma.v1.PutImagesRequest
+	6,  // 52: omma.v1.ImageService.IngestImages:input_type -> omma.v1.IngestImagesRequest
+	9,  // 53: omma.v1.ImageService.UpdateAttributes:input_type -> omma.v1.UpdateAttributesRequest
+	11, // 54: omma.v1.ImageService.UpdateMatchingImages:input_type -> omma.v1.UpdateMatchingImagesRequest
+	13, // 55: omma.v1.ImageService.GetImage:input_type -> omma.v1.GetImageRequest
+	15, // 56: omma.v1.ImageService.BatchGetImages:input_type -> omma.v1.BatchGetImagesRequest
+	17, // 57: omma.v1.ImageService.DeleteImages:input_type -> omma.v1.DeleteImagesRequest
+	19, // 58: omma.v1.ImageService.ListImages:input_type -> omma.v1.ListImagesRequest
+	22, // 59: omma.v1.ImageService.CountImages:input_type -> omma.v1.CountImagesRequest
+	26, // 60: omma.v1.ImageService.DeleteMatchingImages:input_type -> omma.v1.DeleteMatchingImagesRequest
+	5,  // 61: omma.v1.ImageService.PutImages:output_type -> omma.v1.PutImagesResponse
+	7,  // 62: omma.v1.ImageService.IngestImages:output_type -> omma.v1.IngestImagesResponse
+	10, // 63: omma.v1.ImageService.UpdateAttributes:output_type -> omma.v1.UpdateAttributesResponse
+	12, // 64: omma.v1.ImageService.UpdateMatchingImages:output_type -> omma.v1.UpdateMatchingImagesResponse
+	14, // 65: omma.v1.ImageService.GetImage:output_type -> omma.v1.GetImageResponse
+	16, // 66: omma.v1.ImageService.BatchGetImages:output_type -> omma.v1.BatchGetImagesResponse
+	18, // 67: omma.v1.ImageService.DeleteImages:output_type -> omma.v1.DeleteImagesResponse
+	21, // 68: omma.v1.ImageService.ListImages:output_type -> omma.v1.ListImagesResponse
+	23, // 69: omma.v1.ImageService.CountImages:output_type -> omma.v1.CountImagesResponse
+	27, // 70: omma.v1.ImageService.DeleteMatchingImages:output_type -> omma.v1.DeleteMatchingImagesResponse
+	61, // [61:71] is the sub-list for method output_type
+	51, // [51:61] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_image_service_proto_init() }
@@ -2520,7 +2601,7 @@ func file_omma_v1_image_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_image_service_proto_rawDesc), len(file_omma_v1_image_service_proto_rawDesc)),
-			NumEnums:      1,
+			NumEnums:      2,
 			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -406,7 +406,8 @@ type Image struct {
 	CreateTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
 	// Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match.
 	Etag string `protobuf:"bytes,7,opt,name=etag,proto3" json:"etag,omitempty"`
-	// The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names. Its colours are among them, as omma.colours.
+	// The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colours are
+	// among them, as omma.colours.
 	Fields map[string]*AttributeValue `protobuf:"bytes,8,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The image lacks a field that is computed from its picture, and that needs more than its thumbnail, if it has one: put its
 	// picture again.

@@ -24,6 +24,7 @@ from omma._sync._attributes import CollectionAttributes
 from omma._sync._client import Client, connect, local
 from omma._sync._collection import Collection
 from omma._sync._duplicates import Comparison, Duplicates
+from omma._sync._exploring import CollectionExploring
 from omma._sync._fields import CollectionFields
 from omma._sync._jobs import Jobs
 from omma._sync._learning import CollectionLearning
@@ -43,6 +44,7 @@ __all__ = [
     "Client",
     "Collection",
     "CollectionAttributes",
+    "CollectionExploring",
     "CollectionFields",
     "CollectionLearning",
     "CollectionMatrices",

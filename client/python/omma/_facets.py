@@ -3,14 +3,27 @@
 from __future__ import annotations
 
 import warnings
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal, TypeAlias
 
 from omma._proto import api_pb2 as pb
 from omma._tables import to_frame
 from omma._values import Value, from_proto
+from omma.errors import invalid_argument
 
 if TYPE_CHECKING:
     import pandas
+
+Period: TypeAlias = Literal["day", "month", "year"]
+"""A unit of the calendar."""
+
+_PERIODS = {None: pb.PERIOD_UNSPECIFIED, "day": pb.PERIOD_DAY, "month": pb.PERIOD_MONTH, "year": pb.PERIOD_YEAR}
+
+
+def to_period(period: Period | None) -> pb.Period:
+    """Converts the argument of `facet`."""
+    if period not in _PERIODS:
+        raise invalid_argument(f"period= must be 'day', 'month' or 'year', not {period!r:.60}")
+    return _PERIODS[period]
 
 
 class Facet(list[tuple[Value, int]]):

@@ -25,13 +25,14 @@ class Field:
 
     name: str
     kind: str
-    """`vector`; `multi_vector` for regions; or `number`, `keywords` or `text`, which filters know by the field's name."""
+    """`vector`; `multi_vector` for regions; or `number`, `keywords` or `text`, which filters know by the field's name;
+    or `attributes`."""
     source: str
     """Who computes it: `model`, `regions`, `projection`, or another source of the cluster. `supplied`: you do."""
     model: str
     """The model that computes it, if one does."""
     input: str
-    """The field whose regions or projection it has."""
+    """The field whose regions or projection it has, or from whose embeddings it is computed."""
     vector_space: str
     """Ends in `-whole` if the model sees all of each picture: see `CollectionFields.add_model`."""
     dimension: int
@@ -42,13 +43,23 @@ class Field:
     """Whether writes do not wait for it."""
     images: int | None
     """Number of images that have a value. Present with `CollectionInfo.images`."""
+    words: tuple[str, ...] = ()
+    """The tags, or the names of a map's clusters."""
+    min_score: float | None = None
+    """For tags: the lowest score of a word that fits."""
+    labels: str = ""
+    """For `mislabelled`: the attribute with the labels."""
+    attributes: tuple[str, ...] = ()
+    """For the kind `attributes`: the names by which filters know its values, such as `map.x`."""
 
     @staticmethod
     def _from_proto(f: pb.Field) -> Field:
         kind = {number: name.removeprefix("FIELD_KIND_").lower() for name, number in pb.FieldKind.items()}.get(f.kind, "")
         space, images = f.vector_space, f.image_count if f.HasField("image_count") else None
         ready = f.state == pb.FIELD_STATE_READY
-        return Field(f.name, kind, f.source, f.model, f.input, space.id, space.dimension, ready, f.background, images)
+        min_score = f.projection.match_threshold if f.source == "tags" else None
+        rest = tuple(f.words), min_score, f.label_attribute, tuple(f.attributes)
+        return Field(f.name, kind, f.source, f.model, f.input, space.id, space.dimension, ready, f.background, images, *rest)
 
 
 @dataclass(frozen=True)

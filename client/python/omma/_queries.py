@@ -155,16 +155,19 @@ def _collect_terms(options: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [*given.values(), *more_parts, *less_parts, *options.get("terms", ())]
 
 
-Order: TypeAlias = Literal["newest", "oldest"]
-"""The order of images by the time when they were first stored."""
+Order: TypeAlias = Literal["newest", "oldest", "shuffled"]
+"""The order of images by the time when they were first stored, or by a hash of their ids."""
 
 
 def image_order(order_by: str | None, order: Order | None) -> pb.ImageOrder | None:
     """Converts the arguments of `list`. Returns None for the order by id."""
     if order_by and order:
         raise invalid_argument("pass either order_by= or order=")
-    if order not in (None, "newest", "oldest"):
-        raise invalid_argument(f"order= must be 'newest' or 'oldest', not {order!r}; order_by= orders by an attribute")
+    if order not in (None, "newest", "oldest", "shuffled"):
+        known = "'shuffled', 'newest' or 'oldest'"
+        raise invalid_argument(f"order= must be {known}, not {order!r}; order_by= orders by an attribute")
+    if order == "shuffled":
+        return pb.ImageOrder(shuffled=True)
     if order:
         return pb.ImageOrder(by_create_time=True, descending=order == "newest")
     return pb.ImageOrder(attribute=order_by.lstrip("-"), descending=order_by.startswith("-")) if order_by else None

@@ -185,7 +185,8 @@ class AlreadyExistsError(OmmaError):
     """The name is taken.
 
     - `COLLECTION_EXISTS`, `SUBSCRIPTION_EXISTS`
-    - `FIELD_EXISTS`: the collection has another model of this name, or this model under another name.
+    - `FIELD_EXISTS`: the collection has another model of this name, or this model under another name; or a field of
+      this name with other settings.
     - `MODEL_EXISTS`: the cluster has another model of this name.
     """
 

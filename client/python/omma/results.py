@@ -159,7 +159,7 @@ class Image(_Displayed):
     file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
     """What its file knows, such as `taken`, `camera`, `width`, `keywords`. Filters use each one that `attributes` lacks."""
     fields: dict[str, Value] = field(default_factory=dict, repr=False)
-    """What Omma has computed: the values of the fields of the kinds `number`, `keywords` and `text`. Filters know them."""
+    """What Omma has computed: the values of all fields but vectors, such as `tags` and `map.x`. Filters know them."""
     lines: tuple[TextLine, ...] = field(default=(), repr=False)
     """What OCR has read in the picture."""
 

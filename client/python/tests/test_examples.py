@@ -88,6 +88,7 @@ def test_the_backend_of_fiftyone(db: omma.Client, monkeypatch: pytest.MonkeyPatc
 # Checks that run at the end of each notebook.
 NOTEBOOKS = {
     "duplicates": "assert (len(copies), [len(group) for group in groups]) == (3, [4, 4, 4]), (copies, groups)",
+    "explore": "assert [table.id.iloc[0] for table in (doubts, odd, dark)] == ['cat-7', 'rocket', 'cup-3'], (doubts, odd)",
     "shop": "assert (by_photo[0].id, by_words[0].id) == ('coffee.png', 'chelsea.png'), (by_photo, by_words)",
 }
 

@@ -12,7 +12,7 @@ from tests.drawing import draw, jpeg
 def test_every_line_of_the_readme(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     text = (Path(__file__).resolve().parents[1] / "README.md").read_text()
     blocks = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
-    assert len(blocks) == 13
+    assert len(blocks) == 14
     monkeypatch.chdir(tmp_path)
     (tmp_path / "Pictures").mkdir()
     for number, name in enumerate(["Pictures/cat.jpg", "Pictures/dog.jpg", "Pictures/bird.jpg", "query.jpg"]):

@@ -6,6 +6,7 @@ use omma_proto::internal::v1::Origin;
 use omma_proto::v1::{Field, FieldKind, FieldState};
 
 use super::built_in;
+use crate::limits::MAP_ROWS;
 use crate::models::has_views;
 
 /// The sources with settings of their own: see `Field.source`.
@@ -18,6 +19,10 @@ pub mod source {
     pub const REGIONS: &str = "regions";
     /// A linear map of the input's embeddings.
     pub const PROJECTION: &str = "projection";
+    /// The word that fits the input's embedding best.
+    pub const TAGS: &str = "tags";
+    /// A place in the plane for the input's embedding.
+    pub const MAP: &str = "map";
 }
 
 /// A field among the others of its collection. It dereferences to its settings.
@@ -58,6 +63,28 @@ impl<'a> FieldView<'a> {
     /// Whether its values are attributes with its own name.
     pub fn is_scalar(self) -> bool {
         matches!(self.kind(), FieldKind::Number | FieldKind::Keywords | FieldKind::Text)
+    }
+
+    /// The names by which filters, counts and orders know its values. Built-in fields of attributes have none of their own.
+    pub fn attribute_names(self) -> impl Iterator<Item = &'a String> {
+        self.is_scalar().then_some(&self.field.name).into_iter().chain(&self.field.attributes)
+    }
+
+    /// Whether the weights of its projection may be so many floats.
+    pub fn may_have_weights(self, floats: usize) -> bool {
+        let from = self.base().dimension();
+        match self.source.as_str() {
+            source::TAGS => floats == from * (1 + self.words.len()),
+            source::MAP => {
+                floats.checked_sub(from * (1 + MAP_ROWS)).is_some_and(|rest| rest > 0 && rest % (MAP_ROWS + 3) == 0)
+            }
+            _ => floats == from * (1 + self.dimension()),
+        }
+    }
+
+    /// Whether it is computed from the embeddings of its input, and is none itself.
+    pub fn describes_its_input(self) -> bool {
+        self.computed_from().is_some() && !self.is_vector()
     }
 
     /// Whether it has the text in the picture, which a model reads. Searches look for their words in it, and a thumbnail is too small

@@ -30,7 +30,7 @@ impl Parts {
     pub fn field_ids(self, schema: Schema) -> Vec<FieldId> {
         let is_needed = |field: &FieldView| {
             [ATTRIBUTES, FILE].contains(&field.id)
-                || field.is_scalar()
+                || field.attribute_names().next().is_some()
                 || (self.embeddings && field.is_vector())
                 || (self.thumbnail && field.id == THUMBNAIL)
                 || (self.carry_over && is_carried_over(*field))
@@ -83,7 +83,9 @@ pub fn is_carried_over(field: FieldView) -> bool {
 /// See `Image.fields`.
 pub fn scalars(schema: Schema, values: &Values) -> Attributes {
     let named = |field: FieldView| Some((field.name.clone(), values::scalar(values, field.id)?));
-    schema.all().filter(|field| field.is_scalar()).filter_map(named).collect()
+    let several = schema.added().filter(|field| !field.attributes.is_empty());
+    let several = several.flat_map(|field| values::attributes_value(values, field.id).attributes);
+    schema.all().filter(|field| field.is_scalar()).filter_map(named).chain(several).collect()
 }
 
 /// Converts microseconds since 1970.

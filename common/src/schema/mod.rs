@@ -57,6 +57,11 @@ impl<'a> Schema<'a> {
         self.added().find(|field| field.name == name)
     }
 
+    /// The added field whose values filters know by this name.
+    pub fn with_attribute(self, name: &str) -> Option<FieldView<'a>> {
+        self.added().find(|field| field.attribute_names().any(|own| own == name))
+    }
+
     /// The added or built-in field with this id.
     pub fn get(self, id: FieldId) -> Option<FieldView<'a>> {
         self.all().find(|field| field.id == id)
@@ -132,6 +137,7 @@ pub fn differences(actual: &Collection, wanted: &Collection) -> Vec<String> {
             traits.extend(field.input().map(|input| format!("of {}", input.name)));
             traits.extend(field.background.then(|| "in the background".to_owned()));
             traits.extend(field.gated.then(|| "gated".to_owned()));
+            traits.extend(field.words.iter().chain([&field.label_attribute]).filter(|own| !own.is_empty()).cloned());
             let space = || format!("vector_space {}, dimension {}", field.space_id(), field.dimension());
             traits.extend(field.has_embeddings().then(space));
             format!("{} ({})", field.name, traits.join(", "))

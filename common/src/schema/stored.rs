@@ -14,6 +14,7 @@ pub fn of(header: &GroupRequestHeader) -> StoredSchema {
         input_id: field.computed_from().map_or(0, |input| input.id),
         dimension: field.dimension() as u32,
         name: if field.is_scalar() { field.name.clone() } else { String::new() },
+        attributes: field.attributes.clone(),
     };
     let fields = Schema::from(header).all().map(|field| (field.id, stored(field))).collect();
     StoredSchema { last_id: header.last_field_id, fields, quantization: header.quantization }

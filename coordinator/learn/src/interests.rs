@@ -25,7 +25,7 @@ impl Interest {
     }
 }
 
-fn dot(a: &[f32], b: &[f32]) -> f32 {
+pub(crate) fn dot(a: &[f32], b: &[f32]) -> f32 {
     nalgebra::DVectorView::from(a).dot(&nalgebra::DVectorView::from(b))
 }
 

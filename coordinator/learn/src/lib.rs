@@ -6,6 +6,7 @@
 //! | [`interests`] | likes | clusters, and their turns among the hits |
 //! | [`hubs_last`] | candidates | those that are peculiar to an interest |
 //! | [`diverse`] | candidates | hits that differ from each other |
+//! | [`lay_out`] | a sample | its places on a map, and its clusters |
 //!
 //! All embeddings of a call have unit length, finite numbers and the same dimension.
 
@@ -15,6 +16,7 @@ mod diversity;
 mod fit;
 mod hubness;
 mod interests;
+mod map;
 mod quality;
 #[cfg(test)]
 mod tests;
@@ -24,6 +26,7 @@ pub use diversity::diverse;
 pub use fit::Method;
 pub use hubness::hubs_last;
 pub use interests::{Interest, interests, nearest, turns};
+pub use map::{Cluster, Landmark, Layout, lay_out};
 pub use quality::Quality;
 pub use trial::{Chosen, Evaluation, Learned, MIN_CLASSES, MIN_IMAGES, learn};
 

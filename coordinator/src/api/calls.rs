@@ -55,7 +55,8 @@ fn of_images(t: &mut Table) {
     ingest::row::add_stream(t, Write).route(POST, "/v1/collections/{collection}/ingest", http::ingest::ingest());
     t.in_collection(Read, read::get_image, |m| CollectionOrAlias(&m.collection))
         .plain(GET, "/v1/collections/{collection}/images/{id}")
-        .route(GET, "/v1/collections/{collection}/images/{id}/thumbnail", http::images::thumbnail());
+        .route(GET, "/v1/collections/{collection}/images/{id}/thumbnail", http::images::thumbnail())
+        .route(GET, "/v1/collections/{collection}/images/{id}/original", http::originals::original());
     t.in_collection(Read, read::batch_get_images, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/get");
     t.in_collection(Read, read::list_images, |m| CollectionOrAlias(&m.collection))

@@ -106,7 +106,8 @@ mod tests {
         seed!(GetClusterStatusRequest {});
         seed!(PauseMovesRequest { ..Default::default() });
         seed!(ResumeMovesRequest { ..Default::default() });
-        let order = Some(pb::ImageOrder { attribute: "size".into(), descending: true, by_create_time: false });
+        let order =
+            Some(pb::ImageOrder { attribute: "size".into(), descending: true, by_create_time: false, shuffled: false });
         let (id_prefix, attributes) = ("a/".to_owned(), vec!["size".to_owned()]);
         seed!(ListImagesRequest {
             collection: "c".into(),

@@ -24,6 +24,7 @@ use tower::util::BoxCloneSyncService;
 
 use super::failure::RestError;
 use super::form::{self, Form};
+use super::originals::Darkroom;
 use super::request::RestRequest;
 use super::response::{Answer, json_response};
 use crate::access::{Access, Caller, ClientId, ClientLimits, Work, gzip, out_of_memory};
@@ -48,6 +49,8 @@ pub(crate) struct Gateway {
     access: Access,
     /// Most bytes of a body, or of a line of one that is a stream.
     pub(super) max_bytes: usize,
+    /// Only `omma serve` has one.
+    pub(crate) darkroom: Option<Arc<Darkroom>>,
 }
 
 impl Gateway {
@@ -60,7 +63,7 @@ impl Gateway {
     {
         // Base64 takes four characters for three bytes.
         let max_bytes = max_bytes / 3 * 4;
-        Self { services: BoxCloneSyncService::new(services), limits, access, max_bytes }
+        Self { services: BoxCloneSyncService::new(services), limits, access, max_bytes, darkroom: None }
     }
 
     pub(super) fn too_large(&self, what: &str) -> ApiError {
@@ -77,6 +80,17 @@ impl Gateway {
     /// Takes `bytes` of the memory for requests.
     pub(super) fn reserve(&self, client: ClientId, bytes: usize) -> Result<QuotaGuard, ApiError> {
         self.limits.memory.take(client.0, bytes).ok_or_else(|| out_of_memory(self.limits.memory.total()))
+    }
+
+    /// Charges the client with an answer until it has read that.
+    pub(super) fn held(
+        &self,
+        client: ClientId,
+        response: http::Response<Body>,
+    ) -> Result<http::Response<Body>, ApiError> {
+        let memory =
+            self.reserve(client, (response.body().size_hint().lower() as usize).min(self.limits.memory.total() / 4))?;
+        Ok(hold_until_sent(response.map(GrpcBody::new), memory).map(Body::new))
     }
 
     /// Runs `parse`, which reads so many `bytes`. A large text would hold up all other requests of an async worker.
@@ -204,16 +218,13 @@ impl Call {
         if bytes <= SMALL_BODY_BYTES {
             return Ok(json_response(&answer));
         }
-        let reserve = |bytes: usize| {
-            let memory = gateway.reserve(client, bytes.min(gateway.limits.memory.total() / 4));
-            // A write has had its effect, and a retry gets its answer.
-            memory.map_err(|error| if is_read { error } else { outcome_unknown(error) })
-        };
-        let decoded = reserve(DECODED_BYTES * bytes)?;
+        // A write has had its effect, and a retry gets its answer.
+        let failure = |error| if is_read { error } else { outcome_unknown(error) };
+        let decoded =
+            gateway.reserve(client, (DECODED_BYTES * bytes).min(gateway.limits.memory.total() / 4)).map_err(failure)?;
         let response = gateway.limits.compute(client, move || json_response(&answer)).await?;
         drop(decoded);
-        let memory = reserve(response.body().size_hint().lower() as usize)?;
-        Ok(hold_until_sent(response.map(GrpcBody::new), memory).map(Body::new))
+        Ok(gateway.held(client, response).map_err(failure)?)
     }
 
     /// Makes the RPC. The body is read only after the caller has been authorised, and `make` then builds the message.

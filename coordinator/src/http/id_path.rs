@@ -2,14 +2,15 @@
 
 use axum::http::Uri;
 
-/// Escapes the slashes of an image's id, so that the router sees one segment. A final `/thumbnail` is no part of the id.
+/// Escapes the slashes of an image's id, so that the router sees one segment. A final `/thumbnail` or `/original` is no part of the id.
 pub(super) fn escape_id(uri: &mut Uri) {
     let Some((collection, rest)) = uri.path().strip_prefix("/v1/collections/").and_then(|path| path.split_once('/'))
     else {
         return;
     };
     let Some(rest) = rest.strip_prefix("images/") else { return };
-    let (id, end) = rest.strip_suffix("/thumbnail").map_or((rest, ""), |id| (id, "/thumbnail"));
+    let (id, end) =
+        ["/thumbnail", "/original"].iter().find_map(|end| Some((rest.strip_suffix(end)?, *end))).unwrap_or((rest, ""));
     let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
     // It only fails if the path has become too long, and no route has such a path.
     if let Ok(escaped) = format!("/v1/collections/{collection}/images/{}{end}{query}", id.replace('/', "%2F")).parse() {
@@ -32,6 +33,7 @@ mod tests {
         for (sent, routed) in [
             ("2024/cup.jpg?a=b/c", "2024%2Fcup.jpg?a=b/c"),
             ("a/b/thumbnail", "a%2Fb/thumbnail"),
+            ("a/b/original?size=300", "a%2Fb/original?size=300"),
             ("a/thumbnail/thumbnail", "a%2Fthumbnail/thumbnail"),
             ("a%2Fthumbnail", "a%2Fthumbnail"),
             ("thumbnail", "thumbnail"),

@@ -17,8 +17,8 @@ struct ListQuery {
     filter: Option<pb::Filter>,
     /// Only images whose id begins with this.
     id_prefix: String,
-    /// Orders by the time when images were first stored.
-    order: Option<Age>,
+    /// Orders by the time when images were first stored, or by a hash of the id, so that the first images are a random sample.
+    order: Option<Order>,
     /// Orders by an attribute, a number or a time; with `-` before its name, from the greatest.
     order_by: Option<String>,
     /// Most images per page: 1 to 1000; 0 means 100. A page may have fewer, even if more pages follow.
@@ -31,9 +31,10 @@ struct ListQuery {
 
 #[derive(PartialEq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-enum Age {
+enum Order {
     Newest,
     Oldest,
+    Shuffled,
 }
 
 fn message(request: &RestRequest, query: ListQuery) -> Result<pb::ListImagesRequest, ApiError> {
@@ -41,12 +42,16 @@ fn message(request: &RestRequest, query: ListQuery) -> Result<pb::ListImagesRequ
         query;
     let order = match (order, order_by) {
         (None, None) => None,
-        (Some(age), None) => {
-            Some(pb::ImageOrder { attribute: String::new(), descending: age == Age::Newest, by_create_time: true })
-        }
+        (Some(Order::Shuffled), None) => Some(pb::ImageOrder { shuffled: true, ..Default::default() }),
+        (Some(age), None) => Some(pb::ImageOrder {
+            attribute: String::new(),
+            descending: age == Order::Newest,
+            by_create_time: true,
+            shuffled: false,
+        }),
         (None, Some(text)) => {
             let (name, descending) = text.strip_prefix('-').map_or((&*text, false), |name| (name, true));
-            Some(pb::ImageOrder { attribute: name.to_owned(), descending, by_create_time: false })
+            Some(pb::ImageOrder { attribute: name.to_owned(), descending, by_create_time: false, shuffled: false })
         }
         (Some(_), Some(_)) => return Err(ApiError::field("order", "cannot be combined with order_by")),
     };

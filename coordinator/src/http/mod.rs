@@ -18,6 +18,7 @@ pub(crate) mod ingest;
 pub(crate) mod lists;
 mod openapi;
 mod origin;
+pub(crate) mod originals;
 mod page;
 mod request;
 mod response;

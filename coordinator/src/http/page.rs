@@ -25,6 +25,7 @@ const SCRIPTS: &[(&str, &str)] = sources![
     "dialogs.js",
     "latest_search.js",
     "route.js",
+    "selection.js",
     "rows.js",
     "arrow_keys.js",
     "health.js",
@@ -32,15 +33,20 @@ const SCRIPTS: &[(&str, &str)] = sources![
     "thumbnails.js",
     "spot.js",
     "texts.js",
+    "dates.js",
+    "order.js",
     "query.js",
-    "facets.js",
     "bar.js",
     "jobs.js",
     "models.js",
     "cluster.js",
     "panel.js",
+    "problems.js",
+    "originals.js",
     "viewer.js",
+    "tiles.js",
     "wall.js",
+    "pictures.js",
     "app.js",
 ];
 /// The scripts of the view of duplicates, which the page loads when that is opened. They may import the others.
@@ -57,7 +63,40 @@ const DUPLICATES: &[(&str, &str)] = sources![
 ];
 /// The same of the live wall.
 const EVENTS: &[(&str, &str)] = sources!["events.js"];
-const OTHERS: &[(&str, &str)] = sources!["index.html", "style.css", "duplicates.css", "events.css"];
+/// The same of the map.
+const MAP: &[(&str, &str)] = sources![
+    "map_camera.js",
+    "map_gestures.js",
+    "map_source.js",
+    "map_samples.js",
+    "map_lasso.js",
+    "map_colours.js",
+    "map_places.js",
+    "map_callouts.js",
+    "map_paint.js",
+    "map_canvas.js",
+    "map_side.js",
+    "map_making.js",
+    "map_tools.js",
+    "map.js",
+];
+/// The same of the timeline.
+const TIMELINE: &[(&str, &str)] =
+    sources!["timeline_source.js", "timeline_layout.js", "timeline_scrubber.js", "timeline.js"];
+/// The same of the bar for a selection.
+const SELECTED: &[(&str, &str)] = sources!["selected.js"];
+/// The same of the suggestions for the filter.
+const FACETS: &[(&str, &str)] = sources!["facets.js"];
+const OTHERS: &[(&str, &str)] = sources![
+    "index.html",
+    "style.css",
+    "duplicates.css",
+    "events.css",
+    "map.css",
+    "timeline.css",
+    "selected.css",
+    "facets.css",
+];
 
 /// Name and content of each served file.
 static FILES: LazyLock<Vec<(&str, Bytes)>> = LazyLock::new(|| {
@@ -70,9 +109,9 @@ static FILES: LazyLock<Vec<(&str, Bytes)>> = LazyLock::new(|| {
         let script = format!("import {{ {shared} }} from './app.js';\n{scripts}export const {{ open }} = {own};\n");
         (name, compact_script(&script).into())
     };
-    others
-        .chain([("app.js", compact_script(&app).into()), view("duplicates.js", DUPLICATES), view("events.js", EVENTS)])
-        .collect()
+    let views = [view("duplicates.js", DUPLICATES), view("events.js", EVENTS), view("map.js", MAP)];
+    let parts = [view("timeline.js", TIMELINE), view("selected.js", SELECTED), view("facets.js", FACETS)];
+    others.chain([("app.js", compact_script(&app).into())]).chain(views).chain(parts).collect()
 });
 
 /// All scripts as one, because browsers take longer for many files than for one.
@@ -239,7 +278,7 @@ mod tests {
     fn every_file_of_the_folder_is_served() {
         let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/page")).unwrap();
         let there: BTreeSet<_> = folder.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
-        let named = SCRIPTS.iter().chain(DUPLICATES).chain(EVENTS).chain(OTHERS);
+        let named = [SCRIPTS, DUPLICATES, EVENTS, MAP, TIMELINE, SELECTED, FACETS, OTHERS].into_iter().flatten();
         let for_checks = ["biome.jsonc", "page.d.ts", "rest.d.ts", "tsconfig.json"];
         assert_eq!(there, named.map(|(name, _)| *name).chain(for_checks).map(str::to_owned).collect());
         for (name, _) in FILES.iter() {
@@ -256,7 +295,7 @@ mod tests {
         let one = "const of_a = (() => {\nconst $ = 1;\nasync function c() {}\nreturn { $, c };\n})();\n\
                    const of_d = (() => {\nconst { $, c: e } = of_a;\ne($);\nreturn {  };\n})();\n";
         assert_eq!(joined(&scripts), one);
-        let all = joined(SCRIPTS) + &joined(DUPLICATES) + &joined(EVENTS);
+        let all = [SCRIPTS, DUPLICATES, EVENTS, MAP, TIMELINE, SELECTED, FACETS].map(joined).concat();
         for (at, line) in all.lines().enumerate() {
             assert!(!line.starts_with("import ") && !line.starts_with("export "), "{line}");
             let Some((_, module)) = line.strip_suffix(';').and_then(|line| line.split_once(" = of_")) else { continue };
@@ -282,11 +321,21 @@ mod tests {
 
     #[test]
     fn the_page_stays_small() {
-        let view_of = |name: &str| ["duplicates.", "events."].into_iter().find(|view| name.starts_with(view));
-        for (view, limit) in [(None, 119_000), (Some("duplicates."), 42_000), (Some("events."), 10_000)] {
-            let files = FILES.iter().filter(|(name, _)| view_of(name) == view);
+        // The limit without a name is for all other files, which every visit loads.
+        let limits = [
+            ("duplicates.", 42_000),
+            ("events.", 10_000),
+            ("map.", 52_000),
+            ("timeline.", 21_000),
+            ("selected.", 7_000),
+            ("facets.", 9_000),
+            ("", 134_000),
+        ];
+        let view_of = |name: &str| limits.iter().map(|(view, _)| *view).find(|view| name.starts_with(*view));
+        for (view, limit) in limits {
+            let files = FILES.iter().filter(|(name, _)| view_of(name) == Some(view));
             let bytes: usize = files.map(|(_, content)| content.len()).sum();
-            assert!(bytes < limit, "{bytes}");
+            assert!(bytes < limit, "{view} {bytes}");
         }
     }
 

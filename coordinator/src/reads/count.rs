@@ -21,11 +21,22 @@ pub(crate) async fn count(
     attributes: &[String],
     max_values: usize,
 ) -> Result<pb::CountImagesResponse, ApiError> {
-    let mut counted = count_stored(reader, filter, attributes, max_values).await?;
+    count_by(reader, filter, attributes, pb::Period::Unspecified, max_values).await
+}
+
+/// The same, with each time as the beginning of its `period`.
+pub(crate) async fn count_by(
+    reader: GroupReader<'_>,
+    filter: Option<&pb::Filter>,
+    attributes: &[String],
+    period: pb::Period,
+    max_values: usize,
+) -> Result<pb::CountImagesResponse, ApiError> {
+    let mut counted = count_stored(reader, filter, attributes, period, max_values).await?;
     // Not all images with the mark are hidden.
     for marked in counted.attributes.iter_mut().filter(|counts| counts.attribute == HIDDEN) {
         let hidden = all_of(filter.cloned().into_iter().chain([exists(HIDDEN)]));
-        let exact = count_stored(reader, Some(&hidden), &[HIDDEN.to_owned()], max_values).await?;
+        let exact = count_stored(reader, Some(&hidden), &[HIDDEN.to_owned()], period, max_values).await?;
         marked.values = exact.attributes.into_iter().flat_map(|counts| counts.values).collect();
     }
     Ok(counted)
@@ -35,10 +46,16 @@ async fn count_stored(
     reader: GroupReader<'_>,
     filter: Option<&pb::Filter>,
     attributes: &[String],
+    period: pb::Period,
     max_values: usize,
 ) -> Result<pb::CountImagesResponse, ApiError> {
     let filter = hidden::resolve(reader, filter.cloned()).await?;
-    let request = node::CountGroupRequest { filter, attributes: attributes.to_vec(), ..Default::default() };
+    let request = node::CountGroupRequest {
+        filter,
+        attributes: attributes.to_vec(),
+        period: period.into(),
+        ..Default::default()
+    };
     let counts = reader.all(&request, false);
     let counts = counts.await?.into_iter().map(|(_, counts)| counts).collect::<Result<Vec<_>, _>>()?;
     let of = |(i, name): (usize, &String)| {

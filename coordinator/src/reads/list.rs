@@ -46,6 +46,10 @@ pub(crate) async fn page(
         validate::image_id("id_prefix", &request.id_prefix)?;
     }
     match &request.order {
+        Some(order) if order.shuffled && *order != (pb::ImageOrder { shuffled: true, ..Default::default() }) => {
+            return Err(ApiError::field("order.shuffled", "cannot be combined with another order"));
+        }
+        Some(order) if order.shuffled => {}
         Some(order) if order.by_create_time && !order.attribute.is_empty() => {
             return Err(ApiError::field("order.attribute", "cannot be combined with by_create_time"));
         }

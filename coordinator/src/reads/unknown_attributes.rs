@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::duplicates::state::HIDDEN;
 use omma_common::filter::exists;
-use omma_common::schema::FieldView;
 use omma_proto::v1::Filter;
 
 use crate::context::Context;
@@ -50,8 +49,7 @@ fn hurried(context: &Context) -> Context {
 /// collection, where each attribute is still to come.
 pub(crate) async fn find(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
     let needed: BTreeSet<_> = filters.iter().flat_map(|filter| attributes(filter, false)).collect();
-    let is_attribute =
-        |name: &String| name != HIDDEN && !reader.collection.schema().named(name).is_some_and(FieldView::is_scalar);
+    let is_attribute = |name: &String| name != HIDDEN && reader.collection.schema().with_attribute(name).is_none();
     let needed = Vec::from_iter(needed.into_iter().filter(is_attribute).take(MOST));
     let reader = GroupReader { context: &hurried(reader.context), ..reader };
     let counts = join_all(needed.iter().map(|name| image_count(reader, Some(exists(name)))).collect::<Vec<_>>()).await;

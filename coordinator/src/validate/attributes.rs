@@ -6,7 +6,7 @@ use omma_common::error::ApiError;
 use omma_common::file_attributes;
 use omma_common::limits::{MAX_ATTRIBUTE_NAME_BYTES, MAX_ATTRIBUTES};
 use omma_common::schema::update::{byte_count, list_string_count};
-use omma_common::schema::{FieldView, Schema, built_in};
+use omma_common::schema::{Schema, built_in};
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
@@ -86,7 +86,7 @@ pub(super) fn reserved_name(path: &str, name: &str, schema: Schema) -> Result<()
     if name.starts_with(built_in::PREFIX) {
         return Err(ApiError::field(path, format!("has the name {name:?}, which is Omma's")));
     }
-    if schema.named(name).is_some_and(FieldView::is_scalar) {
+    if schema.with_attribute(name).is_some() {
         return Err(ApiError::field(
             path,
             format!("has the name {name:?}, which is that of a field that Omma computes"),

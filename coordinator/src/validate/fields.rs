@@ -9,7 +9,7 @@ use omma_common::schema::{FieldView, Schema, built_in, source};
 use omma_proto::internal::v1::{FieldSource, Origin};
 use omma_proto::v1::{self as pb, Field, FieldKind, FieldState, Model, Quantization, VectorSpace};
 
-use super::{collection_name, named, projection};
+use super::{collection_name, derived, named, projection};
 
 /// The name of a field with supplied embeddings that has none.
 const DEFAULT_NAME: &str = "default";
@@ -19,7 +19,7 @@ const DEFAULT_NAME: &str = "default";
 pub(crate) struct Surroundings<'a> {
     pub(crate) collection: &'a pb::Collection,
     pub(crate) models: &'a [Model],
-    /// Those without settings that the shard nodes have.
+    /// Those that the shard nodes name.
     pub(crate) sources: &'a [FieldSource],
 }
 
@@ -33,6 +33,7 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
         }
     }
     new.vector_space.iter().try_for_each(|space| vector_space(&at("vector_space"), space))?;
+    new.projection.iter().try_for_each(|given| projection::sizes(path, given))?;
     let (given, is_inferred) = (new.clone(), new.source.is_empty());
     let reader = within.models.iter().find(|model| model.name == new.model && reads_text(model));
     let text_source = within.sources.iter().find(|known| known.kind() == FieldKind::Text);
@@ -51,7 +52,7 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
         }
         "" | source::MODEL | source::SUPPLIED => of_whole_pictures(path, new, within.models)?,
         source::REGIONS => regions(path, new, schema)?,
-        _ => without_settings(path, new, within.sources)?,
+        _ => of_registry(path, new, within.sources, schema)?,
     };
     let unused = [
         ("input", !given.input.is_empty() && new.input != given.input),
@@ -60,9 +61,13 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
         ("projection", given.projection.is_some() && new.projection.is_none()),
         (
             "background",
-            given.background && (schema.view(&new).origin() != Origin::Picture || schema.view(&new).is_text()),
+            given.background
+                && !new.background
+                && (schema.view(&new).origin() != Origin::Picture || schema.view(&new).is_text()),
         ),
         ("gated", given.gated && !new.gated),
+        ("words", given.words != new.words),
+        ("label_attribute", given.label_attribute != new.label_attribute),
     ];
     if let Some((name, _)) = unused.into_iter().find(|(_, is_unused)| *is_unused) {
         return Err(ApiError::field(
@@ -70,16 +75,17 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
             format!("does not fit this field, whose source is {:?}: leave it out", new.source),
         ));
     }
-    if given.background && within.collection.without_thumbnails {
+    if given.background && !new.background && within.collection.without_thumbnails {
         return Err(ApiError::field(
             at("background"),
             "needs thumbnails to compute the field from, and the collection keeps none",
         ));
     }
     new.name = if given.name.is_empty() { usual_name(&new, schema) } else { given.name };
+    new.attributes.iter_mut().for_each(|own| *own = format!("{}.{own}", new.name));
     check_name(&at("name"), schema.view(&new), &within.collection.expiry_attribute)?;
     let state = if given.state == FieldState::Backfilling as i32 { FieldState::Backfilling } else { FieldState::Ready };
-    Ok(Field { background: given.background, state: state.into(), ..new })
+    Ok(Field { background: given.background || new.background, state: state.into(), ..new })
 }
 
 /// A field of a model, or of supplied embeddings.
@@ -162,14 +168,21 @@ fn of_text(path: &str, new: Field, source: &FieldSource, reader: Option<&Model>)
     Ok(Field { kind: source.kind, source: source.name.clone(), model: new.model, gated: new.gated, ..Field::default() })
 }
 
-fn without_settings(path: &str, new: Field, sources: &[FieldSource]) -> Result<Field, ApiError> {
+/// A field of one of the shard nodes' `sources`. Its attributes still lack its name.
+fn of_registry(path: &str, new: Field, sources: &[FieldSource], schema: Schema) -> Result<Field, ApiError> {
     let known = sources.iter().find(|known| known.name == new.source).ok_or_else(|| {
         let others =
             sources.iter().map(|known| format!("; {} ({})", known.name, known.description)).collect::<String>();
         let with_settings = [source::MODEL, source::SUPPLIED, source::REGIONS, source::PROJECTION].join("; ");
         ApiError::field(format!("{path}source"), format!("is {:?}; there are: {with_settings}{others}", new.source))
     })?;
-    Ok(Field { kind: known.kind, source: new.source, ..Field::default() })
+    let plain = Field {
+        kind: known.kind,
+        source: known.name.clone(),
+        attributes: known.attributes.clone(),
+        ..Field::default()
+    };
+    if known.has_input { derived::complete(path, new, plain, known, schema) } else { Ok(plain) }
 }
 
 /// The name that such a field has already, or else that of its model or source, with an ending if another field has that.
@@ -178,6 +191,7 @@ fn usual_name(new: &Field, schema: Schema) -> String {
     let ending = match new.source.as_str() {
         source::SUPPLIED => return DEFAULT_NAME.to_owned(),
         source::PROJECTION => return String::new(),
+        other if schema.view(new).describes_its_input() => return other.to_owned(),
         _ if let Some(same) = of_model().find(|known| known.vector_space == new.vector_space) => {
             return same.name.clone();
         }
@@ -195,7 +209,7 @@ fn usual_name(new: &Field, schema: Schema) -> String {
 fn check_name(path: &str, new: FieldView, expiry_attribute: &str) -> Result<(), ApiError> {
     collection_name(path, &new.name)?;
     if new.name.starts_with(built_in::PREFIX)
-        || (new.is_scalar() && (file_attributes::is_known(&new.name) || new.name == expiry_attribute))
+        || new.attribute_names().any(|name| file_attributes::is_known(name) || name == expiry_attribute)
     {
         return Err(ApiError::field(
             path,

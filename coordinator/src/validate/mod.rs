@@ -1,6 +1,7 @@
 //! Validates requests (pure). Each error names the part of the request, and its problem.
 
 mod attributes;
+mod derived;
 mod fields;
 pub(crate) mod filter;
 mod images;
@@ -18,6 +19,7 @@ use omma_common::ids::{InvalidName, check_attribute_name, check_collection_name,
 use omma_common::limits::{MAX_IDS, MAX_PICTURE_URL_BYTES, MAX_TEXT_ATTRIBUTES};
 use omma_proto::v1 as pb;
 
+pub(crate) use self::derived::weighed_input;
 pub(crate) use self::fields::{Surroundings, encodable, new_field, quantization, vector_space};
 pub(crate) use self::images::{embedding, etags, image, image_count, images, picture};
 pub(crate) use self::reads::{

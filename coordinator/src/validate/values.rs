@@ -173,6 +173,7 @@ fn of_attributes(path: &str, field: FieldView, value: &AttributesValue, limits: 
     // One field must not speak for another.
     let is_foreign = |name: &&String| match field.id {
         built_in::ATTRIBUTES => name.starts_with(built_in::PREFIX),
+        id if id > built_in::LAST_RESERVED => !field.attributes.contains(name),
         _ => !name.starts_with(built_in::PREFIX),
     };
     match value.attributes.keys().find(is_foreign) {

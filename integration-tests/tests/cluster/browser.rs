@@ -16,6 +16,12 @@ const START: &str = "exec chromium --headless --no-sandbox --disable-gpu --remot
                      --no-first-run --disable-background-networking --disable-component-update --disable-sync \
                      3<&0 4>&1 </dev/null >/dev/null 2>&1";
 
+/// The page can only learn by asking that the server has no original of a picture, and Chromium logs the answer.
+fn lacks_original(entry: &Value) -> bool {
+    let has = |name: &str, part: &str| entry[name].as_str().is_some_and(|text| text.contains(part));
+    has("url", "/original?") && has("text", "status of 404")
+}
+
 /// A browser with one page.
 pub(crate) struct Browser {
     input: ChildStdin,
@@ -90,7 +96,7 @@ impl Browser {
         let own = ["http://127.0.0.1:", "data:", "blob:"].iter().any(|start| address.starts_with(start));
         let is_problem = match event["method"].as_str() {
             Some("Runtime.exceptionThrown") => true,
-            Some("Log.entryAdded") => parameters["entry"]["level"] == "error",
+            Some("Log.entryAdded") => parameters["entry"]["level"] == "error" && !lacks_original(&parameters["entry"]),
             Some("Network.requestWillBeSent") => !own,
             _ => false,
         };

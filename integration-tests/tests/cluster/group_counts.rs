@@ -105,7 +105,12 @@ impl List {
     /// A list in each order, of all images and of those with a prefix.
     fn all() -> Vec<Self> {
         let order = |attribute: &str, descending| {
-            Some(ImageOrder { attribute: attribute.to_owned(), descending, by_create_time: attribute.is_empty() })
+            Some(ImageOrder {
+                attribute: attribute.to_owned(),
+                descending,
+                by_create_time: attribute.is_empty(),
+                shuffled: false,
+            })
         };
         let orders = [None, order("price", false), order("price", true), order("", false), order("", true)];
         let list = |order: &Option<ImageOrder>, prefix: &str| {

@@ -106,7 +106,8 @@ async fn check(client: &Client, model: &Model) -> Result<()> {
     let want = model.keys().filter(|id| id.starts_with("i1") && is_cheap(id));
     ensure!(listed(client, some).await?.iter().eq(want), "some by id");
 
-    let order = Some(ImageOrder { attribute: "price".into(), descending: true, by_create_time: false });
+    let order =
+        Some(ImageOrder { attribute: "price".into(), descending: true, by_create_time: false, shuffled: false });
     let by_price = ListImagesRequest { order, page_size: 600, ..all.clone() };
     let mut by_price = listed(client, by_price).await?;
     by_price.retain(|id| !id.starts_with("other"));
@@ -115,7 +116,7 @@ async fn check(client: &Client, model: &Model) -> Result<()> {
 
     // The order stays the same, although all images are replaced between two pages.
     for (descending, filter) in [(false, None), (true, None), (true, Some(cheap()))] {
-        let order = Some(ImageOrder { attribute: String::new(), descending, by_create_time: true });
+        let order = Some(ImageOrder { attribute: String::new(), descending, by_create_time: true, shuffled: false });
         let mut by_age = listed(client, ListImagesRequest { order, filter: filter.clone(), ..all.clone() }).await?;
         by_age.retain(|id| !id.starts_with("other"));
         let request_of = |id: &String| id[1..].parse::<usize>().map(|i| i / AT_ONCE);

@@ -23,6 +23,7 @@ mod documents;
 mod duplicates;
 mod encoder_nodes;
 mod every_metric;
+mod exploring;
 mod faults;
 mod files;
 mod filters;

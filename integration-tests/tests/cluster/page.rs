@@ -3,7 +3,9 @@
 mod boxes;
 mod duplicates;
 mod live;
+mod map;
 pub(crate) mod models;
+mod timeline;
 
 use anyhow::{Result, ensure};
 use omma_client::Omma;
@@ -53,9 +55,11 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
     browser.wait("document.querySelector('#cluster').innerText.includes('half within')").await?;
     accessibility::check(&mut browser, "the cluster").await?;
     thousand_pictures::check(&mut browser, port, omma).await?;
+    timeline::check(&mut browser, port).await?;
     duplicates::check(&mut browser, port).await?;
     boxes::check(&mut browser, port).await?;
     live::check(&mut browser, port).await?;
+    map::check(&mut browser, port).await?;
     ensure!(browser.problems.is_empty(), "{:?}", browser.problems);
     Ok(())
 }

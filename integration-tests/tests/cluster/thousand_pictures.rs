@@ -40,7 +40,7 @@ const FIRST: &str =
 
 /// The page's first requests. Each one costs a browser about ten milliseconds.
 const ASKED: &str = "performance.getEntriesByType('resource').map(({ name }) => new URL(name).pathname)
-    .filter((path) => path.startsWith('/')).slice(0, 7).join()";
+    .filter((path) => path.startsWith('/')).slice(0, 8).join()";
 
 /// Restores images with thumbnails, as from a backup, so that no picture is encoded.
 async fn store(omma: &Omma) -> Result<()> {
@@ -69,7 +69,8 @@ pub(crate) async fn check(browser: &mut Browser, port: u16, omma: &Omma) -> Resu
     let took = browser.wait(FIRST).await?;
     note!("the first 25 pictures of 1,000 are on the page after {} ms", took.as_f64().unwrap_or_default().round());
     let asked = browser.evaluate(ASKED).await?;
-    const EXPECTED: &str = "/page/style.css,/page/app.js,/v1/collections/thousand/images,/v1/collections,\
+    const EXPECTED: &str = "/page/style.css,/page/app.js,/v1/collections/thousand/images,\
+                            /v1/collections/thousand/count,/v1/collections,\
                             /v1/collections/thousand,/v1/collections/thousand/get,/v1/collections/thousand/get";
     ensure!(asked == EXPECTED, "before the first pictures: {asked}");
     browser.open(&format!("http://127.0.0.1:{port}/?collection=thousand&like=0")).await?;

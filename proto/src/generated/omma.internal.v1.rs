@@ -1968,6 +1968,9 @@ pub struct StoredField {
     /// Of a NUMBER or KEYWORDS, for filters.
     #[prost(string, tag = "5")]
     pub name: ::prost::alloc::string::String,
+    /// See omma.v1.Field.attributes.
+    #[prost(string, repeated, tag = "6")]
+    pub attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for StoredField {
     const NAME: &'static str = "StoredField";
@@ -3380,6 +3383,18 @@ pub struct FieldSource {
     /// What its values are, for people.
     #[prost(string, tag = "3")]
     pub description: ::prost::alloc::string::String,
+    /// Of the kind ATTRIBUTES: their names, which follow that of the field and a dot.
+    #[prost(string, repeated, tag = "4")]
+    pub attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// It is computed from the embedding of its input.
+    #[prost(bool, tag = "5")]
+    pub has_input: bool,
+    /// It is computed from the image's neighbours, too, and so in the background.
+    #[prost(bool, tag = "6")]
+    pub has_neighbours: bool,
+    /// It needs Field.label_attribute.
+    #[prost(bool, tag = "7")]
+    pub has_labels: bool,
 }
 impl ::prost::Name for FieldSource {
     const NAME: &'static str = "FieldSource";
@@ -8112,6 +8127,8 @@ pub struct CountGroupRequest {
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
     #[prost(fixed64, tag = "7")]
     pub client: u64,
+    #[prost(enumeration = "super::super::v1::Period", tag = "8")]
+    pub period: i32,
 }
 impl ::prost::Name for CountGroupRequest {
     const NAME: &'static str = "CountGroupRequest";

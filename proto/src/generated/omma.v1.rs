@@ -132,7 +132,8 @@ pub struct Image {
     /// Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match.
     #[prost(string, tag = "7")]
     pub etag: ::prost::alloc::string::String,
-    /// The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names. Its colours are among them, as omma.colours.
+    /// The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colours are
+    /// among them, as omma.colours.
     #[prost(btree_map = "string, message", tag = "8")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub fields: ::prost::alloc::collections::BTreeMap<
@@ -2888,11 +2889,17 @@ pub struct Field {
     ///   - "projection": it maps the embeddings of the input. Queries are those of the input, also embeddings, and pass through it.
     ///   - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_picture. A collection
     ///     has at most one such field.
+    ///   - "tags": the one of the words that fits the input's embedding best, or none.
+    ///   - "map": a place on a map of the collection, where alike images lie together: NAME.x and NAME.y from 0 to 1, and
+    ///     NAME.cluster. The call lays out a sample of the images, which may take a minute; all others are put beside these.
+    ///   - "outlier": how far an image is from its nearest neighbours, from 0 to 2.
+    ///   - "mislabelled": NAME.label is the label that its neighbours suggest, and NAME.score how much they contradict its own, from
+    ///     0 to 1. This field and the previous one are as of the time when they were computed, and always in the background.
     ///   - Another source of the shard nodes, which needs no further settings. The error for an unknown one lists them.
     #[prost(string, tag = "4")]
     pub source: ::prost::alloc::string::String,
     /// Name of the field that this one belongs to: a ready VECTOR that is no projection. Empty in a request for regions: the
-    /// field with their model, or else the default field.
+    /// field with their model, or else the default field. For tags, a map, outliers and labels: the default field, or its input.
     #[prost(string, tag = "5")]
     pub input: ::prost::alloc::string::String,
     /// One of the cluster's models: see ModelService.
@@ -2903,7 +2910,8 @@ pub struct Field {
     #[prost(message, optional, tag = "7")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vector_space: ::core::option::Option<VectorSpace>,
-    /// Its weights are only in requests, and in the answer to GetProjection.
+    /// Its weights are only in requests, and in the answer to GetProjection. Tags and a map have one, too, which the server makes if a
+    /// request has none.
     #[prost(message, optional, tag = "8")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub projection: ::core::option::Option<Projection>,
@@ -2922,6 +2930,18 @@ pub struct Field {
     #[prost(bool, tag = "12")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub gated: bool,
+    /// Up to 256 of at most 64 bytes. For tags: the tags. For a map: the names of its clusters; in a request without a projection, the
+    /// words to choose them from. Empty there: everyday words.
+    #[prost(string, repeated, tag = "13")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For "mislabelled": the attribute with the labels, as strings, numbers or bools. Of a list, the first string counts.
+    #[prost(string, tag = "14")]
+    pub label_attribute: ::prost::alloc::string::String,
+    /// Output only, of the kind ATTRIBUTES: the names by which filters, counts and orders know its values.
+    #[prost(string, repeated, tag = "15")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for Field {
     const NAME: &'static str = "Field";
@@ -2966,7 +2986,8 @@ impl ::prost::Name for VectorSpace {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Projection {
     /// Packed little-endian floats: the centre, then a row for each dimension of the result. The input has at most 2048
-    /// dimensions, and there are at most as many rows.
+    /// dimensions, and there are at most as many rows. Tags have a row for each word, whose product is the word's score. A map has 64
+    /// rows, and then for each image of its sample the 64 products, x, y, and the position of its cluster among the words.
     #[prost(bytes = "bytes", tag = "1")]
     #[serde(with = "crate::json::Base64")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
@@ -8978,6 +8999,9 @@ pub struct ImageOrder {
     /// Order by Image.create_time instead of an attribute.
     #[prost(bool, tag = "3")]
     pub by_create_time: bool,
+    /// Order by a hash of the id instead, so that the first images are a random sample, and always the same one.
+    #[prost(bool, tag = "4")]
+    pub shuffled: bool,
 }
 impl ::prost::Name for ImageOrder {
     const NAME: &'static str = "ImageOrder";
@@ -9040,6 +9064,10 @@ pub struct CountImagesRequest {
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json::list")]
     pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
+    /// Counts each time as the beginning of its day, month or year in UTC. Unspecified: as it is.
+    #[prost(enumeration = "Period", tag = "7")]
+    #[serde(with = "crate::json::Named::<Period>")]
+    pub period: i32,
 }
 impl ::prost::Name for CountImagesRequest {
     const NAME: &'static str = "CountImagesRequest";
@@ -9216,6 +9244,41 @@ impl PutEffect {
             "PUT_EFFECT_CREATED" => Some(Self::Created),
             "PUT_EFFECT_REPLACED" => Some(Self::Replaced),
             "PUT_EFFECT_UNCHANGED" => Some(Self::Unchanged),
+            _ => None,
+        }
+    }
+}
+/// A unit of the calendar.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Period {
+    Unspecified = 0,
+    Day = 1,
+    Month = 2,
+    Year = 3,
+}
+impl Period {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PERIOD_UNSPECIFIED",
+            Self::Day => "PERIOD_DAY",
+            Self::Month => "PERIOD_MONTH",
+            Self::Year => "PERIOD_YEAR",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PERIOD_UNSPECIFIED" => Some(Self::Unspecified),
+            "PERIOD_DAY" => Some(Self::Day),
+            "PERIOD_MONTH" => Some(Self::Month),
+            "PERIOD_YEAR" => Some(Self::Year),
             _ => None,
         }
     }

@@ -90,8 +90,10 @@ impl GroupRead {
     }
 
     fn count(&self, request: CountGroupRequest) -> BudgetedResult<CountGroupResponse> {
-        let (filter, slots) = (self.without_expired(request.filter), slot_set(&request.slots));
-        let counts = self.state.count(self.header.collection_uid, filter.as_ref(), &request.attributes, Some(&slots));
+        let (period, filter, slots) =
+            (request.period(), self.without_expired(request.filter), slot_set(&request.slots));
+        let counts =
+            self.state.count_by(self.header.collection_uid, filter.as_ref(), &request.attributes, period, Some(&slots));
         self.answer(request.client, counts.map_err(|e| self.error(e))?)
     }
 }

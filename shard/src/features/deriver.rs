@@ -5,33 +5,52 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
-use omma_common::error::ApiError;
+use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::{self, Attributes};
 use omma_common::ids::FieldId;
 use omma_common::schema::FieldView;
 use omma_common::schema::built_in::{FILE, THUMBNAIL};
 use omma_common::schema::values::{self, Values};
+use omma_common::vector::to_bytes;
 use omma_encoder::{Encoded, Flow, RgbImage};
 use omma_proto::attributes::float;
-use omma_proto::internal::v1::{EncodePictureRequest, PictureParts};
-use omma_proto::v1::{BoundingBox, FieldKind};
+use omma_proto::internal::v1::{EncodePictureRequest, GroupHit, GroupRequestHeader, PictureParts};
+use omma_proto::v1::{AttributeValue, BoundingBox, FieldKind, Filter};
 
 use crate::node::Node;
+use crate::node::remote::{Purpose, RemoteCollection};
 
 /// A row of the registry.
 pub(crate) struct Source {
     /// See `Field.source`.
     pub(crate) name: &'static str,
-    /// The kind of its values and what they are, if it can be added to a collection without further settings.
+    /// The kind of its values and what they are, if it can be added to a collection by its name.
     pub(crate) addable: Option<(FieldKind, &'static str)>,
     /// `None` if a job of its own sets its values.
     pub(crate) deriver: Option<&'static dyn Deriver>,
+    /// For the kind `ATTRIBUTES`: their names, which follow that of the field and a dot.
+    pub(crate) attributes: &'static [&'static str],
+    /// Whether it needs `Field.label_attribute`.
+    pub(crate) has_labels: bool,
 }
 
 impl Source {
+    /// One whose values a job of its own sets.
+    pub(crate) const fn of_job(name: &'static str) -> Self {
+        Self { name, addable: None, deriver: None, attributes: &[], has_labels: false }
+    }
+
+    pub(crate) const fn new(name: &'static str, deriver: &'static dyn Deriver) -> Self {
+        Self { deriver: Some(deriver), ..Self::of_job(name) }
+    }
+
+    pub(crate) const fn addable(self, kind: FieldKind, description: &'static str) -> Self {
+        Self { addable: Some((kind, description)), ..self }
+    }
+
     /// One of numbers, which needs no settings.
     pub(crate) const fn number(name: &'static str, description: &'static str, deriver: &'static dyn Deriver) -> Self {
-        Self { name, addable: Some((FieldKind::Number, description)), deriver: Some(deriver) }
+        Self::new(name, deriver).addable(FieldKind::Number, description)
     }
 }
 
@@ -48,6 +67,8 @@ pub(crate) enum Input {
     Thumbnail,
     /// The value of the field's input, in [`Draft::values`].
     Field,
+    /// [`Draft::neighbours`], which only a job has. So the field is in the background.
+    Neighbours,
 }
 
 /// Computes the values of a field: on the leader before it proposes a write, and in the job that backfills the field.
@@ -87,13 +108,19 @@ impl Deriver for OfPixels {
     }
 }
 
+/// The value of a field of the kind `ATTRIBUTES`, from one value for each of [`Source::attributes`].
+pub(crate) fn attributes_of<const N: usize>(field: FieldView, each: [Option<AttributeValue>; N]) -> Bytes {
+    let named = field.attributes.iter().zip(each).filter_map(|(name, value)| Some((name.clone(), value?)));
+    values::of_attributes(named.collect(), Bytes::new())
+}
+
 /// An image whose values are being computed.
 pub(crate) struct Draft<'a> {
     pub(crate) node: &'a Node,
     /// Its place in the encoder's queues.
     pub(crate) flow: Flow,
-    /// Jobs have queues of their own.
-    pub(crate) is_of_job: bool,
+    /// Its collection and its id, if it is that of a job. Jobs have queues of their own.
+    pub(crate) of_job: Option<(&'a GroupRequestHeader, &'a str)>,
     pub(crate) deadline: Deadline,
     /// Those that are stored, sent, or computed so far.
     pub(crate) values: Values,
@@ -116,7 +143,7 @@ impl<'a> Draft<'a> {
         Self {
             node,
             flow,
-            is_of_job: false,
+            of_job: None,
             deadline,
             values,
             picture,
@@ -134,7 +161,32 @@ impl<'a> Draft<'a> {
 
     /// The thumbnail, decoded in the sandbox. It has at least one pixel.
     pub(crate) async fn pixels(&self) -> Result<RgbImage, ApiError> {
-        self.node.encoder.pixels(self.thumbnail().clone(), self.flow, self.is_of_job, self.deadline).await
+        self.node.encoder.pixels(self.thumbnail().clone(), self.flow, self.of_job.is_some(), self.deadline).await
+    }
+
+    /// The embedding of the whole image in the input of `field`.
+    pub(crate) fn input_embedding(&self, field: FieldView) -> Result<Vec<f32>, ApiError> {
+        let none = || ApiError::new(Reason::Internal, format!("an image lacks the input of the field {}", field.name));
+        values::whole_embedding(&self.values, field.base().id).ok_or_else(none)
+    }
+
+    /// The collection and the id of a job's image.
+    pub(crate) fn stored(&self) -> Result<(RemoteCollection<'a>, &'a str), ApiError> {
+        let (header, id) =
+            self.of_job.ok_or_else(|| ApiError::new(Reason::Internal, "a new image has no neighbours yet"))?;
+        Ok((RemoteCollection::new(self.node, header.clone(), Purpose::Job, self.deadline), id))
+    }
+
+    /// The `k` nearest other images by the input of `field` that satisfy a filter, the nearest first.
+    pub(crate) async fn neighbours(
+        &self,
+        field: FieldView<'_>,
+        k: usize,
+        filter: Option<&Filter>,
+    ) -> Result<Vec<GroupHit>, ApiError> {
+        let ((collection, id), own) = (self.stored()?, [to_bytes(&self.input_embedding(field)?)]);
+        let hits = collection.search(field.base().id, &own, k + 1, filter).await?;
+        Ok(hits.into_iter().flatten().filter(|hit| hit.id != id).take(k).collect())
     }
 
     /// The boxes that a sender has named in the picture: now, or else earlier.
@@ -159,7 +211,7 @@ impl<'a> Draft<'a> {
             parts: parts.into(),
             boxes: self.boxes(),
             client: self.flow.client,
-            background: self.is_of_job,
+            background: self.of_job.is_some(),
             ..EncodePictureRequest::default()
         };
         Ok(self.node.encode_anywhere(request, self.deadline).await?.to_value())

@@ -8,19 +8,23 @@ pub(crate) mod duplicates;
 mod embedding;
 mod emptiness;
 mod file;
+mod map;
+mod mislabelled;
 mod ocr;
 pub(crate) mod on_write;
+mod outlier;
 mod overexposure;
 pub(crate) mod projection;
 mod regions;
 mod sharpness;
+mod tags;
 mod thumbnail;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::schema::FieldView;
 use omma_proto::internal::v1::FieldSource;
 
-use self::deriver::{Deriver, Source};
+use self::deriver::{Deriver, Input, Source};
 
 /// All sources that the nodes run.
 const SOURCES: &[Source] = &[
@@ -30,11 +34,15 @@ const SOURCES: &[Source] = &[
     embedding::SOURCE,
     emptiness::SOURCE,
     file::SOURCE,
+    map::SOURCE,
+    mislabelled::SOURCE,
     ocr::SOURCE,
+    outlier::SOURCE,
     overexposure::SOURCE,
     projection::SOURCE,
     regions::SOURCE,
     sharpness::SOURCE,
+    tags::SOURCE,
     thumbnail::SOURCE,
 ];
 
@@ -54,11 +62,19 @@ pub(crate) fn deriver_of(field: FieldView) -> Result<Option<&'static dyn Deriver
     }
 }
 
-/// The sources that can be added to a collection by their names alone.
+/// The sources that can be added to a collection by their names.
 pub(crate) fn addable() -> Vec<FieldSource> {
     let described = |source: &Source| {
-        let (kind, description) = source.addable?;
-        Some(FieldSource { name: source.name.to_owned(), kind: kind.into(), description: description.to_owned() })
+        let ((kind, description), input) = (source.addable?, source.deriver?.input());
+        Some(FieldSource {
+            name: source.name.to_owned(),
+            kind: kind.into(),
+            description: description.to_owned(),
+            attributes: source.attributes.iter().map(|name| (*name).to_owned()).collect(),
+            has_input: matches!(input, Input::Field | Input::Neighbours),
+            has_neighbours: input == Input::Neighbours,
+            has_labels: source.has_labels,
+        })
     };
     SOURCES.iter().filter_map(described).collect()
 }

@@ -165,7 +165,8 @@ async fn compute(
 ) -> Result<ComputedValue, ApiError> {
     let input_version = field.computed_from().and_then(|input| document.versions.get(&input.id)).copied().unwrap_or(0);
     let flow = Flow { client: node.accounts.client_of(header.collection_uid), urgent: false };
-    let mut draft = Draft { is_of_job: true, ..Draft::new(node, flow, deadline, document.values) };
+    let mut draft =
+        Draft { of_job: Some((header, &document.record.id)), ..Draft::new(node, flow, deadline, document.values) };
     let (schema, mut computed) = (Schema::from(header), Values::new());
     for own in Vec::from_iter(schema.added().filter(|other| other.id == field.id || other.base().id == field.id)) {
         let Some(deriver) = deriver_of(own)? else { continue };

@@ -26,6 +26,8 @@ pub(super) fn create(metadata: &mut Metadata, new: Option<Collection>) -> Applie
     aliases::check_free(metadata, &new.name)?;
     let has_texts = !new.text_attributes.is_empty() || Schema::from(&new).added().any(|field| field.is_text());
     feature_level::require(metadata, feature_level::TEXTS, has_texts)?;
+    let describes = Schema::from(&new).added().any(|field| field.describes_its_input());
+    feature_level::require(metadata, feature_level::DESCRIPTIONS, describes)?;
     feature_level::require(metadata, feature_level::TARGET_RECALL, new.target_recall.is_some())?;
     // The coordinator adds counts and digest when it answers.
     let (uid, (image_count, thumbnail_bytes, memory_bytes, digest, recalls)) =

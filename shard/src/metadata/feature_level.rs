@@ -13,7 +13,9 @@ use crate::group::state_machine::StateError;
 /// in one cluster with this one.
 pub(crate) const OLDEST: u32 = 9;
 /// The highest level that this version knows. Below it, coordinators propose nothing that older nodes would refuse.
-pub(crate) const NEWEST: u32 = TARGET_RECALL;
+pub(crate) const NEWEST: u32 = DESCRIPTIONS;
+/// From this level on, fields other than projections may be computed from embeddings.
+pub(super) const DESCRIPTIONS: u32 = 14;
 /// From this level on, collections may have a target for their recall.
 pub(super) const TARGET_RECALL: u32 = 13;
 /// From this level on, collections may have text attributes, and fields of text.

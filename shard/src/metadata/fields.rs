@@ -10,7 +10,7 @@ use omma_proto::internal::v1::{AddField, CollectionEntry, DropField, JobEntry, M
 use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Projection};
 
 use super::effect::{Applied, Effect, live_entry};
-use super::{jobs, models, subscriptions};
+use super::{feature_level, jobs, models, subscriptions};
 
 /// Adds a field to the collection of `entry`, or finds that it has this one. Returns its id.
 pub(super) fn insert(entry: &mut CollectionEntry, models: &[Model], new: Field) -> Result<FieldId, MetadataRefusal> {
@@ -43,16 +43,20 @@ fn check(new: FieldView, models: &[Model], without_thumbnails: bool) -> Result<(
     }
     let has_plain_input = new.input().is_some_and(|input| input.is_vector() && input.input().is_none());
     let weights_fit = |projection: &Projection| {
-        let bytes = new.base().dimension() * (1 + new.dimension()) * size_of::<f32>();
-        has_plain_input && projection.weights.is_empty() && projection.size_bytes == bytes as u64
+        let (floats, rest) =
+            (projection.size_bytes as usize / size_of::<f32>(), projection.size_bytes as usize % size_of::<f32>());
+        has_plain_input && projection.weights.is_empty() && rest == 0 && new.may_have_weights(floats)
     };
     let is_valid = check_collection_name(&new.name).is_ok()
         && if new.has_embeddings() {
             new.vector_space.as_ref().is_some_and(models::is_valid_space)
         } else {
-            new.is_scalar() && new.vector_space.is_none()
+            new.attribute_names().next().is_some() && new.vector_space.is_none()
         }
-        && (!new.background || (new.origin() == Origin::Picture && !without_thumbnails && !new.is_text()))
+        && (!new.describes_its_input() || has_plain_input)
+        && (!new.background
+            || new.describes_its_input()
+            || (new.origin() == Origin::Picture && !without_thumbnails && !new.is_text()))
         && (!new.is_regions()
             || (has_plain_input && new.input().is_some_and(|input| input.vector_space == new.vector_space)))
         && new.projection.as_ref().is_none_or(weights_fit);
@@ -77,15 +81,12 @@ pub(super) fn check_projections(collection: &Collection) -> Result<(), MetadataR
 /// Adds a field, and starts the job that backfills it unless callers supply it.
 pub(super) fn add(metadata: &mut Metadata, add: AddField) -> Applied {
     let mut new = add.field.ok_or(MetadataRefusal::Invalid)?;
-    super::feature_level::require(
-        metadata,
-        super::feature_level::TEXTS,
-        new.kind() == omma_proto::v1::FieldKind::Text,
-    )?;
     // A copy, because the field may be refused.
-    let mut entry = live_entry(metadata, &add.collection)?.clone();
-    let is_computed =
-        Schema::from(&*entry.collection.get_or_insert_default()).view(&Field { id: 0, ..new.clone() }).is_computed();
+    let (mut entry, unnumbered) = (live_entry(metadata, &add.collection)?.clone(), Field { id: 0, ..new.clone() });
+    let view = Schema::from(&*entry.collection.get_or_insert_default()).view(&unnumbered);
+    feature_level::require(metadata, feature_level::TEXTS, view.is_text())?;
+    feature_level::require(metadata, feature_level::DESCRIPTIONS, view.describes_its_input())?;
+    let is_computed = view.is_computed();
     new.set_state(if is_computed { FieldState::Backfilling } else { FieldState::Ready });
     let id = insert(&mut entry, &metadata.models, new)?;
     let collection = entry.collection.clone().unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use omma_client::Omma;
-use omma_client::proto::{Collection, Field, VectorSpace};
+use omma_client::proto::{Collection, Field, Projection, VectorSpace};
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_VECTOR_FIELDS;
 use omma_common::models::{name_in_cluster, reads_text, whole_space};
@@ -12,6 +12,7 @@ use serde_json::json;
 use super::estimate;
 use super::show::describe;
 use crate::commands::Context;
+use crate::commands::search::number;
 use crate::exit::CliError;
 use crate::handover::{self, MODEL_HELP};
 use crate::job_progress::{follow, outcome};
@@ -54,6 +55,18 @@ pub(crate) struct AddFieldArgs {
     /// What computes its values; the field's name if left out. The error for an unknown one lists them.
     #[arg(long, conflicts_with = "dimension")]
     source: Option<String>,
+    /// For tags: the words, such as dog,cat,bird. For a map: those to name its clusters by; everyday words if left out.
+    #[arg(long, value_name = "WORD,…", value_delimiter = ',', conflicts_with = "dimension")]
+    words: Vec<String>,
+    /// For tags: the lowest score with which a word fits, -1 to 1. With -1, each picture gets one.
+    #[arg(long, value_name = "SCORE", requires = "words", allow_negative_numbers = true, value_parser = number(-1.0, 1.0))]
+    min_score: Option<f32>,
+    /// For mislabelled: the attribute with the labels, such as folder.
+    #[arg(long, value_name = "ATTRIBUTE", conflicts_with = "dimension")]
+    labels: Option<String>,
+    /// For tags, map, outlier and mislabelled: the model or field to go by; the default one if left out.
+    #[arg(long, visible_alias = "model", value_name = "FIELD", conflicts_with = "dimension")]
+    input: Option<String>,
     /// Writes do not wait for its values: a job follows them.
     #[arg(long, conflicts_with = "dimension")]
     background: bool,
@@ -143,9 +156,18 @@ fn check_addition(collection: &Collection, args: &AddModelArgs) -> Result<(), St
 }
 
 pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs) -> Result<(), CliError> {
-    let AddFieldArgs { collection, name, source, background, no_wait, dimension, vector_space } = args;
+    let AddFieldArgs { collection, name, source, background, no_wait, dimension, vector_space, .. } = args;
     let Some(dimension) = dimension else {
-        let field = Field { source: source.unwrap_or_else(|| name.clone()), name, background, ..Field::default() };
+        let field = Field {
+            source: source.unwrap_or_else(|| name.clone()),
+            name,
+            background,
+            words: args.words.iter().map(|word| word.trim().to_owned()).collect(),
+            projection: args.min_score.map(|match_threshold| Projection { match_threshold, ..Projection::default() }),
+            label_attribute: args.labels.unwrap_or_default(),
+            input: args.input.unwrap_or_default(),
+            ..Field::default()
+        };
         return fill(context, omma, &collection, field, no_wait).await;
     };
     let vector_space = Some(VectorSpace { id: vector_space.unwrap_or_else(|| name.clone()), dimension });

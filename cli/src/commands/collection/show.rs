@@ -66,7 +66,8 @@ fn rows(collections: &[Collection], is_named: bool) -> String {
                 std::mem::take(&mut name),
                 field.name.clone(),
                 match field.computed_from() {
-                    Some(input) => format!("(learned from {})", input.name),
+                    Some(input) if field.is_vector() => format!("(learned from {})", input.name),
+                    Some(input) => format!("({} of {})", field.source, input.name),
                     None if field.has_model() => field.model.clone(),
                     None if field.is_computed() => format!("({})", field.source),
                     None => "(supplied)".into(),

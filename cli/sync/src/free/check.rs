@@ -4,8 +4,6 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use omma_client::proto::Image;
-use omma_common::duplicates::File;
-use omma_common::file_attributes::FILE_DIGEST;
 use omma_decode::Renderer;
 
 use super::companions::Neighbourhoods;
@@ -15,6 +13,7 @@ use super::seen::Seen;
 use super::{Going, Why};
 use crate::ids::{container_of, file_of};
 use crate::kind::is_archive;
+use crate::originals::digest_of_file;
 
 /// A file that may go.
 pub(super) struct Checked {
@@ -112,8 +111,7 @@ impl Checker {
         paths: &[PathBuf],
         [not_found, changed]: [Why; 2],
     ) -> Result<Vec<Seen>, Why> {
-        let of_whole = File(&image.file_attributes).text(FILE_DIGEST).and_then(|hex| blake3::Hash::from_hex(hex).ok());
-        let digest = of_whole.or_else(|| blake3::Hash::from_slice(&image.content_digest).ok());
+        let digest = digest_of_file(image);
         let mut seen = self.see_all(paths)?;
         seen.retain(|one| Some(one.digest) == digest);
         if seen.is_empty() { Err(if paths.is_empty() { not_found } else { changed }) } else { Ok(seen) }

@@ -12,7 +12,7 @@ use crate::ids::digest_prefix;
 use crate::record::record_folder::indexed_folders;
 use crate::sources::picture_file::{FileSelection, list_selected, real_parent};
 
-pub(super) struct Folders {
+pub(crate) struct Folders {
     roots: Vec<Root>,
     /// Real paths of the folders in which files may go; empty: in all.
     chosen: Vec<PathBuf>,
@@ -29,7 +29,7 @@ struct Root {
 
 impl Folders {
     /// A `chosen` folder that this machine has no record of is taken for one that was indexed without a prefix.
-    pub(super) fn of(collection: &Collection, chosen: &[PathBuf]) -> Result<Self, SyncError> {
+    pub(crate) fn of(collection: &Collection, chosen: &[PathBuf]) -> Result<Self, SyncError> {
         let real = |folder: &PathBuf| folder.canonicalize().map_err(SyncError::reading(folder));
         let (chosen, mut roots) =
             (chosen.iter().map(real).collect::<Result<Vec<_>, _>>()?, indexed_folders(collection));
@@ -56,7 +56,7 @@ impl Folders {
     }
 
     /// The files that may have this id. Only the last part of each path may be a link.
-    pub(super) fn files(&self, id: &str) -> Vec<PathBuf> {
+    pub(crate) fn files(&self, id: &str) -> Vec<PathBuf> {
         let paths =
             self.roots.iter().filter_map(|root| Some(root.path.join(root.name(id)?))).filter(|path| path.is_file());
         let mut paths = Vec::from_iter(paths.filter_map(|path| Some(real_parent(&path).join(path.file_name()?))));
@@ -101,6 +101,6 @@ impl Root {
 }
 
 /// Ids come from whoever may store an image, and must not lead out of a folder.
-pub(super) fn stays_inside(name: &Path) -> bool {
+pub(crate) fn stays_inside(name: &Path) -> bool {
     name.components().all(|part| matches!(part, std::path::Component::Normal(_)))
 }

@@ -8,7 +8,7 @@
 mod check;
 mod companions;
 mod destination;
-mod folders;
+pub(crate) mod folders;
 mod images;
 mod journal;
 mod left;

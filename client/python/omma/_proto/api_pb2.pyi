@@ -74,6 +74,13 @@ class PutEffect(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     PUT_EFFECT_REPLACED: _ClassVar[PutEffect]
     PUT_EFFECT_UNCHANGED: _ClassVar[PutEffect]
 
+class Period(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    PERIOD_UNSPECIFIED: _ClassVar[Period]
+    PERIOD_DAY: _ClassVar[Period]
+    PERIOD_MONTH: _ClassVar[Period]
+    PERIOD_YEAR: _ClassVar[Period]
+
 class TextFit(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     TEXT_FIT_UNSPECIFIED: _ClassVar[TextFit]
@@ -232,6 +239,10 @@ PUT_EFFECT_UNSPECIFIED: PutEffect
 PUT_EFFECT_CREATED: PutEffect
 PUT_EFFECT_REPLACED: PutEffect
 PUT_EFFECT_UNCHANGED: PutEffect
+PERIOD_UNSPECIFIED: Period
+PERIOD_DAY: Period
+PERIOD_MONTH: Period
+PERIOD_YEAR: Period
 TEXT_FIT_UNSPECIFIED: TextFit
 TEXT_FIT_EXACT: TextFit
 TEXT_FIT_PREFIX: TextFit
@@ -568,7 +579,7 @@ class WithinCondition(_message.Message):
     def __init__(self, attribute: _Optional[str] = ..., latitude: _Optional[float] = ..., longitude: _Optional[float] = ..., meters: _Optional[float] = ...) -> None: ...
 
 class Field(_message.Message):
-    __slots__ = ("name", "id", "kind", "source", "input", "model", "vector_space", "projection", "background", "state", "image_count", "gated")
+    __slots__ = ("name", "id", "kind", "source", "input", "model", "vector_space", "projection", "background", "state", "image_count", "gated", "words", "label_attribute", "attributes")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -581,6 +592,9 @@ class Field(_message.Message):
     STATE_FIELD_NUMBER: _ClassVar[int]
     IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
     GATED_FIELD_NUMBER: _ClassVar[int]
+    WORDS_FIELD_NUMBER: _ClassVar[int]
+    LABEL_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     name: str
     id: int
     kind: FieldKind
@@ -593,7 +607,10 @@ class Field(_message.Message):
     state: FieldState
     image_count: int
     gated: bool
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., kind: _Optional[_Union[FieldKind, str]] = ..., source: _Optional[str] = ..., input: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., projection: _Optional[_Union[Projection, _Mapping]] = ..., background: bool = ..., state: _Optional[_Union[FieldState, str]] = ..., image_count: _Optional[int] = ..., gated: bool = ...) -> None: ...
+    words: _containers.RepeatedScalarFieldContainer[str]
+    label_attribute: str
+    attributes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., kind: _Optional[_Union[FieldKind, str]] = ..., source: _Optional[str] = ..., input: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., projection: _Optional[_Union[Projection, _Mapping]] = ..., background: bool = ..., state: _Optional[_Union[FieldState, str]] = ..., image_count: _Optional[int] = ..., gated: bool = ..., words: _Optional[_Iterable[str]] = ..., label_attribute: _Optional[str] = ..., attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class VectorSpace(_message.Message):
     __slots__ = ("id", "dimension")
@@ -1322,14 +1339,16 @@ class ListImagesRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., id_prefix: _Optional[str] = ..., order: _Optional[_Union[ImageOrder, _Mapping]] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_embeddings: bool = ..., include_thumbnail: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ...) -> None: ...
 
 class ImageOrder(_message.Message):
-    __slots__ = ("attribute", "descending", "by_create_time")
+    __slots__ = ("attribute", "descending", "by_create_time", "shuffled")
     ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     DESCENDING_FIELD_NUMBER: _ClassVar[int]
     BY_CREATE_TIME_FIELD_NUMBER: _ClassVar[int]
+    SHUFFLED_FIELD_NUMBER: _ClassVar[int]
     attribute: str
     descending: bool
     by_create_time: bool
-    def __init__(self, attribute: _Optional[str] = ..., descending: bool = ..., by_create_time: bool = ...) -> None: ...
+    shuffled: bool
+    def __init__(self, attribute: _Optional[str] = ..., descending: bool = ..., by_create_time: bool = ..., shuffled: bool = ...) -> None: ...
 
 class ListImagesResponse(_message.Message):
     __slots__ = ("images", "next_page_token", "unknown_attributes", "mistyped_attributes")
@@ -1344,20 +1363,22 @@ class ListImagesResponse(_message.Message):
     def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., mistyped_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CountImagesRequest(_message.Message):
-    __slots__ = ("collection", "filter", "attributes", "max_values", "consistency", "session_tokens")
+    __slots__ = ("collection", "filter", "attributes", "max_values", "consistency", "session_tokens", "period")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     MAX_VALUES_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
+    PERIOD_FIELD_NUMBER: _ClassVar[int]
     collection: str
     filter: Filter
     attributes: _containers.RepeatedScalarFieldContainer[str]
     max_values: int
     consistency: Consistency
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
-    def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., attributes: _Optional[_Iterable[str]] = ..., max_values: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ...) -> None: ...
+    period: Period
+    def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., attributes: _Optional[_Iterable[str]] = ..., max_values: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., period: _Optional[_Union[Period, str]] = ...) -> None: ...
 
 class CountImagesResponse(_message.Message):
     __slots__ = ("image_count", "attributes", "unknown_attributes", "mistyped_attributes")

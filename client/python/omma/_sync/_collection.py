@@ -8,6 +8,7 @@ from collections.abc import Iterator, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from omma import _filters, _queries
+from omma._facets import Period, to_period
 from omma._filters import Filter
 from omma._pictures import Array, Picture, matrix_rows
 from omma._proto import api_pb2 as pb
@@ -18,7 +19,7 @@ from omma._sync._attributes import CollectionAttributes
 from omma._sync._batches import all_images, answers, whole_page
 from omma._sync._calls import MAX_PAGE_SIZE, warn_about_filter
 from omma._sync._duplicates import Duplicates
-from omma._sync._fields import CollectionFields
+from omma._sync._exploring import CollectionExploring
 from omma._sync._learning import CollectionLearning
 from omma._sync._matrices import CollectionMatrices
 from omma._sync._subscriptions import Subscriptions
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
 _PAGE_SIZE = 250
 
 
-class Collection(CollectionWrites, CollectionAttributes, CollectionFields, CollectionLearning, CollectionMatrices):
+class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, CollectionLearning, CollectionMatrices):
     """A named set of images. `Client.collection` returns one.
 
     A `Picture` can be a path, the bytes of a picture file, an open file, a Pillow image, or an array of shape (height,
@@ -44,7 +45,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionFields, Colle
 
     `CollectionWrites` has the methods that store and delete images, `CollectionAttributes` those that change attributes,
     `CollectionFields` those that add and drop models, regions and other fields, `CollectionLearning` has `learn`, `evaluate`
-    and `recommend`, and `CollectionMatrices` gives embeddings.
+    and `recommend`, `CollectionMatrices` gives embeddings, and `CollectionExploring` tags, a map, and what is odd.
     """
 
     def __repr__(self) -> str:
@@ -274,7 +275,8 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionFields, Colle
         - `prefix`: only images whose id begins with it.
         - `order_by`: an attribute with numbers or times; `-price` for descending order. Images without it are skipped.
           Default: by id.
-        - `order`: `newest` or `oldest` first, by the time when images were first stored.
+        - `order`: `newest` or `oldest` first, by the time when images were first stored. `shuffled`: the first images are a
+          random sample, and always the same one.
         - `page_size`: the most images per call, 1 to 1000.
         """
         next_page = ""
@@ -347,15 +349,20 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionFields, Colle
         warn_about_filter(counts)
         return counts.image_count
 
-    def facet(self, attribute: str, *, filter: Filter | None = None, limit: int = 100) -> Facet:
+    def facet(
+        self, attribute: str, *, filter: Filter | None = None, limit: int = 100, period: Period | None = None
+    ) -> Facet:
         """Counts the values of an attribute. Returns pairs such as `[("red", 12), ("blue", 3)]`, the most frequent value
         first.
 
         - `limit`: the most values to return, 1 to 1000.
+        - `period`: count each time as the beginning of its `day`, `month` or `year`, in UTC.
 
         Each text of a list counts as a value.
         """
-        counts = self._count(_filters.to_filter(filter), attributes=[attribute], max_values=limit)
+        counts = self._count(
+            _filters.to_filter(filter), attributes=[attribute], max_values=limit, period=to_period(period)
+        )
         facet = Facet._from_proto(counts.attributes[0])
         if not facet:
             self._check_exists(attribute)

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from omma import _model_files
+from omma._exploring import Words, new_field
 from omma._pictures import new_image
 from omma._progress import ProgressLine
 from omma._proto import api_pb2 as pb
@@ -26,6 +27,8 @@ from omma.results import CollectionInfo, Job
 
 # Seconds that the nodes may take to get and load a model.
 _MAX_LOADING = 3600
+# Seconds that the server may take to embed the words of tags, or to lay out a map.
+_TIME_FOR_WEIGHTS = 300
 # How often the upload of a file may fail to advance.
 _MAX_SETBACKS = 10
 _MAX_PUT_IMAGES = 256
@@ -86,13 +89,13 @@ class CollectionFields(CollectionCalls):
             info = self.drop_field(name)
         return info
 
-    def _fill(self, field: pb.Field, wait: bool, progress: bool | None) -> Job:
+    def _fill(self, field: pb.Field, wait: bool, progress: bool | None, stacklevel: int = 3) -> Job:
         job_id, jobs = (self._add(field)).job_id, Jobs(self._connection)
         job = (jobs.wait(job_id, progress=progress) if wait else jobs.get(job_id))
         if wait and job.skipped:
             advice = "ingest their pictures again; the job then goes on by itself"
             unseen = f"{job.field} has not seen {job.skipped:,} images, for which no thumbnail will do"
-            warnings.warn(f"{unseen}: {advice}", stacklevel=3)
+            warnings.warn(f"{unseen}: {advice}", stacklevel=stacklevel)
         return job
 
     def add_field(
@@ -102,6 +105,10 @@ class CollectionFields(CollectionCalls):
         *,
         vector_space: str = "",
         source: str = "",
+        input: str = "",
+        words: Words = (),
+        labels: str = "",
+        min_score: float | None = None,
         background: bool = False,
         wait: bool = True,
         progress: bool | None = None,
@@ -113,10 +120,13 @@ class CollectionFields(CollectionCalls):
         - `vector_space`: the id of what has computed these; the field's name by default.
         - `source`: what computes the field otherwise; its name by default. The error for an unknown one lists them. A job
           fills it in for the stored images: the other arguments are those of `add_model`.
+        - `input`, `words`, `labels`, `min_score`: the settings of the sources `tags`, `map`, `outlier` and `mislabelled`.
+          `CollectionExploring` explains them, and returns the values as tables.
         """
-        field = pb.Field(name=check_text("the name", name), source=check_text("source=", source), background=background)
+        source = source or (name if dimension is None else "")
+        field = new_field(name, source, input=input, words=words, labels=labels, min_score=min_score)
+        field.background = background
         if dimension is None:
-            field.source = source or name
             self._fill(field, wait, progress)
             return self._info()
         field.vector_space.id = check_text("vector_space=", vector_space) or name
@@ -125,7 +135,8 @@ class CollectionFields(CollectionCalls):
 
     def _add(self, field: pb.Field) -> pb.AddFieldResponse:
         request = pb.AddFieldRequest(collection=self.name, field=field, request_id=new_request_id())
-        return self._connection.call("CollectionService/AddField", request, pb.AddFieldResponse)
+        least = _TIME_FOR_WEIGHTS if field.source in ("tags", "map") else 0
+        return self._connection.call("CollectionService/AddField", request, pb.AddFieldResponse, min_timeout=least)
 
     def drop_field(self, name: str) -> CollectionInfo:
         """Drops a field with its values, which frees disk and memory. `name` is a key of `CollectionInfo.fields`. Raises

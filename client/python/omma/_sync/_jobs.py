@@ -86,9 +86,12 @@ class Jobs:
         request = pb.GetCollectionRequest(collection=job.collection)
         response = self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
         collection = response.collection
+        counts = {field.name: field.image_count for field in collection.fields}
         for field in collection.fields:
             if field.name == job.field:
-                lacking = max(collection.image_count - field.image_count, 0)
+                # A job does not count images that lack the embeddings of its input, not even as skipped.
+                total = counts[field.input] if field.input and field.source != "regions" else collection.image_count
+                lacking = max(total - field.image_count, 0)
                 return lacking == job.skipped and (lacking > 0 or field.state == pb.FIELD_STATE_READY)
         return True
 

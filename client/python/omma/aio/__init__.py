@@ -15,6 +15,7 @@ from omma.aio._attributes import CollectionAttributes
 from omma.aio._client import Client, connect, local
 from omma.aio._collection import Collection
 from omma.aio._duplicates import Comparison, Duplicates
+from omma.aio._exploring import CollectionExploring
 from omma.aio._fields import CollectionFields
 from omma.aio._jobs import Jobs
 from omma.aio._learning import CollectionLearning
@@ -26,6 +27,7 @@ __all__ = [
     "Client",
     "Collection",
     "CollectionAttributes",
+    "CollectionExploring",
     "CollectionFields",
     "CollectionLearning",
     "CollectionMatrices",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from asyncio import to_thread
+from dataclasses import replace
 from threading import Lock
 from typing import Any, TypeVar
 
@@ -40,11 +41,18 @@ class Connection:
             return self._open_channel
 
     async def call(
-        self, method: str, request: Message, response_type: type[_Response], *, retries: int | None = None
+        self,
+        method: str,
+        request: Message,
+        response_type: type[_Response],
+        *,
+        retries: int | None = None,
+        min_timeout: float = 0,
     ) -> _Response:
-        """Makes a call and retries it if that may help. `retries` replaces the setting."""
+        """Makes a call and retries it if that may help. `retries` replaces the setting. `min_timeout` is for slow calls."""
+        settings = replace(self.settings, timeout=min_timeout) if min_timeout > self.settings.timeout else self.settings
         retries = self.settings.retries if retries is None else retries
-        retry_state, server, has_restarted = RetryState(self.settings, retries), self.settings.server, False
+        retry_state, server, has_restarted = RetryState(settings, retries), settings.server, False
         send: Any = self._channel.unary_unary(
             f"/omma.v1.{method}",
             request_serializer=type(request).SerializeToString,
@@ -53,7 +61,7 @@ class Connection:
         while True:
             if server and server.has_ended:
                 await to_thread(server.restart)
-                retry_state, has_restarted = RetryState(self.settings, retries), True
+                retry_state, has_restarted = RetryState(settings, retries), True
             try:
                 response: _Response = await send(
                     request, timeout=retry_state.time_left, metadata=self.settings.metadata, wait_for_ready=has_restarted

@@ -42,7 +42,7 @@ fn of_fields(refusal: MetadataRefusal, collection: &str) -> ApiError {
         ),
         MetadataRefusal::FieldNeeded => (
             Reason::FieldInUse,
-            "has a learned field or a subscription that needs this one: drop that first (`omma collection get` and `omma subscription list` show them)",
+            "has another field or a subscription that needs this one: drop that first (`omma collection get` and `omma subscription list` show them)",
         ),
         MetadataRefusal::TooManyProjections => {
             let most = MAX_PROJECTION_BYTES_OF_COLLECTION;

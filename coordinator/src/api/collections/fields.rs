@@ -4,13 +4,13 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use omma_common::error::ApiError;
-use omma_common::filter::{decode, exists};
-use omma_common::schema::FieldView;
+use omma_common::filter::{any_of, decode, exists};
 use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
 
 use super::define::Means;
+use super::weights;
 use crate::api::call::propose::change;
 use crate::api::call::refusals::refused;
 use crate::api::call::request_id::identity;
@@ -40,20 +40,29 @@ pub(super) async fn add_once(
     let new = request.field.ok_or_else(|| ApiError::field("field", "must be set"))?;
     let means = Means::read(context, std::slice::from_ref(&new)).await?;
     let collection = means.map.collection(&name).ok_or_else(|| unknown_collection(&name))?;
+    let new = Box::pin(weights::complete(context, collection, new)).await?;
     let new = means.field("field.", new, &collection.entry)?;
-    Box::pin(check_unused(context, collection, &new)).await?;
+    Box::pin(check_attributes(context, collection, &new)).await?;
     let add = node::AddField { collection: name.clone(), field: Some(new), time: Some(SystemTime::now().into()) };
     let done = change(context, identity, &name, Command::AddField(add)).await?;
     Ok(pb::AddFieldResponse { collection: Some(done.collection), job_id: done.job_id })
 }
 
-/// Refuses a field that filters would know by the name of an attribute that images have.
-async fn check_unused(context: &Context, collection: &Collection, new: &pb::Field) -> Result<(), ApiError> {
-    if !collection.schema().view(new).is_scalar() || collection.schema().named(&new.name).is_some() {
+/// Refuses a field that filters would know by the name of an attribute that images have, or whose labels no image has.
+async fn check_attributes(context: &Context, collection: &Collection, new: &pb::Field) -> Result<(), ApiError> {
+    let names = Vec::from_iter(collection.schema().view(new).attribute_names());
+    if names.is_empty() || collection.schema().named(&new.name).is_some() {
         return Ok(());
     }
     let reader = GroupReader { context, collection, freshness: &Freshness::linearizable() };
-    match count(reader, Some(&exists(&new.name)), &[], 0).await?.image_count {
+    let images = async |filter| Ok::<_, ApiError>(count(reader, Some(&filter), &[], 0).await?.image_count);
+    if !new.label_attribute.is_empty() && images(exists(&new.label_attribute)).await? == 0 {
+        return Err(ApiError::field(
+            "field.label_attribute",
+            format!("is {:?}, which no image has", new.label_attribute),
+        ));
+    }
+    match images(any_of(names.into_iter().map(exists))).await? {
         0 => Ok(()),
         images => Err(ApiError::field(
             "field.name",
@@ -68,16 +77,18 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
     validate::collection_name("collection", &name)?;
     validate::collection_name("field", &field)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let filtered = map.collection(&name).filter(|known| known.schema().named(&field).is_some_and(FieldView::is_scalar));
+    let known = map.collection(&name).and_then(|known| known.schema().named(&field));
+    let wanted = Vec::from_iter(known.into_iter().flat_map(|known| known.attribute_names().cloned()));
+    let filtered = map.collection(&name).filter(|_| !wanted.is_empty());
     let watched = filtered.into_iter().flat_map(|known| map.subscriptions(known.entry.uid));
-    let (filters, wanted) = (Vec::from_iter(watched.map(|entry| entry.filter.clone())), field.clone());
-    let names_it =
-        move |own: &Bytes| decode(own).and_then(|own| filter::find_attribute(&own, |one| one == wanted)).is_some();
+    let filters = Vec::from_iter(watched.map(|entry| entry.filter.clone()));
+    let names_it = move |own: &Bytes| {
+        decode(own).and_then(|own| filter::find_attribute(&own, |one| wanted.iter().any(|name| name == one))).is_some()
+    };
     if context.compute(move || filters.iter().any(names_it)).await? {
         return Err(refused(node::MetadataRefusal::FieldNeeded, &name));
     }
-    let dropped =
-        map.collection(&name).and_then(|known| known.entry.fields.iter().find(|own| own.name == field).cloned());
+    let dropped = known.map(|known| known.settings().clone());
     let drop = node::DropField { collection: name.clone(), field, time: Some(SystemTime::now().into()) };
     let done = change(&context, &identity, &name, Command::DropField(drop)).await?;
     models::release(&context, dropped.as_slice()).await;

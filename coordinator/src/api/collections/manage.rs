@@ -9,7 +9,6 @@ use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_common::limits::MAX_PAGE_BYTES;
-use omma_common::schema::FieldView;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRefusal};
 use omma_proto::v1 as pb;
@@ -135,8 +134,8 @@ pub(crate) async fn update(
     validate::text_attributes("text_attributes", &values)?;
     let text_attributes = (clear_text_attributes || !values.is_empty()).then_some(pb::StringList { values });
     let map = context.cluster().map().await?;
-    let namesake = map.collection(&name).and_then(|known| known.schema().named(expiry_attribute.as_ref()?));
-    if namesake.is_some_and(FieldView::is_scalar) {
+    let namesake = map.collection(&name).and_then(|known| known.schema().with_attribute(expiry_attribute.as_ref()?));
+    if namesake.is_some() {
         return Err(ApiError::field("expiry_attribute", "is the name of a field that Omma computes: choose another"));
     }
     let update = node::UpdateCollection {

@@ -6,3 +6,4 @@ pub(super) mod fields;
 pub(super) mod learn;
 pub(super) mod manage;
 pub(super) mod projections;
+mod weights;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use omma_common::error::ApiError;
+use omma_common::schema::FieldView;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
 
@@ -17,10 +18,16 @@ pub(crate) async fn get(
     request: Arc<pb::GetProjectionRequest>,
 ) -> Result<pb::GetProjectionResponse, ApiError> {
     validate::collection_name("field", &request.field)?;
-    let projection = collection.field("field", &request.field)?.projection.clone();
-    let projection = projection.ok_or_else(|| ApiError::field("field", "is no projection"))?;
+    Ok(pb::GetProjectionResponse {
+        projection: Some(read(&context, collection.field("field", &request.field)?).await?),
+    })
+}
+
+/// The projection of a field, with its weights.
+pub(super) async fn read(context: &Context, field: FieldView<'_>) -> Result<pb::Projection, ApiError> {
+    let projection = field.projection.clone().ok_or_else(|| ApiError::field("field", "is no projection"))?;
     context.memory.reserve(projection.size_bytes as usize)?;
     let request = node::ReadProjectionRequest { projection: Some(projection.clone()), client: context.client.0 };
-    let read = any_node::ask(&context, "read the projection", request, |_, answer| Ok(answer)).await?;
-    Ok(pb::GetProjectionResponse { projection: Some(pb::Projection { weights: read.weights, ..projection }) })
+    let read = any_node::ask(context, "read the projection", request, |_, answer| Ok(answer)).await?;
+    Ok(pb::Projection { weights: read.weights, ..projection })
 }

@@ -7,7 +7,7 @@ use omma_common::duplicates::state::{HIDDEN, is_finding};
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, exists};
 use omma_common::retry::Backoff;
-use omma_common::schema::{FieldView, Schema};
+use omma_common::schema::Schema;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{MatchingUpdate, StartDeletion, StartUpdate};
 use omma_proto::v1::filter::Condition;
@@ -105,7 +105,7 @@ fn check_safe(schema: Schema, wanted: &pb::Filter) -> Result<(), ApiError> {
         return Err(ApiError::field("filter", format!("has {name}, {problem} `{HIDDEN} = true`")));
     }
     // Omma may not have computed the value yet, and the field may be dropped while the job runs.
-    let is_unsure = |name: &String| schema.named(name).is_some_and(FieldView::is_scalar) && !demands(wanted, name);
+    let is_unsure = |name: &String| schema.with_attribute(name).is_some() && !demands(wanted, name);
     filter::attributes(wanted, true).into_iter().find(is_unsure).map_or(Ok(()), |name| {
         let problem = "so that it holds for images that lack a value: add";
         Err(ApiError::field(

@@ -10,7 +10,7 @@ use omma_proto::v1 as pb;
 
 use crate::cluster_map::Collection;
 use crate::context::Context;
-use crate::reads::count::count;
+use crate::reads::count::count_by;
 use crate::reads::list::{self, Page};
 use crate::reads::{get, pages, unknown_attributes};
 use crate::router::GroupReader;
@@ -122,7 +122,9 @@ pub(crate) async fn count_images(
         }
     };
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
-    let mut counts = count(reader, filter.as_ref(), &request.attributes, most).await?;
+    let period = pb::Period::try_from(request.period)
+        .map_err(|unknown| ApiError::field("period", format!("is {}, which this server does not know", unknown.0)))?;
+    let mut counts = count_by(reader, filter.as_ref(), &request.attributes, period, most).await?;
     for one in &mut counts.attributes {
         one.truncated |= pages::cut(&mut one.values, MAX_PAGE_BYTES / counted);
     }

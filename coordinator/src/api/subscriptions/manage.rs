@@ -86,8 +86,8 @@ async fn entry(
     let bytes = given.as_ref().map_or(0, Message::encoded_len);
     validate::bytes_at_most("filter", bytes, "parsed subscription filter bytes", MAX_PARSED_FILTER_BYTES)?;
     let is_late = |name: &str| {
-        let field = collection.schema().named(name);
-        name == HIDDEN || is_finding(name) || field.is_some_and(|field| field.is_scalar() && field.follows_writes())
+        let field = collection.schema().with_attribute(name);
+        name == HIDDEN || is_finding(name) || field.is_some_and(|field| field.follows_writes())
     };
     if let Some(name) = given.as_ref().and_then(|own| filter::find_attribute(own, is_late)) {
         return Err(ApiError::field(

@@ -110,6 +110,13 @@ export const posted = (body, options) => ({ ...options, method: 'POST', body: JS
 /** @param {string} collection */
 export const at = (collection, rest = '') => `v1/collections/${coded(collection)}${rest}`;
 
+/** A text, quoted for a filter.
+ * @param {string} text @param {string} quote */
+export const escaped = (text, quote) => quote + text.replace(/[\\'`]/g, '\\$&') + quote;
+/** An attribute, as a filter names it.
+ * @param {string} name */
+export const named = (name) => (/^(?!not$|id$)[a-z_][\w.:-]*$/i.test(name) ? name : escaped(name, '`'));
+
 export async function collections() {
   const all = [];
   for (let token = ''; ;) {
@@ -173,7 +180,7 @@ const READ = { consistency: 'any', allow_partial: true };
 
 /** Searches. Each part is `{ picture: Blob }`, `{ image_id }` or `{ text }`, and may have a `weight` and a `box`.
  * @param {string} name @param {Target[]} parts
- * @param {{ signal?: AbortSignal, models: string[], k: number, filter?: string, min_relevance?: number, collapse_duplicates?: boolean }} asked
+ * @param {{ signal?: AbortSignal, models: string[], k: number, filter?: string, attribute_names?: string, min_relevance?: number, collapse_duplicates?: boolean }} asked
  * @returns {Promise<Rest.Search>} */
 export async function search(name, parts, { signal, models, ...options }) {
   const [first, ...others] = parts;
@@ -181,7 +188,7 @@ export async function search(name, parts, { signal, models, ...options }) {
   const path = (more) => at(name, `/search?${params([...Object.entries({ ...READ, ...more }), ...repeated('field', models)])}`);
   if (first.picture && !others.length) return json(path({ ...options, ...(first.box && { box: first.box }) }), { method: 'POST', body: asPicture(first.picture), signal });
   const sent = first.picture ? [{ ...first, picture: await base64(first.picture) }, ...others] : parts;
-  return json(path(), posted({ ...options, ...(others.length || first.weight ? { terms: sent } : first) }, { signal }));
+  return json(path(), posted({ ...options, attribute_names: options.attribute_names && [options.attribute_names], ...(others.length || first.weight ? { terms: sent } : first) }, { signal }));
 }
 
 /** Hits for several liked pictures, as the answer to a search.
@@ -196,9 +203,16 @@ export async function recommend(name, asked, signal) {
  * @param {string} name @param {Params} options @param {AbortSignal} [signal] @returns {Promise<Rest.Images & Rest.Paged>} */
 export const list = (name, options, signal) => json(at(name, `/images?${params(options)}`), { signal });
 
-/** The most frequent values of each attribute, up to `most`.
+/** The same for a filter that may be an object.
+ * @param {string} name @param {object} asked @returns {Promise<Rest.Images & Rest.Paged>} */
+export const listed = (name, asked) => json(at(name, '/list'), posted(asked));
+
+/** Counts pictures. Any replica may answer, unless `exact` is set.
+ * @param {string} name @param {object} asked @param {Sending & { exact?: boolean }} [options] @returns {Promise<Rest.Counts>} */
+export const counts = (name, asked, options) => json(at(name, options?.exact ? '/count' : '/count?consistency=any'), posted(asked, options));
+
+/** The most frequent values of each attribute, up to `most`, among the pictures that pass a filter. Times count by their months.
  * @param {string} name @param {string[]} attributes @param {number} most */
-export async function valuesOf(name, attributes, most) {
-  const asked = params([['max_values', most], ...repeated('attributes', attributes)]);
-  return /** @type {Rest.Counts} */ (await json(at(name, `/count?${asked}`), { quiet: true })).attributes ?? {};
+export async function valuesOf(name, attributes, most, filter = '') {
+  return (await counts(name, { attributes, max_values: most, period: 'month', filter: filter || undefined }, { quiet: true })).attributes ?? {};
 }

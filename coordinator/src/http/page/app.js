@@ -1,21 +1,24 @@
 // The page's controller. It shows the state in the URL, and keeps earlier states for the Back button.
 import { collection as loadCollection, collections } from './api.js';
-import { fieldError, refuseWords, showBar, showPlace, startBar } from './bar.js';
+import { fieldError, misspelt, refuseWords, showBar, showPlace, startBar } from './bar.js';
 import { ClusterView } from './cluster.js';
 import { startKeys } from './dialogs.js';
-import { misspelt } from './facets.js';
 import { JobLine } from './jobs.js';
 import { latestSearch } from './latest_search.js';
 import { whyNot } from './models.js';
-import { showEmpty, showInvitation, showQuery, showSum, tellError } from './panel.js';
+import { orderedBy } from './order.js';
+import { showBrowsing, showEmpty, showInvitation, showQuery, showSum, tellError } from './panel.js';
 import { choosePicture, takePictures } from './picture_input.js';
-import { ALIKE, answerTo, hasQuery, pictureOf } from './query.js';
+import { Pictures } from './pictures.js';
+import { refuse, tellProblem } from './problems.js';
+import { ALIKE, answerTo, factsOf, hasQuery, pictureOf, stateFrom } from './query.js';
 import { addressOf, readAddress } from './route.js';
+import { offerSelection } from './selection.js';
 import { knowSource } from './thumbnails.js';
-import { $, el, say, sure, travel } from './ui.js';
+import { $, bundle, sure, travel } from './ui.js';
 import { addPictures } from './upload.js';
 import { Viewer } from './viewer.js';
-import { Wall, expect } from './wall.js';
+import { expect } from './wall.js';
 
 const panel = $('#panel');
 /** @type {Map<number | undefined, Answered>} */ const states = new Map();
@@ -27,24 +30,19 @@ const latest = () => sure(loading ?? current);
 let turn = 0;
 /** @type {AbortController | null} */ let running = null;
 /** The promised views whose scripts are loaded when they are first needed. @type {Record<string, Promise<View | undefined> | null>} */
-const later = { duplicates: null, events: null };
+const later = { duplicates: null, events: null, map: null };
+/** The pictures on the map. @type {Hit[]} */
+let mapped = [];
 
 const info = (name = current?.collection) => known.find((one) => one.name === name);
-const wall = new Wall($('#hits'), panel, { open: (hit) => openHit(hit.id), act: (what, hit, tile) => act(what, hit.id, $('img', tile)) });
+const pictures = new Pictures(panel, { open: (hit) => openHit(hit.id), act: (what, hit, tile) => act(what, hit.id, $('img', tile)) });
 const viewer = new Viewer($('#viewer'), { close: closeHit, step: stepHit, act: (what, id) => act(what, id, viewer.picture) });
 const cluster = new ClusterView($('#cluster'), $('#state'));
 const jobLine = new JobLine($('#job'), async (name) => {
   await refresh(name);
-  if (name === current?.collection) showPlace(known, name);
+  if (name === current?.collection) showPlace(known, name, current.passed);
   return info(name);
 });
-
-/** @param {Partial<State>} wanted */
-function stateFrom(wanted) {
-  const state = { filter: '', under: '', query: null, text: '', marks: [], models: [], alike: false, distinct: false, ...wanted };
-  state.alike &&= hasQuery(state);
-  return state;
-}
 
 /** Starts the search early. Returns null if the query is a file, which must be decoded first.
  * @param {State} state @param {AbortSignal} [signal] */
@@ -72,14 +70,16 @@ async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', fr
     // The count is unknown while a shard group has no leader.
     const total = info(collection)?.image_count ?? (collection ? 1 : 0);
     next.image ??= await pictureOf(sure(collection), query);
-    next.answer = Number(total) === 0 ? { hits: [] } : await (early ?? answerTo(next, running.signal));
+    const answering = Number(total) === 0 ? null : early ?? answerTo(next, running.signal);
+    const [answer, facts] = await Promise.all([answering ?? { hits: [] }, answering && factsOf(next, answering)]);
     if (mine !== turn) return;
+    Object.assign(next, { answer }, facts);
     // The URL changes before the pictures load: during that, a change would take 30 ms.
     next.key = Math.random();
     states.set(next.key, next);
     if (states.size > 60) states.delete(states.keys().next().value);
     history[`${how}State`](historyOf(next), '', addressOf(next));
-    await wall.prepare(next.answer.hits, sure(collection));
+    await pictures.prepare(next);
   } catch (thrown) {
     const error = /** @type {Problem} */ (thrown);
     if (mine !== turn || error.name === 'AbortError') return;
@@ -118,21 +118,6 @@ async function refresh(name) {
   if (fresh) known = known.map((one) => (one.name === name ? { ...one, ...fresh } : one));
 }
 
-/** Shows why a picture was refused. The old hits stay. If the message is out of view, it also appears at the bottom.
- * @param {string} sentence */
-function refuse(sentence) {
-  tellError(sentence);
-  if (sure($('#notice')).getBoundingClientRect().bottom < 80) say(sentence, { shown: true });
-}
-
-/** Shows an error, and retries if that may help.
- * @param {Problem} error @param {() => void} again */
-function tellProblem(error, again, wait = 2000) {
-  if (error.aboutFilter) return fieldError('filter', error.message);
-  tellError(error.passing ? `${error.message} Trying again.` : error.message);
-  if (error.passing) setTimeout(again, sure(error.retryAfter) * 1000 || wait);
-}
-
 /** @param {Answered} state */
 function render(state) {
   const { collection, filter, query, text, scroll = 0 } = state;
@@ -148,7 +133,7 @@ function render(state) {
   document.title = title ? `${title} – Omma` : 'Omma';
   if ($('#file').multiple) showEmpty(panel, collection);
   else if (hasQuery(state)) showQuery(panel, state, info(), { changed: reframe, refine, clear: () => newSearch() });
-  else showInvitation(panel, { collection, total, sampled: state.answer.hits.length > 0, filter, refusal: state.refusal });
+  else showBrowsing(panel, state, info(), refine);
   showHits(state, scroll);
   if (collection && filter) misspelt(collection, filter).then((problem) => problem && state === current && fieldError('filter', problem), () => {});
   // Keeps the focus for keyboard users.
@@ -157,18 +142,23 @@ function render(state) {
 
 /** @param {Answered} state @param {number | null} scroll */
 function showHits(state, scroll = null) {
-  const { collection, filter, under, query, answer } = state;
+  const { collection, query, answer } = state;
   const hits = query ? answer.hits.filter(({ id }) => id !== query.like) : answer.hits;
   // Without a query or a calibration, it is not known which pictures match.
   const end = hits[0]?.relevance == null ? undefined : hits.filter(({ relevance = 0 }) => relevance >= ALIKE).length;
   if ($('#sum')) showSum(state, hits.length, end, info());
-  wall.show(hits, { collection: sure(collection), under, source: answer, total: answer.more && !filter ? Number(info()?.image_count ?? 0) : 0, end, scroll });
+  if (readAddress().map) {
+    pictures.empty(sure(collection));
+    return void showLater('map', readAddress());
+  }
+  const total = answer.more ? Number((state.filter ? state.passed : info()?.image_count) ?? 0) : 0;
+  pictures.show(state, hits, { collection: sure(collection), under: state.under || orderedBy(state), source: answer, total, end, scroll });
 }
 
 const searchFramed = latestSearch(async () => {
   const asked = sure(current);
   const answer = await answerTo(asked);
-  if (!(await wall.prepare(answer.hits, sure(asked.collection), 60)) || asked !== current) return;
+  if (!(await pictures.wall.prepare(answer.hits, sure(asked.collection), 60)) || asked !== current) return;
   asked.answer = answer;
   tellError();
   showHits(asked);
@@ -201,7 +191,8 @@ const refine = (change, options) => go({ ...latest(), scroll: 0, ...change }, op
  * @param {Act} what @param {string} id @param {Maybe<HTMLElement>} from */
 function act(what, id, from) {
   if (what === 'like') return newSearch({ query: { like: id } }, { from });
-  return refine({ marks: [...latest().marks.filter((mark) => mark.id !== id), { id, way: what }] }, { from });
+  // The order of all pictures is not meant for hits.
+  return refine({ order: hasQuery(latest()) ? latest().order : '', marks: [...latest().marks.filter((mark) => mark.id !== id), { id, way: what }] }, { from });
 }
 
 /** New words start a new search.
@@ -210,11 +201,10 @@ const ask = (text) => current && (loading || text !== current.text) && newSearch
 
 /** @param {string} id */
 async function openHit(id, { address = true } = {}) {
-  const at = wall.hits.findIndex((hit) => hit.id === id);
-  const show = () => viewer.show(id, { collection: sure(current?.collection), state: sure(current), hit: wall.hits[at], first: at < 1, last: at < 0 || !wall.hits[at + 1] });
+  const show = () => viewer.show(id, { collection: sure(current?.collection), state: sure(current), around: pictures.shown.around(id) });
   const opened = viewer.id !== null;
   if (address) history[opened ? 'replaceState' : 'pushState']({ ...historyOf(current), opened: opened ? history.state?.opened : true }, '', addressOf(sure(current), id));
-  await (opened ? show() : travel(wall.tile(id)?.querySelector('img'), show, () => viewer.picture));
+  await (opened ? show() : travel(pictures.shown.tile(id)?.querySelector('img'), show, () => viewer.picture));
 }
 
 function closeHit() {
@@ -224,9 +214,10 @@ function closeHit() {
 }
 
 /** @param {number} way */
-function stepHit(way) {
-  const next = wall.hits[wall.hits.findIndex(({ id }) => id === viewer.id) + way];
-  if (next) openHit(next.id);
+async function stepHit(way) {
+  const from = sure(viewer.id);
+  const next = (await pictures.shown.around(from))[1 + way];
+  if (next && viewer.id === from) openHit(next.id);
 }
 
 /** @param {File[]} files */
@@ -253,21 +244,19 @@ function leaveView() {
 
 /** Shows or leaves one of the `later` views.
  * @param {string} name @param {ReturnType<typeof readAddress>} address */
-async function showLater(name, { view, kind, state }) {
-  if (view !== name) return later[name]?.then((loaded) => loaded?.leave());
+async function showLater(name, { view, map, kind, state }) {
+  if ((map ? 'map' : view) !== name) return later[name]?.then((loaded) => loaded?.leave());
   // Earlier answers may have pictures that are hidden now.
   const changed = () => states.forEach((one) => { one.stale = hasQuery(one); });
-  later[name] ??= Promise.all([
-    import(`./${name}.js`),
-    new Promise((onload, onerror) => { document.head.append(el('link', { rel: 'stylesheet', href: `page/${name}.css`, onload, onerror })); }),
-  ]).then(([{ open }]) => open($(`#${name}`), changed)).catch(() => {
+  later[name] ??= /** @type {Promise<Opener<View>>} */ (bundle(name)).then(({ open }) => open($(`#${name}`), changed, { open: openHit, clear: () => newSearch(), drew: (points) => { mapped = points; } })).catch(() => {
     $(`#${name}`).textContent = 'This view could not be loaded. Please reload the page.';
+    return undefined;
   });
   const collection = info(state.collection)?.name ?? await firstFull();
   await refresh(collection);
   const loaded = await later[name];
-  if (readAddress().view !== view) return;
-  showPlace(known, collection);
+  if ($(`#${name}`).hidden) return;
+  if (!map) showPlace(known, collection);
   loaded?.show(collection, kind, current?.collection === collection ? current : state);
 }
 
@@ -284,11 +273,13 @@ async function firstFull() {
  * @param {Going['ahead']} [ahead] */
 async function restoreFromUrl(ahead) {
   const to = readAddress();
+  const wasMapped = document.body.classList.contains('mapped');
   for (const view of ['search', 'cluster', ...Object.keys(later)]) {
-    const isShown = view === (to.view ?? 'search');
+    const isShown = view === (to.view ?? (to.map ? 'map' : 'search'));
     $(`#${view}`).hidden = !isShown;
   }
   document.body.classList.toggle('away', Boolean(to.view));
+  document.body.classList.toggle('mapped', Boolean(to.map));
   cluster.show(to.view === 'cluster');
   for (const name in later) showLater(name, to);
   if (to.view) return;
@@ -303,21 +294,21 @@ async function restoreFromUrl(ahead) {
     if (lost) tellError('Your picture is not kept in the address. Please drop it again.');
   } else if (state.stale) {
     await go({ ...state, stale: false }, { how: 'replace' });
-  } else if (state !== current) {
+  } else if (state !== current || wasMapped !== Boolean(to.map)) {
     // Going back cancels a running search.
     turn += 1;
     running?.abort();
     document.body.classList.remove('busy');
-    await wall.prepare(state.answer.hits, sure(state.collection));
+    await pictures.prepare(state).catch(() => {});
     render(state);
   } else if (to.show === null) {
-    showPlace(known, state.collection);
+    showPlace(known, state.collection, state.passed);
     const close = () => {
       viewer.close();
       scrollTo({ top: sure(current).scroll ?? 0, behavior: 'instant' });
-      if (was !== null) wall.focus(was);
+      if (was !== null) pictures.shown.focus(was);
     };
-    await travel(was === null ? null : viewer.picture, close, () => $('img', wall.tile(was) ?? $('#drop')));
+    await travel(was === null ? null : viewer.picture, close, () => $('img', pictures.shown.tile(was) ?? $('#drop')));
   }
   if (to.show !== null && to.show !== viewer.id && current?.collection) await openHit(to.show, { address: false });
 }
@@ -360,6 +351,14 @@ for (const link of [$('#home'), $('#back')]) {
     else if (current) go({ collection: current.collection });
   });
 }
+for (const link of [$('#to-map'), $('#to-wall')]) {
+  link.addEventListener('click', (event) => {
+    event.preventDefault();
+    // Unlike the link alone, this keeps an uploaded picture.
+    history.pushState(historyOf(current), '', addressOf(current ?? readAddress().state, null, link.id === 'to-map' ? '#/map' : ''));
+    restoreFromUrl();
+  });
+}
 $('#choose').addEventListener('click', choosePicture);
 startBar({
   choose: (collection) => {
@@ -370,7 +369,18 @@ startBar({
   ask,
   narrow: (filter) => current && (loading || filter !== current.filter) && refine({ filter }),
   caption: (under) => refine({ under }, { how: 'replace' }),
-  sample: () => ({ collection: current?.collection, captioned: current?.under, ids: wall.hits.slice(0, 50).map(({ id }) => id) }),
+  sample: () => ({ info: info(), filter: current?.filter ?? '', captioned: current?.under, ids: (readAddress().map ? mapped : pictures.shown.hits).slice(0, 50).map(({ id }) => id) }),
+});
+offerSelection({
+  search: async (ids) => {
+    if (readAddress().view) await leaveView();
+    newSearch(ids[1] ? { marks: ids.map((id) => ({ id, way: 'more' })) } : { query: { like: ids[0] } });
+  },
+  changed: () => {
+    for (const state of states.values()) state.stale = true;
+    later.map?.then((map) => map?.outdate?.());
+    if (current && !readAddress().view) restoreFromUrl();
+  },
 });
 takePictures(take);
 startKeys();

@@ -1,11 +1,23 @@
 // The bar at the top: the collection, the words, the filter.
-import { facetsOf, showFacets } from './facets.js';
-import { $, byTouch, el, plural, sure, withCommands } from './ui.js';
+import { withPeriods } from './dates.js';
+import { selection } from './selection.js';
+import { $, bundle, byTouch, count, el, plural, withCommands } from './ui.js';
 
 /** Collections whose models have refused a search by words. One with other models may take them. @type {Set<string>} */
 const wordless = new Set();
 /** @param {Partial<Rest.Collection>} collection */
 const withModels = ({ name, fields = [] } = {}) => `${name} ${fields.map(({ id, state }) => id + state)}`;
+
+/** The suggestions for the filter, once their script is loaded. @type {ReturnType<typeof import('./facets.js').open> | undefined} */
+let menu;
+async function loadMenu() {
+  menu = /** @type {typeof import('./facets.js')} */ (await bundle('facets')).open();
+  return menu;
+}
+
+/** A message if the filter names attributes that no picture has; else empty.
+ * @param {string} collection @param {string} filter */
+export const misspelt = async (collection, filter) => (await loadMenu()).misspelt(collection, filter);
 
 /** Shows an error below its field, `text` or `filter`.
  * @param {'text' | 'filter'} field */
@@ -40,25 +52,30 @@ export function refuseWords(collection, text, error) {
   fieldError('text', error.message);
 }
 
-/** Shows the collections, and what is known of the chosen one.
- * @param {Rest.Collection[]} known @param {Maybe<string>} collection */
-export function showPlace(known, collection) {
+/** The collection that the selected pictures are in. @type {Maybe<string>} */
+let placed;
+
+/** Shows the collections, and what is known of the chosen one. `passed`: how many of its pictures pass the filter.
+ * @param {Rest.Collection[]} known @param {Maybe<string>} collection @param {number} [passed] */
+export function showPlace(known, collection, passed) {
+  if (collection !== placed) selection.clear();
+  placed = collection;
   const chosen = known.find(({ name }) => name === collection);
   const total = Number(chosen?.image_count ?? NaN);
   $('#place').hidden = !known.length;
-  for (const part of ['#ask', '#only', '#to-duplicates']) $(part).hidden = total === 0 || !known.length;
+  for (const part of ['#ask', '#only', '#to-map', '#to-duplicates']) $(part).hidden = total === 0 || !known.length;
   $('#to-events').hidden = !known.length;
   const list = $('#collection');
   // Replacing the options would close an open list.
   if (`${known.map(({ name }) => name)}` !== `${[...list.options].map(({ value }) => value)}`) list.replaceChildren(...known.map(({ name }) => el('option', { value: name }, name)));
   list.value = collection ?? '';
-  $('#count').textContent = Number.isNaN(total) ? '' : plural(total, 'picture');
+  $('#count').textContent = Number.isNaN(total) ? '' : `${passed === undefined ? '' : `${count(passed)} of `}${plural(total, 'picture')}`;
   invite(chosen);
 }
 
 /** @param {Rest.Collection[]} known @param {State} state */
-export function showBar(known, { collection, filter, text }) {
-  showPlace(known, collection);
+export function showBar(known, { collection, filter, text, passed }) {
+  showPlace(known, collection, passed);
   fill($('#text'), text);
   fill($('#filter'), filter);
   fieldError('text');
@@ -67,17 +84,19 @@ export function showBar(known, { collection, filter, text }) {
 
 /**
  * @typedef {object} Filtering
- * @property {(filter: string) => void} narrow
- * @property {() => { collection: Maybe<string>, captioned?: string, ids: string[] }} sample
+ * @property {(filter: string) => unknown} narrow
+ * @property {() => { info?: Rest.Collection, filter: string, captioned?: string, ids: string[] }} sample
  * @property {(name: string) => Promise<void>} caption
  */
 
 /** @param {Filtering} filtering */
 function startFilter({ narrow, sample, caption }) {
   const [form, field, facets] = [$('#only'), $('#filter'), $('#facets')];
-  const apply = () => {
+  const apply = async () => {
+    field.value = withPeriods(field.value);
     field.defaultValue = field.value;
-    narrow(field.value.trim());
+    await narrow(field.value.trim());
+    if (form.contains(document.activeElement)) offer();
   };
   /** @param {string} filter */
   const write = (filter) => {
@@ -94,13 +113,19 @@ function startFilter({ narrow, sample, caption }) {
   /** @type {import('./facets.js').Facet[]} */
   let found = [];
   const draw = () => {
-    if (!form.contains(document.activeElement) || !$('#filter-error').hidden) return;
-    showFacets(facets, found, field, { write, captioned: sample().captioned, caption: (name) => caption(name).then(offer) });
+    if (!menu || !form.contains(document.activeElement) || !$('#filter-error').hidden) return;
+    // The button that has the focus is about to be replaced.
+    if (facets.contains(document.activeElement)) field.focus();
+    menu.showFacets(facets, found, field, { write, captioned: sample().captioned, caption: (name) => caption(name).then(offer) });
     facets.hidden = false;
   };
   const offer = async () => {
-    const { collection, ids } = sample();
-    found = await facetsOf(sure(collection), ids);
+    const { facetsOf } = await loadMenu();
+    const { info, ids, filter } = sample();
+    // Without pictures, the earlier values lead back to some.
+    const fresh = info && ids.length ? await facetsOf(info, ids, filter) : found;
+    if (filter !== sample().filter) return;
+    found = fresh;
     draw();
   };
   field.addEventListener('input', () => {

@@ -25,11 +25,11 @@ function modelLines({ models = [] }) {
 }
 
 /** @param {Rest.Node} node @param {string | undefined} name @param {Rest.Cluster} cluster */
-function nodeRow(node, name, { groups, version }) {
+function nodeRow(node, name, { nodes, groups, version }) {
   const leads = groups.filter(({ leader_node_id: leader }) => leader === node.node_id).length;
   const kept = groups.flatMap(({ replicas }) => replicas).filter(({ node_id: id }) => id === node.node_id).reduce((sum, { thumbnail_bytes: bytes }) => sum + bytes, 0);
   const facts = node.reachable
-    ? [node.uptime && `up for ${lasting(node.uptime)}`, leads && `leads ${plural(leads, 'group')}`, node.encoder?.device && `encodes on ${node.encoder.device}`, kept && `${megabytes(kept)} of thumbnails`, node.zone && `zone ${node.zone}`, node.version !== version && `version ${node.version}`]
+    ? [node.uptime && `up for ${lasting(node.uptime)}`, leads && nodes.length > 1 && `leads ${plural(leads, 'group')}`, node.encoder?.device && `encodes on ${node.encoder.device}`, kept && `${megabytes(kept)} of thumbnails`, node.zone && `zone ${node.zone}`, node.version !== version && `version ${node.version}`]
     : ['does not answer'];
   if (node.state && !['active', 'unspecified'].includes(node.state)) facts.unshift(node.state);
   return el('li', { className: node.reachable ? '' : 'away' }, el('b', {}, name), name !== node.address && el('span', {}, node.address), el('small', {}, present(facts).map((fact) => fact.replaceAll(' ', '\u00a0')).join(', ')), ...modelLines(node));
@@ -150,8 +150,8 @@ export class ClusterView {
     const { title, text, well } = health(status, names, jobs);
     this.#say(title, text, well);
     const answer = nodes.filter(({ reachable }) => reachable).length;
-    $('span', this.link).textContent = answer === nodes.length ? plural(nodes.length, 'node') : `${answer} of ${nodes.length} nodes`;
-    this.link.title = title;
+    $('span', this.link).textContent = answer === nodes.length ? 'Status' : `${answer} of ${nodes.length} nodes`;
+    this.link.title = `${title}. Opens the jobs and the server's state.`;
     const now = performance.now();
     this.past.push({ status, now });
     while (this.past.length > 2 && this.past[1].now < now - LATELY) this.past.shift();
@@ -171,6 +171,6 @@ export class ClusterView {
     this.link.hidden = error.status === 403;
     if (error.passing) this.#say('The server does not answer', 'The page tries again every two seconds. What is below was true before.', false);
     else this.#say('The state cannot be shown', error.message, false);
-    $('span', this.link).textContent = 'Cluster';
+    $('span', this.link).textContent = 'Status';
   }
 }

@@ -80,7 +80,7 @@ class EventsView {
     this.reading = new AbortController();
     const { signal } = this.reading;
     this.before ??= document.title;
-    document.title = 'Live – Omma';
+    document.title = 'Watch – Omma';
     if (search !== this.search) this.words.value = sure(search).text;
     Object.assign(this, { collection, search });
     this.wall.replaceChildren();
@@ -105,7 +105,7 @@ class EventsView {
 
   leave() {
     this.reading?.abort();
-    if (this.before && document.title.startsWith('Live')) document.title = this.before;
+    if (this.before && document.title.startsWith('Watch')) document.title = this.before;
     this.before = null;
   }
 

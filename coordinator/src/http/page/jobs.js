@@ -20,6 +20,10 @@ const title = ({ field, kind }) => /** @type {Record<string, string>} */ ({ back
 /** @param {Rest.Job} job */
 export const notCompared = (job) => `${plural(job.skipped_count, 'picture')} could not be compared`;
 
+/** A job that goes on after a missed deadline has no problem that anybody could mend.
+ * @param {Rest.Job} job */
+const problemOf = ({ state, last_error: error }) => (state === 'running' && /deadline|overloaded/i.test(error) ? 'slowly, because the server is busy' : error);
+
 /** How far a job is, as phrases.
  * @param {Rest.Job} job */
 export function phrases(job) {
@@ -29,7 +33,7 @@ export function phrases(job) {
   if (job.kind === 'find_duplicates' && state === 'running' && done && !job.remaining_count) return ['forming the groups'];
   return present([
     state !== 'running' && state,
-    hasEnded(job) ? plural(done, 'picture') : total(job) ? `${count(done)} of ${plural(total(job), 'picture')}` : state === 'running' && 'starting',
+    hasEnded(job) ? plural(done, 'picture') : total(job) && (done || state !== 'running') ? `${count(done)} of ${plural(total(job), 'picture')}` : state === 'running' && `starting${total(job) ? ` on ${plural(total(job), 'picture')}` : ''}`,
     state === 'running' && left > 0 && `${lasting(left)} left`,
     state !== 'cancelled' && skipped > 0 && lacking,
   ]).map((phrase) => phrase.replace(/(\d) /g, '$1\u00a0'));
@@ -92,7 +96,8 @@ export class JobLine {
     const added = changed.find(({ field, state }) => field && state === 'done');
     if (!added) return;
     const { source, kind } = info?.fields?.find(({ name }) => name === added.field) ?? {};
-    const so = kind === 'number' || kind === 'keywords' ? 'filters know it' : 'is the default';
+    const so = ['number', 'keywords', 'attributes'].includes(kind ?? '') ? 'filters know it' : 'is the default';
+    if (source === 'map') return say('All pictures are on the map now.', { shown: true });
     say(source === 'regions' ? 'All pictures have regions now: things are found inside them.' : `${added.field} has seen all pictures, and ${so} now.`, { shown: true });
   }
 }
@@ -127,7 +132,7 @@ export class JobList {
       el('div', {}, el('b', {}, title(job)), el('span', {}, job.collection), el('small')),
       el('p', { className: 'acts' }, el('button', { className: 'plain' }), el('button', { className: 'plain' })), el('progress'));
     const rate = job.images_per_second;
-    write($('small', row), [...phrases(job), rate && `${count(rate.toFixed(rate < 10 ? 1 : 0))} a second`, job.last_error].filter(Boolean).join(', '));
+    write($('small', row), [...phrases(job), rate && `${count(rate.toFixed(rate < 10 ? 1 : 0))} a second`, problemOf(job)].filter(Boolean).join(', '));
     fill($('progress', row), job);
     if (hasEnded(job) && row.contains(document.activeElement)) row.focus();
     $('.acts', row).hidden = hasEnded(job);

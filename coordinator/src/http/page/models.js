@@ -1,13 +1,16 @@
 // The choice among a collection's models. `models` in a state are their names; without any, the server chooses.
 import { el, inWords, plural } from './ui.js';
 
+/** What Omma's usual models are to people. @type {Record<string, string>} */
+const CALLED = { 'efficientnet-lite0': 'built-in', siglip2: 'siglip2, for sentences' };
+
 /** The switch between the models; null if the collection has only one. `choose(models)` searches again.
  * @param {Rest.Collection | undefined} info @param {Answered} state @param {(models: string[]) => Promise<void>} choose */
 export function modelSwitch(info, { models, answer }, choose) {
   // Regions cannot be chosen: searches use those of their model.
   const fields = info?.fields?.filter(({ kind }) => kind === 'vector') ?? [];
   if (fields.length < 2) return null;
-  const options = new Map(fields.map(({ name }) => [name, name]));
+  const options = new Map(fields.map(({ name }) => [name, CALLED[name] ?? name]));
   const together = fields.filter(({ model, state }) => model && state === 'ready').map(({ name }) => name);
   if (together.length > 1) options.set(`${together}`, 'all together');
   const chosen = models.length ? models : answer.fields ?? [];

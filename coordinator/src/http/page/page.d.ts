@@ -44,12 +44,26 @@ interface Mark { id: string; way: 'more' | 'less' }
 type Act = Mark['way'] | 'like';
 
 /** A hit of a search, or a picture of a list, which has only an id. */
-type Hit = Partial<Rest.Hit> & { id: string };
+type Hit = Partial<Rest.Hit> & { id: string; ratio?: number };
+/** In a timeline, it has a position in its `source`. */
+type Tile = HTMLElement & { hit: Hit; under?: string; index: number; source?: object };
+interface TileActions { open(hit: Hit): void; act(what: Act, hit: Hit, tile: Tile): void }
+type Unit = 'day' | 'month' | 'year';
+/** So many pictures were taken `from` one time `to` just before another, in milliseconds since 1970. */
+interface Period { from: number; to: number; count: number }
+/** What a timeline is made from. `count` includes the pictures without a date. */
+interface Dates { filter: Rest.Filter; unit: Unit; count: number; periods: Period[] }
 /** `more()` loads the next pictures of a list into `hits`; null at the end. The wall is `busy` with that. */
 interface Answer extends Partial<Omit<Rest.Search, 'hits'>> {
   hits: Hit[];
   more?: ((stop?: AbortSignal) => Promise<void>) | null;
   busy?: boolean;
+  /** The number of all listed pictures. */
+  count?: number;
+  /** A timeline has these instead of hits. `ratio`: the usual width by height of its pictures. */
+  dates?: Dates;
+  source?: import('./timeline_source.js').TimelineSource;
+  ratio?: number;
 }
 
 /** What the page shows, or is to show. */
@@ -65,6 +79,8 @@ interface State {
   filter: string;
   /** The attribute that is shown under each picture. */
   under: string;
+  /** See order.js. */
+  order: string;
   alike: boolean;
   distinct: boolean;
   /** Why the last picture could not be read. */
@@ -72,15 +88,25 @@ interface State {
   answer?: Answer;
   /** The answer may have pictures that are hidden now. */
   stale?: boolean;
+  /** The number of pictures that pass the filter, if there is one. */
+  passed?: number;
+  /** Some pictures of the collection have dates. */
+  dated?: boolean;
   scroll?: number;
+  /** In a timeline: the top of the window is `offset` pixels below the row of the picture at `index`. */
+  place?: { index: number; offset: number };
   /** Finds the state again from the browser's history. */
   key?: number;
 }
 type Answered = State & { answer: Answer };
 /** How the page goes to a state. `from`: the picture that moves. `ahead`: the answer, if it was asked for already. */
 interface Going { how?: 'push' | 'replace'; from?: Maybe<HTMLElement>; wait?: number; ahead?: Maybe<Promise<Answer>>; note?: string }
+/** What such a view may ask of the page: to open a picture in the viewer, and to end the search. Pictures that it `drew` suggest filters. */
+interface PageActions { open(id: string): void; clear(): void; drew(pictures: Hit[]): void }
 /** A view whose script is loaded when it is first needed. */
-interface View { show(collection: string | undefined, kind: string | undefined, search: State): void; leave(): void }
+interface View { show(collection: string | undefined, kind: string | undefined, search: State): void; leave(): void; outdate?(): void }
+
+interface Opener<T> { open(root: HTMLElement, changed: () => void, page: PageActions): T }
 
 /** The attributes of a stored picture: its `own`, and `all` with those of its file. */
 interface Details { own: Rest.Attributes; all: Rest.Attributes; lines: Rest.Line[] }

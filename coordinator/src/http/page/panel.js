@@ -3,14 +3,18 @@ import { $, byTouch, copy, count, el, inWords, plural, present, say, sure, withC
 import { choosePicture } from './picture_input.js';
 import { CropFrame } from './crop.js';
 import { leftOut, modelSwitch } from './models.js';
+import { orderSwitch } from './order.js';
 import { thumbnail } from './thumbnails.js';
 
 /** Default endpoint of the command line. */
 const USUAL_ENDPOINT = 'http://127.0.0.1:7700';
 
+/** More marks than this share a chip. */
+const CHIPS = 8;
+
 /** A command for this server.
  * @param {...Maybe<string | false>} words */
-function commandOf(...words) {
+export function commandOf(...words) {
   const endpoint = $('meta[name=endpoint]').content;
   return ['omma', ...words, endpoint !== USUAL_ENDPOINT && `--endpoint ${endpoint}`].filter(Boolean).join(' ');
 }
@@ -43,12 +47,36 @@ export function showInvitation(panel, { collection, total, sampled, filter, refu
     el('div', { className: 'waiting' }, ...corners(),
       ...(refusal
         ? [el('h2', {}, 'This picture cannot be read'), el('p', { className: 'hint', role: 'alert' }, refusal)]
-        : [el('h2', {}, touch ? 'Start with a picture' : 'Drop a picture here'), el('p', {}, 'You see what looks like it', `${total ? `, out of ${plural(total, 'picture')} in ${collection}` : ''}${filter ? ', if it passes the filter' : ''}.`)]),
+        : [el('h2', {}, touch ? 'Start with a picture' : 'Drop a picture here'), el('p', {}, 'You see what looks like it', `${total ? `, out of ${plural(total, 'picture')} in ${collection}` : ''}${filter && total ? ' that the filter leaves' : ''}.`)]),
       button(touch ? 'Take or choose one' : 'Choose a picture', choosePicture, 'main'),
       sampled && el('p', { className: 'hint' }, `Or describe one, or ${touch ? 'tap' : 'click'} one of these.`)),
     notice(),
   );
   if (filter && !sampled) tellError('No picture passes the filter.');
+}
+
+/** Without a query, above a timeline or an order that was chosen: a line that leaves the room to the pictures.
+ * @param {HTMLElement} panel @param {Child} order */
+function showLine(panel, order) {
+  panel.className = 'strip browse';
+  const hint = byTouch() ? 'Touch and hold to select.' : 'Drop a picture anywhere to see what looks like it, or describe one above.';
+  panel.replaceChildren(el('p', { className: 'sum' }, hint), notice(), el('p', { className: 'acts' }, order));
+}
+
+/** Without a query: shows what belongs beside all pictures of the collection `info`.
+ * @param {HTMLElement} panel @param {Answered} state @param {Rest.Collection | undefined} info
+ * @param {(change: Partial<State>) => Promise<void>} refine */
+export function showBrowsing(panel, state, info, refine) {
+  const { collection, filter, refusal, answer, passed } = state;
+  const sampled = Boolean(answer.dates || answer.hits.length);
+  const order = sampled && orderSwitch(info, state, false, (chosen) => refine({ order: chosen }));
+  if (sampled && (answer.dates || state.order)) {
+    showLine(panel, order);
+    if (refusal) tellError(`This picture cannot be read. ${refusal}`);
+    return;
+  }
+  showInvitation(panel, { collection, total: passed ?? info?.image_count, sampled, filter, refusal });
+  if (order) $('.waiting', panel).append(el('div', { className: 'acts' }, order));
 }
 
 /** For an empty collection: explains how to add pictures.
@@ -125,7 +153,9 @@ export function showQuery(panel, state, info, { changed, refine, clear }) {
   const { collection, query, text, marks, alike, distinct, answer } = state;
   panel.className = query ? 'query' : 'strip';
   const [picture, part] = query ? framed(panel, query, state, changed) : [];
-  const chips = marks.map((mark) => chip(mark.way === 'more' ? '+' : '−', thumb(sure(collection), mark.id), `${mark.way} of ${mark.id}`, () => refine({ marks: marks.filter((one) => one !== mark) })));
+  const few = marks.length <= CHIPS;
+  const chips = (few ? marks : []).map((mark) => chip(mark.way === 'more' ? '+' : '−', thumb(sure(collection), mark.id), `${mark.way} of ${mark.id}`, () => refine({ marks: marks.filter((one) => one !== mark) })));
+  if (!few) chips.push(chip('', el('span', {}, `Like ${plural(marks.length, 'picture')}`), 'the marked pictures', () => refine({ marks: [] })));
   if (text && (query || marks.length)) chips.unshift(chip('', el('span', {}, text), text, () => refine({ text: '' })));
   const { reading } = answer;
   if (reading?.filter) chips.push(chip('', el('span', {}, `Taken: ${reading.date}`), 'the date', () => refine({ text: reading.text })));
@@ -138,8 +168,9 @@ export function showQuery(panel, state, info, { changed, refine, clear }) {
     part,
     el('p', { className: 'acts' },
       modelSwitch(info, state, (models) => refine({ models })),
+      orderSwitch(info, state, true, (order) => refine({ order })),
       (alike || answer.hits[0]?.relevance != null) && el('label', {}, el('input', { id: 'alike', type: 'checkbox', checked: alike, onchange: () => refine({ alike: !alike }) }), 'Only what is really alike'),
-      el('label', { title: 'One picture of each group of duplicates' }, el('input', { id: 'distinct', type: 'checkbox', checked: distinct, onchange: () => refine({ distinct: !distinct }) }), 'One of each'),
+      el('label', { title: 'Shows one picture of each group of duplicates' }, el('input', { id: 'distinct', type: 'checkbox', checked: distinct, onchange: () => refine({ distinct: !distinct }) }), 'No duplicates'),
       button('Start over', clear)),
   ]));
 }
@@ -147,8 +178,8 @@ export function showQuery(panel, state, info, { changed, refine, clear }) {
 /** Shows the summary above the hits. `end`: how many of them match, if that is known.
  * @param {Answered} state @param {number} shown @param {number | undefined} end @param {Partial<Rest.Collection>} info */
 export function showSum(state, shown, end, info = {}) {
-  const { query, part, text, marks, filter, alike, answer } = state;
-  const total = Number(info.image_count) - (answer.fields?.length === 1 ? answer.missing_counts?.[answer.fields[0]] ?? 0 : 0);
+  const { query, part, text, marks, filter, alike, answer, passed } = state;
+  const total = passed ?? Number(info.image_count) - (answer.fields?.length === 1 ? answer.missing_counts?.[answer.fields[0]] ?? 0 : 0);
   const { coverage, timings, unknown_words: unknown } = answer;
   const said = end ?? shown;
   const fit = end === undefined || part ? ['comes near', 'come near'] : text || marks.length ? ['fits', 'fit'] : ['looks like it', 'look like it'];
@@ -156,16 +187,15 @@ export function showSum(state, shown, end, info = {}) {
   const verified = answer.hits.filter((hit) => hit.verified).length;
   /** @param {number} seconds */
   const ms = (seconds) => `${Math.max(1, Math.round(seconds * 1000))} ms`;
-  const look = timings?.rerank ? ` ${`(verifying: ${ms(timings.rerank)})`.replaceAll(' ', '\u00a0')}` : '';
   const found = verified ? `Found in ${plural(verified, 'picture')}` : said ? `${plural(said, 'picture')} ${fit[said === 1 ? 0 : 1]}` : alike || shown ? (query ? 'Nothing like it here' : 'Nothing fits well') : 'Nothing found';
   const about = [];
   if (!coverage?.groups_asked && unknown) about.push('');
   else if (!shown && alike) about.push('Untick the box to see what comes nearest.');
   else if (shown && !said && !verified) about.push('These come nearest.');
   else if (!shown && filter) about.push('No picture passes the filter.');
-  else if (total > 0) about.push(`among ${count(total)}${timings?.total ? `, in ${ms(timings.total)}` : ''}${look}`);
+  else if (total > 0) about.push(`among ${count(total)}${timings?.total ? `, in ${ms(timings.total)}` : ''}`);
   const { groups_asked: asked = 0, groups_answered: answered = 0 } = coverage ?? {};
-  if (answered < asked) about.push(`. Only ${answered} of ${asked} groups answered, so some may be missing.`);
+  if (answered < asked) about.push('. A part of the server did not answer, so some may be missing.');
   sure($('#sum')).textContent = /^[A-Z]/.test(about[0]) ? `${found}.` : found;
   $('#among').textContent = about.join('');
   const missing = leftOut(state);

@@ -14,7 +14,7 @@ declare namespace Rest {
   type FileAttributes = Partial<Record<'camera' | 'folder' | 'format', string>> & { taken?: { time: string }, missing?: boolean, 'omma.colours'?: string[] }
     & Partial<Record<'year' | 'width' | 'height' | 'bytes' | 'page' | 'pages' | 'place.latitude' | 'place.longitude', number>>;
 
-  interface Field { name: string; id: number; kind: string; source: string; model: string; state: string }
+  interface Field { name: string; id: number; kind: string; source: string; model: string; words?: string[]; attributes?: string[]; state: string }
   interface Collection { name: string; image_count?: number; picture_url: string; fields: Field[] }
   interface Collections extends Paged { collections: Collection[] }
 
@@ -23,9 +23,10 @@ declare namespace Rest {
   interface Line { text: string; box: Box }
   interface Images { images: Image[] }
   interface ValueCount { value: Value; image_count: number }
-  interface Counts { attributes: Record<string, { values: ValueCount[] }> }
+  interface Counts { image_count: number; attributes: Record<string, { values: ValueCount[]; truncated: boolean }> }
+  type Filter = string | { all_of: Filter[] };
 
-  interface Hit { id: string; score: number; relevance?: number; box?: Box; verified?: boolean; seed_id?: string; matches?: Match[] }
+  interface Hit extends Partial<Pick<Image, 'attributes' | 'file_attributes' | 'fields'>> { id: string; score: number; relevance?: number; box?: Box; verified?: boolean; seed_id?: string; matches?: Match[] }
   interface Match { attribute: string; words: string[] }
   interface Search {
     hits: Hit[];

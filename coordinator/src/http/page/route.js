@@ -1,6 +1,11 @@
 // Reads and writes the page's state in the URL: view, collection, words, stored pictures, models, filter, the open picture.
 import { sure } from './ui.js';
 
+/** With more, a proxy would refuse the URL. */
+const MOST_MARKS = 50;
+
+const MAP = /^#\/map(?:\/([\w.-]+))?$/;
+
 /** @param {number} value */
 const rounded = (value) => Math.round(value * 1000) / 1000;
 
@@ -19,17 +24,20 @@ export function readAddress() {
     models: given.getAll('model'),
     filter: given.get('filter') ?? '',
     under: given.get('under') ?? '',
+    order: given.get('order') ?? '',
     alike: given.has('alike'),
     distinct: given.has('distinct'),
   };
   // Without a view, the page shows the pictures.
   const [, view, kind] = /^#\/(cluster|duplicates|events)(?:\/([\w.-]+))?$/.exec(location.hash || `#/${given.get('view')}`) ?? [];
-  return { view, kind, state, show: given.get('show') };
+  // The map is no view of its own: it shows the same state as the wall. Its kind is the attribute that colours it.
+  const [map, colour] = MAP.exec(location.hash || `#/${given.get('view')}`) ?? [];
+  return { view, map, kind: kind ?? colour, state, show: given.get('show') };
 }
 
-/** The URL of a state. It cannot contain an uploaded picture.
+/** The URL of a state. It cannot contain an uploaded picture. It stays on the map, unless `map` is empty.
  * @param {Partial<State> & Pick<State, 'marks' | 'models'>} state @param {string | null} show */
-export function addressOf({ collection, query, part, text, marks, models, filter, under, alike, distinct }, show = null) {
+export function addressOf({ collection, query, part, text, marks, models, filter, under, order, alike, distinct }, show = null, map = readAddress().map ?? '') {
   const given = new URLSearchParams();
   if (collection) given.set('collection', collection);
   if (query?.like !== undefined) {
@@ -37,12 +45,13 @@ export function addressOf({ collection, query, part, text, marks, models, filter
     if (part) given.set('part', [part.x, part.y, part.w, part.h].map(rounded).join(','));
   }
   if (text) given.set('text', text);
-  for (const { id, way } of marks) given.append(way, id);
+  for (const { id, way } of marks.slice(-MOST_MARKS)) given.append(way, id);
   for (const model of models) given.append('model', model);
   if (filter) given.set('filter', filter);
   if (under) given.set('under', under);
+  if (order) given.set('order', order);
   if (alike) given.set('alike', '1');
   if (distinct) given.set('distinct', '1');
   if (show !== null) given.set('show', show);
-  return given.size ? `?${given}` : location.pathname;
+  return (given.size ? `?${given}` : location.pathname) + map;
 }

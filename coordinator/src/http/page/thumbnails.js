@@ -106,7 +106,8 @@ function work() {
 function prune() {
   for (const [key, entry] of known) {
     if (known.size <= KEPT) return;
-    if (entry.loaded && !entry.image.isConnected) known.delete(key);
+    // Scrolling past pictures leaves entries that were never requested.
+    if ((entry.begun ? entry.loaded : !waiting.includes(entry)) && !entry.image.isConnected) known.delete(key);
   }
 }
 
@@ -122,8 +123,8 @@ export function thumbnail(collection, id) {
     fresh.ready = new Promise((resolve) => { fresh.settled = resolve; });
     fresh.attributes = new Promise((resolve) => { fresh.tell = resolve; });
     entry = fresh;
-    known.set(key, entry);
     if (known.size > KEPT) prune();
+    known.set(key, entry);
   }
   if (!entry.begun && !waiting.includes(entry)) {
     // Pictures that are requested at the same time share a request.
@@ -131,6 +132,15 @@ export function thumbnail(collection, id) {
     waiting.push(entry);
   }
   return entry;
+}
+
+/** Notes that attributes of pictures were set.
+ * @param {string} collection @param {string[]} ids @param {Rest.Attributes} set */
+export function amend(collection, ids, set) {
+  for (const id of ids) {
+    const entry = known.get(`${collection}/${id}`);
+    if (entry) entry.attributes = entry.attributes.then(({ own, all, lines }) => ({ own: { ...own, ...set }, all: { ...all, ...set }, lines }));
+  }
 }
 
 /** Cancels waiting requests, because other pictures are needed now. */

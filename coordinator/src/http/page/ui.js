@@ -31,6 +31,20 @@ export function el(name, properties = {}, ...children) {
   return node;
 }
 
+/** @param {number} ms */
+export const pause = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
+
+/** @type {Record<string, Promise<unknown>>} */ const bundles = {};
+/** Loads a script and its style sheet, once, and promises what the script exports.
+ * @param {string} name */
+export function bundle(name) {
+  const styled = () => new Promise((onload, onerror) => { document.head.append(el('link', { rel: 'stylesheet', href: `page/${name}.css`, onload, onerror })); });
+  bundles[name] ??= Promise.all([import(`./${name}.js`), styled()]).then(([script]) => script, () => {
+    throw new Error('A part of this page could not be loaded. Please reload it.');
+  });
+  return bundles[name];
+}
+
 /** The parts of a message, with its commands, such as `omma status`, as code.
  * @param {string} message */
 export const withCommands = (message) => message.split(/`(omma [^`]+)`/).map((part, i) => (i % 2 ? el('code', {}, part) : part));

@@ -1,6 +1,9 @@
 // Shows one hit enlarged, next to the query.
-import { $, copy, el, readable, sure, targetOf } from './ui.js';
+import { $, copy, el, readable, sure, targetOf, withCommands } from './ui.js';
 import { drawn } from './crop.js';
+import { served } from './originals.js';
+import { commandOf } from './panel.js';
+import { selection, tooMany } from './selection.js';
 import { outline, whereIs } from './spot.js';
 import { showLines, whatMatched } from './texts.js';
 import { details, originalOf, thumbnail } from './thumbnails.js';
@@ -14,8 +17,30 @@ function told({ taken, camera, folder, year, format, width, height, bytes, page,
   const size = bytes && (bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} KB` : `${(bytes / 1e6).toFixed(1)} MB`);
   const file = [format, width && height && `${width} × ${height}`, size, pages && `page ${page} of ${pages}`].filter(Boolean).join(', ');
   const place = north != null && east != null && `${north.toFixed(4)}, ${east.toFixed(4)}`;
-  const known = Object.entries({ taken, camera, folder, place, colours, ...rest, file }).filter(([, value]) => value);
+  const known = Object.entries({ taken, camera, folder, place, colours, ...rest, file }).filter(([name, value]) => value && !/\.[xy]$/.test(name));
   return known.map(([name, value]) => [name[0].toUpperCase() + name.slice(1).replace('_', ' '), readable(sure(value))]);
+}
+
+/** Says that this is only a thumbnail, and on request how to get more. `failed`: there should be an original.
+ * @param {string} collection @param {boolean} failed */
+function onlySmall(collection, failed) {
+  const how = [
+    `To see originals, tell the server where they are: \`omma serve --originals ${collection}=FOLDER\``,
+    'If it knows that already, this file has moved or changed since it was indexed.',
+    `A cluster shows them from a web server of yours: \`${commandOf('collection update', collection, '--picture-url URL')}\``,
+  ];
+  return el('details', { id: 'only-small' }, el('summary', {}, 'Only a thumbnail'), ...(failed ? ['The original could not be loaded.'] : how).map((text) => el('p', {}, ...withCommands(text))));
+}
+
+/** @param {string} id */
+function pickBox(id) {
+  const box = el('input', { type: 'checkbox', checked: selection.has(id) });
+  box.onchange = () => {
+    if (!box.checked) selection.delete([id]);
+    else if (!selection.add([id])) tooMany();
+    box.checked = selection.has(id);
+  };
+  return el('label', {}, box, 'Select');
 }
 
 export class Viewer {
@@ -51,11 +76,13 @@ export class Viewer {
     return $('.theirs img', this.dialog);
   }
 
-  /** @param {string} id @param {{ collection: string, state: State, hit?: Hit, first: boolean, last: boolean }} options */
-  async show(id, { collection, state, hit, first, last }) {
+  /** `around` promises the hit between its neighbours.
+   * @param {string} id @param {{ collection: string, state: State, around: Promise<Maybe<Hit>[]> }} options */
+  async show(id, { collection, state, around }) {
     this.id = id;
     const small = thumbnail(collection, id);
-    await small.ready;
+    const [[before, found, next]] = await Promise.all([around, small.ready]);
+    const hit = found ?? undefined;
     if (this.id !== id) return;
     const original = originalOf(collection, id);
     const theirs = el('figure', { className: 'theirs' });
@@ -81,12 +108,13 @@ export class Viewer {
         el('button', { className: 'main', onclick: () => this.act('like', id) }, 'More like this'),
         sign('+', 'More of this', () => this.act('more', id)),
         sign('−', 'Less of this', () => this.act('less', id)),
+        pickBox(id),
         original && el('a', { className: 'plain', href: original, target: '_blank', rel: 'noopener noreferrer' }, 'Original'),
-        sign('←', 'Picture before', () => this.step(-1), first),
-        sign('→', 'Next picture', () => this.step(1), last))));
+        sign('←', 'Picture before', () => this.step(-1), !before),
+        sign('→', 'Next picture', () => this.step(1), !next))));
     if (!this.dialog.open) this.dialog.showModal();
     $('.main', this.dialog).focus({ focusVisible: false });
-    if (original && !small.missing && !small.foreign) this.#sharpen(id, original);
+    if (!original || !(small.missing || small.foreign)) this.#sharpen(small, theirs, original, next);
     this.#tell(collection, id, facts, (lines) => small.missing || showLines(theirs, lines, hit, small.ratio ?? 1));
   }
 
@@ -104,13 +132,21 @@ export class Viewer {
     for (const [name, text] of told(ofFile)) facts.append(fact(name, text));
   }
 
-  /** Replaces the thumbnail with the original once that is loaded.
-   * @param {string} id @param {string} original */
-  async #sharpen(id, original) {
-    const large = el('img', { alt: id, referrerPolicy: 'no-referrer', src: original });
-    const loaded = await large.decode().then(() => true, () => false);
-    if (!loaded || this.id !== id || !this.picture) return;
-    this.picture.replaceWith(large);
+  /** Replaces the thumbnail in `figure` with the original once that is loaded: from the collection's URL, or else from the server.
+   * @param {Thumbnail} small @param {HTMLElement} figure @param {string | null} original @param {Maybe<Hit>} next */
+  async #sharpen({ collection, id, ratio = 1, missing, image }, figure, original, next) {
+    const src = original ?? await served(collection, id, ratio).catch(() => undefined);
+    const large = el('img', { alt: id, referrerPolicy: 'no-referrer', src });
+    const loaded = src && await large.decode().then(() => true, () => false);
+    const { width = Infinity } = (await details(collection, id)).all;
+    if (this.id !== id || !figure.isConnected) return;
+    if (loaded) figure.firstElementChild?.replaceWith(large);
+    else if (!missing && Number(width) > image.naturalWidth) this.dialog.append(onlySmall(collection, src !== null));
+    if (!loaded || original || !next) return;
+    // The next picture is then sharp at once.
+    const coming = thumbnail(collection, next.id);
+    await coming.ready;
+    if (this.id === id) served(collection, next.id, coming.ratio ?? 1).catch(() => {});
   }
 
   close() {

@@ -1,12 +1,11 @@
 // The wall of hits. Rows appear from the top, each once the ratios of its pictures are known, so that pictures never move.
-import { $, el, readable, sure, targetOf } from './ui.js';
+import { $, el, pause, sure } from './ui.js';
 import { nextRow, rowsBeside } from './rows.js';
 import { stepTo } from './arrow_keys.js';
 import { outline } from './spot.js';
 import { whatMatched } from './texts.js';
-import { details, forgetWaiting, thumbnail } from './thumbnails.js';
-
-/** @typedef {HTMLElement & { hit: Hit, under?: string }} Tile */
+import { forgetWaiting, thumbnail } from './thumbnails.js';
+import { dress, handleTiles, newTile } from './tiles.js';
 
 const AHEAD = 2.5;
 const FIRST = 16;
@@ -14,14 +13,6 @@ const FIRST = 16;
 const EXPECTED = 1000;
 /** Number of thumbnails that are requested at once for new hits. */
 const SOON = 60;
-
-/** Actions of keys on a picture. @type {Record<string, Act>} */
-const ACTS = { '+': 'more', '=': 'more', '-': 'less' };
-
-/** @param {Event} event */
-const tileOf = (event) => /** @type {Tile | null} */ (targetOf(event).closest('.hit'));
-/** @param {number} ms */
-const pause = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
 
 /** Requests the thumbnails of the first hits.
  * @param {Hit[]} hits @param {string} collection */
@@ -43,22 +34,14 @@ export class Wall {
   frame = 0;
   shown = false;
 
-  /** `panel` covers the wall's upper left corner, and the rows leave space for it. `act(what, hit, tile)`: see `ACTS`.
-   * @param {HTMLElement} list @param {HTMLElement} panel
-   * @param {{ open(hit: Hit): void, act(what: Act, hit: Hit, tile: Tile): void }} actions */
-  constructor(list, panel, { open, act }) {
+  /** `panel` covers the wall's upper left corner, and the rows leave space for it.
+   * @param {HTMLElement} list @param {HTMLElement} panel @param {TileActions} actions */
+  constructor(list, panel, actions) {
     this.list = list;
     this.stage = sure(list.parentElement);
     this.panel = panel;
-    this.act = act;
     this.line = el('li', { className: 'line', hidden: true }, el('span', {}, 'Less like it from here'));
-    list.addEventListener('click', (event) => {
-      const tile = tileOf(event);
-      const what = /** @type {Act | undefined} */ (targetOf(event).dataset.act);
-      if (tile && what) act(what, tile.hit, tile);
-      else if (tile) open(tile.hit);
-    });
-    list.addEventListener('keydown', (event) => this.#key(event));
+    handleTiles(list, actions, { between: async (from, to) => this.#between(from, to), move: (key, tile) => this.#move(key, tile) });
     addEventListener('scroll', () => this.#settle(), { passive: true });
     const watch = new ResizeObserver(() => this.#resized());
     watch.observe(this.stage);
@@ -106,6 +89,19 @@ export class Wall {
     const tile = sure(this.tile(id));
     const { top, bottom } = tile.getBoundingClientRect();
     if (bottom < 60 || top > innerHeight) tile.scrollIntoView({ block: 'center', behavior: 'instant' });
+  }
+
+  /** A hit between its neighbours.
+   * @param {string} id */
+  async around(id) {
+    const at = this.hits.findIndex((hit) => hit.id === id);
+    return at < 0 ? [] : [-1, 0, 1].map((way) => this.hits[at + way]);
+  }
+
+  /** @param {Tile[]} ends */
+  #between(...ends) {
+    const [from, to] = ends.map(({ hit }) => this.hits.indexOf(hit)).sort((a, b) => a - b);
+    return from < 0 ? null : this.hits.slice(from, to + 1).map(({ id }) => id);
   }
 
   #size() {
@@ -234,46 +230,18 @@ export class Wall {
 
   /** @param {Hit} hit @param {number} index */
   #tile(hit, index) {
-    let tile = this.tiles.get(hit.id);
+    const tile = this.tiles.get(hit.id) ?? newTile(this.collection, hit.id);
     const entry = thumbnail(this.collection, hit.id);
-    if (!tile) {
-      const show = el('button', { className: 'show' }, entry.image);
-      /** @param {Act} what @param {string} text @param {string} label */
-      const act = (what, text, label) => el('button', { tabIndex: -1, title: label, 'aria-label': `${label}: ${hit.id}`, 'data-act': what }, text);
-      const marks = el('span', { className: 'marks' }, act('more', '+', 'More of this'), act('less', '−', 'Less of this'), act('like', 'More like this', 'More like this'));
-      const words = el('span', { className: 'words', 'aria-hidden': 'true' }, el('b', {}, hit.id), el('small'));
-      tile = /** @type {Tile} */ (/** @type {HTMLElement} */ (el('li', { className: 'hit' }, show, words, marks, el('i', { className: 'bar' }), el('small', { className: 'under' }), el('small', { className: 'matched' }))));
-      this.tiles.set(hit.id, tile);
-      entry.ready.then(() => (entry.missing ? this.#describe(sure(tile), show, hit) : null));
-    }
+    this.tiles.set(hit.id, tile);
     if (tile.hit !== hit && !entry.missing) outline(sure($('.show', tile)), hit, entry.image);
-    tile.hit = hit;
+    dress(tile, this.collection, hit, this.under);
     const rating = hit.relevance ?? hit.score;
-    if (tile.under !== this.under) this.#caption(tile, this.under);
     $('small', tile).replaceChildren(...(rating == null ? [] : [el('span', {}, hit.relevance == null ? 'Score ' : 'Relevance '), rating.toFixed(2)]));
     $('.matched', tile).textContent = whatMatched(hit);
     $('.bar', tile).style.width = `${Math.round(Math.max(0, rating ?? 0) * 100)}%`;
     tile.classList.toggle('dim', index >= this.end);
     sure($('.show', tile)).tabIndex = index === this.current ? 0 : -1;
     return tile;
-  }
-
-  /** Writes an attribute under a picture.
-   * @param {Tile} tile @param {string} name */
-  async #caption(tile, name) {
-    tile.under = name;
-    const found = name ? (await details(this.collection, tile.hit.id)).all : {};
-    if (tile.under === name) $('.under', tile).textContent = name in found ? readable(found[name]) : '';
-  }
-
-  /** Replaces a missing thumbnail with the picture's attributes.
-   * @param {Tile} tile @param {HTMLElement} show @param {Hit} hit */
-  async #describe(tile, show, hit) {
-    tile.classList.add('bare');
-    const facts = el('span', { className: 'facts' });
-    show.replaceChildren(el('b', {}, hit.id), facts);
-    const found = (await details(this.collection, hit.id)).own;
-    facts.textContent = Object.entries(found).map(([name, value]) => `${name}: ${readable(value)}`).join('\n');
   }
 
   /** @param {number} index @param {FocusOptions} [options] */
@@ -285,16 +253,12 @@ export class Wall {
     sure(button).focus(options);
   }
 
-  /** @param {KeyboardEvent} event */
-  #key(event) {
-    const tile = tileOf(event);
-    if (!tile || event.ctrlKey || event.metaKey || event.altKey) return;
+  /** @param {string} key @param {Tile} tile */
+  #move(key, tile) {
     /** @param {number} i */
     const box = (i) => sure(this.tiles.get(this.hits[i].id)).getBoundingClientRect();
-    const to = stepTo(event.key, this.hits.indexOf(tile.hit), this.placed, box);
-    if (ACTS[event.key]) this.act(ACTS[event.key], tile.hit, tile);
-    else if (to !== null) this.#select(to);
-    else return;
-    event.preventDefault();
+    const to = stepTo(key, this.hits.indexOf(tile.hit), this.placed, box);
+    if (to !== null) this.#select(to);
+    return to !== null;
   }
 }

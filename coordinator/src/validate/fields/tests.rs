@@ -7,8 +7,12 @@ fn space(id: &str, dimension: u32) -> Option<VectorSpace> {
 /// Adds a field, which becomes the default if it can. Returns its name, source and vector space.
 fn add(collection: &mut pb::Collection, new: Field) -> Result<String, ApiError> {
     let models = &[Model { name: "m".into(), vector_space: space("omma-enc-1", 4), files: Vec::new() }];
-    let sources =
-        &[FieldSource { name: "size".into(), kind: FieldKind::Number.into(), description: "how large".into() }];
+    let sources = &[FieldSource {
+        name: "size".into(),
+        kind: FieldKind::Number.into(),
+        description: "how large".into(),
+        ..Default::default()
+    }];
     let added = new_field("", new, Surroundings { collection, models, sources })?;
     if added.kind() == FieldKind::Vector {
         collection.default_field.clone_from(&added.name);

@@ -12,7 +12,7 @@ pub(crate) async fn check(port: u16, complete: impl AsyncFnOnce() -> Result<()>)
     let Some(mut browser) = Browser::start(1280, 900).await? else { return complete().await };
     let page = format!("http://127.0.0.1:{port}/?collection=several");
     browser.open(&format!("{page}&like=0")).await?;
-    browser.wait(&format!("{CHOSEN} === 'efficientnet-lite0'")).await?;
+    browser.wait(&format!("{CHOSEN} === 'built-in'")).await?;
     let line = browser.wait("document.querySelector('#job:not([hidden])').textContent").await?;
     ensure!(
         line.as_str().is_some_and(|line| line.starts_with("Adding tiny") && line.contains("1 picture without")),
@@ -40,7 +40,7 @@ pub(crate) async fn check(port: u16, complete: impl AsyncFnOnce() -> Result<()>)
     browser.wait(&format!("{CHOSEN} === 'tiny'")).await?;
 
     // The server's choice answers for a model that takes no words, and for one that is gone.
-    for (query, chosen) in [("text=cat&model=tiny", "efficientnet-lite0"), ("like=0&model=gone", "tiny")] {
+    for (query, chosen) in [("text=cat&model=tiny", "built-in"), ("like=0&model=gone", "tiny")] {
         browser.open(&format!("{page}&{query}")).await?;
         let is_told = "!document.querySelector('#notice').hidden";
         browser.wait(&format!("{CHOSEN} === '{chosen}' && {MODELS} === '' && {is_told}")).await?;

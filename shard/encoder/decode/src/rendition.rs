@@ -79,7 +79,16 @@ impl Renderer {
         page: u32,
         limits: RenditionLimits,
     ) -> Result<Rendition, String> {
-        match self.ask(&Request::Render(page, limits), file, is_same_file)? {
+        self.rendition(&Request::Render(page, limits), file, is_same_file)
+    }
+
+    /// Renders a `page`, from 0, for a screen: as a JPEG with at most `size` pixels on its longer side.
+    pub fn view(&mut self, file: &[u8], page: u32, size: u32) -> Result<Vec<u8>, String> {
+        self.rendition(&Request::View { page, size }, file, false).map(|rendition| rendition.jpeg)
+    }
+
+    fn rendition(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<Rendition, String> {
+        match self.ask(request, file, is_same_file)? {
             (Reply::Rendered(facts), jpeg) => Ok(Rendition { jpeg, facts }),
             (Reply::Failed(why), _) => Err(why.replace(char::is_control, " ")),
             _ => Err("its decoder gave a wrong answer".to_owned()),
@@ -110,6 +119,10 @@ enum Request {
     Inspect(u64),
     /// With the page.
     Render(u32, RenditionLimits),
+    View {
+        page: u32,
+        size: u32,
+    },
     /// With the bytes of the first file, which the second one follows.
     Compare(usize),
 }
@@ -139,8 +152,16 @@ impl Work for Render {
     fn run(&mut self, request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Reply, Vec<u8>) {
         let reply = match request {
             Request::Inspect(max_pixels) => Ok((header(file, max_pixels, reserve), Vec::new())),
-            Request::Render(page, limits) => decode(file, SHORT, page, reserve)
-                .and_then(|picture| smaller(&picture, limits).map(|jpeg| (Reply::Rendered(picture.facts), jpeg))),
+            Request::Render(page, limits) => decode(file, SHORT, page, reserve).and_then(|picture| {
+                let size = target(picture.pixels.width(), picture.pixels.height(), limits.pixels);
+                rendered(picture, size, limits.bytes)
+            }),
+            Request::View { page, size } => decode(file, size, page, reserve).and_then(|picture| {
+                let sides = [picture.pixels.width(), picture.pixels.height()].map(u64::from);
+                let [width, height] =
+                    sides.map(|side| (side * u64::from(size) / sides[0].max(sides[1])).clamp(1, side) as u32);
+                rendered(picture, (width, height), 2 * AREA as usize)
+            }),
             Request::Compare(first) => both(file.split_at(first.min(file.len())), reserve)
                 .and_then(|pictures| compare(pictures, file))
                 .map(|comparison| (Reply::Compared(comparison), Vec::new())),
@@ -187,17 +208,17 @@ fn header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) -> Reply {
     Reply::Header { is_large, pages: pages.filter(|pages| is_readable || *pages == 0) }
 }
 
-fn smaller(picture: &Picture, limits: RenditionLimits) -> Result<Vec<u8>, String> {
+/// With a JPEG of this `size`, or a smaller one that has at most so many `bytes`.
+fn rendered(picture: Picture, mut size: (u32, u32), bytes: usize) -> Result<(Reply, Vec<u8>), String> {
     let (width, height) = picture.pixels.dimensions();
     let whole = CropBox { left: 0.0, top: 0.0, width: width.into(), height: height.into() };
-    let mut size = target(width, height, limits.pixels);
     loop {
         let pixels = Pixels { width, height, bytes: picture.pixels.as_raw() };
         let mut small = Resizer::new().resize(pixels, whole, size, Algorithm::Convolution(FilterType::CatmullRom))?;
         picture.colours.iter().for_each(|colours| colours.apply(&mut small));
         let written = jpeg(Pixels { width: size.0, height: size.1, bytes: &small }, QUALITY)?;
-        if written.len() <= limits.bytes || size.0.max(size.1) <= 64 {
-            return Ok(written);
+        if written.len() <= bytes || size.0.max(size.1) <= 64 {
+            return Ok((Reply::Rendered(picture.facts), written));
         }
         size = (size.0.div_ceil(2), size.1.div_ceil(2));
     }

@@ -5,10 +5,11 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 use omma_common::attribute_keys::{StringDigest, TieBreak, string_digest, tie_break};
-use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::{AttributeValue, Period};
 use prost_types::Timestamp;
 
+use super::bounds::Time;
 use super::column::Column;
 use super::ordered::Ordered;
 use super::{AttributeIndex, Selection};
@@ -39,8 +40,14 @@ impl CountedValue {
 
 impl AttributeIndex {
     /// The `most` most frequent values of an attribute among the selected records, with their counts, and whether there are more values.
-    /// The selection must be current.
-    pub fn counts(&self, attribute: &str, selection: &Selection, most: usize) -> (Vec<(CountedValue, u64)>, bool) {
+    /// A time counts as the beginning of its `period`. The selection must be current.
+    pub fn counts(
+        &self,
+        attribute: &str,
+        selection: &Selection,
+        period: Period,
+        most: usize,
+    ) -> (Vec<(CountedValue, u64)>, bool) {
         let Some(column) = self.columns.get(attribute) else { return (Vec::new(), false) };
         let keep_best = |counts: &mut Vec<(CountedValue, u64)>| {
             if counts.len() > most {
@@ -49,7 +56,7 @@ impl AttributeIndex {
             }
         };
         let (mut counts, mut values) = (Vec::new(), 0);
-        for counted in column_counts(column, selection, &self.keys) {
+        for counted in column_counts(column, selection, period, &self.keys) {
             counts.push(counted);
             values += 1;
             if counts.len() / 8 > most {
@@ -65,6 +72,7 @@ impl AttributeIndex {
 fn column_counts(
     column: &Column,
     selection: &Selection,
+    period: Period,
     keys: &super::keys::Keys,
 ) -> impl Iterator<Item = (CountedValue, u64)> {
     let rows = &selection.rows;
@@ -78,10 +86,30 @@ fn column_counts(
     let integers = scalars(&column.integers, count, |n| n).into_iter().map(|(n, c)| (Kind::IntegerValue(n), c));
     let floats = scalars(&column.floats, count, |x| (x.0 + 0.0).to_bits()).into_iter();
     let floats = floats.map(|(bits, c)| (Kind::FloatValue(f64::from_bits(bits)), c));
-    let times = scalars(&column.times, count, |t| t).into_iter();
+    let times = by_period(&column.times, count, period).into_iter();
     let times = times.map(|((seconds, nanos), c)| (Kind::TimestampValue(Timestamp { seconds, nanos }), c));
     let known = booleans.into_iter().filter(|(_, count)| *count > 0).chain(integers).chain(floats).chain(times);
     known.map(|(kind, count)| (CountedValue::Known(AttributeValue { kind: Some(kind) }), count)).chain(strings)
+}
+
+fn by_period(times: &Ordered<Time>, is_selected: impl Fn(u32) -> bool, period: Period) -> HashMap<Time, u64> {
+    const DAY: i64 = 24 * 60 * 60;
+    if period == Period::Unspecified {
+        return scalars(times, is_selected, |time| time);
+    }
+    let mut counts = HashMap::new();
+    // By days first, since the calendar is slow.
+    for (seconds, count) in scalars(times, is_selected, |(seconds, _)| seconds.saturating_sub(seconds.rem_euclid(DAY)))
+    {
+        let text = Timestamp { seconds, nanos: 0 }.to_string();
+        let first_day = match period {
+            Period::Month => format!("{text:.7}-01"),
+            Period::Year => format!("{text:.4}-01-01"),
+            _ => text,
+        };
+        *counts.entry((first_day.parse().map_or(seconds, |first: Timestamp| first.seconds), 0)).or_default() += count;
+    }
+    counts
 }
 
 fn scalars<T: Ord + Copy, K: Hash + Eq>(
@@ -111,6 +139,23 @@ mod tests {
     }
 
     #[test]
+    fn times_are_counted_by_their_periods() {
+        let (mut index, time) =
+            (AttributeIndex::default(), |text: &str| value(Kind::TimestampValue(text.parse().unwrap())));
+        for (key, text) in
+            (1..).zip(["1969-12-31T23:59:59.5Z", "1969-12-31T00:00:00Z", "1969-12-01T10:00:00Z", "1969-02-28"])
+        {
+            index.insert(key, &BTreeMap::from([("a".to_owned(), time(text))]));
+        }
+        for (period, first, count) in
+            [(Period::Day, "1969-12-31", 2), (Period::Month, "1969-12-01", 3), (Period::Year, "1969-01-01", 4)]
+        {
+            let (counts, _) = index.counts("a", &index.select(&Filter::default()), period, 1);
+            assert_eq!(counts, [(CountedValue::Known(time(first)), count)]);
+        }
+    }
+
+    #[test]
     fn values_of_removed_records_are_not_counted() {
         let mut index = AttributeIndex::default();
         let list = StringList { values: vec!["red".to_owned(), "blue".to_owned()] };
@@ -127,14 +172,14 @@ mod tests {
         }
         index.remove(7);
         let selection = index.select(&Filter::default());
-        let (counts, truncated) = index.counts("a", &selection, 9);
+        let (counts, truncated) = index.counts("a", &selection, Period::Unspecified, 9);
         assert!(!truncated);
         assert_eq!(counts.iter().map(|(_, count)| count).collect::<Vec<_>>(), [&2, &2, &1, &1, &1]);
         let list = value(Kind::StringListValue(list));
         let texts: Vec<_> = counts.iter().filter_map(|(value, _)| value.text_in(&list)).collect();
         assert!(texts.contains(&"red") && texts.contains(&"blue") && texts.len() == 2, "{counts:?}");
-        let (one, truncated) = index.counts("a", &selection, 1);
+        let (one, truncated) = index.counts("a", &selection, Period::Unspecified, 1);
         assert_eq!((one.len(), one[0].1, truncated), (1, 2, true));
-        assert!(index.counts("other", &selection, 1).0.is_empty());
+        assert!(index.counts("other", &selection, Period::Unspecified, 1).0.is_empty());
     }
 }

@@ -76,6 +76,14 @@ impl AttributeIndex {
         selected.iter().for_each(|row| page.offer([], row));
         page.finish()
     }
+
+    /// The same in the order of the ids' hashes.
+    pub fn page_shuffled(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
+        let selected = options.among.map_or(&self.living, |selection| &selection.rows);
+        let mut page = PageBuilder::new(self, options);
+        selected.iter().for_each(|row| page.offer(omma_common::slot::shuffled(self.ids.get(row)), row));
+        page.finish()
+    }
 }
 
 /// Keeps those of the offered rows that belong on a page. Their sort keys begin with a value of `N` bytes.

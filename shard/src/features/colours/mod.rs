@@ -10,7 +10,7 @@ use omma_proto::v1::Filter;
 
 use super::deriver::{Deriver, Draft, Input, Source};
 
-pub(super) const SOURCE: Source = Source { name: "colours", addable: None, deriver: Some(&Colours) };
+pub(super) const SOURCE: Source = Source::new("colours", &Colours);
 
 struct Colours;
 

@@ -20,5 +20,4 @@ pub(crate) use finder::Finder;
 pub(crate) use regroup::Regrouping;
 pub(crate) use subject::Subject;
 
-pub(super) const SOURCE: super::deriver::Source =
-    super::deriver::Source { name: "duplicates", addable: None, deriver: None };
+pub(super) const SOURCE: super::deriver::Source = super::deriver::Source::of_job("duplicates");

@@ -7,7 +7,7 @@ use omma_proto::internal::v1::PictureParts;
 
 use super::deriver::{Deriver, Draft, Input, Source};
 
-pub(super) const SOURCE: Source = Source { name: source::MODEL, addable: None, deriver: Some(&Embedder) };
+pub(super) const SOURCE: Source = Source::new(source::MODEL, &Embedder);
 
 struct Embedder;
 

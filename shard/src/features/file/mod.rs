@@ -7,7 +7,7 @@ use omma_common::schema::{FieldView, values};
 
 use super::deriver::{Deriver, Draft, Input, Source};
 
-pub(super) const SOURCE: Source = Source { name: "file", addable: None, deriver: Some(&File) };
+pub(super) const SOURCE: Source = Source::new("file", &File);
 
 struct File;
 

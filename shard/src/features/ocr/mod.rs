@@ -11,11 +11,8 @@ use omma_proto::v1::FieldKind;
 use super::deriver::{Deriver, Draft, Input, Source};
 use crate::runtime::blocking;
 
-pub(super) const SOURCE: Source = Source {
-    name: "ocr",
-    addable: Some((FieldKind::Text, "the text in the picture; it needs a model")),
-    deriver: Some(&Ocr),
-};
+pub(super) const SOURCE: Source =
+    Source::new("ocr", &Ocr).addable(FieldKind::Text, "the text in the picture; it needs a model");
 
 /// A document with so many bytes of its own text is not read. Less may be just the mark of a scanner.
 const OWN_TEXT_BYTES: usize = 100;

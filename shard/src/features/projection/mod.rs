@@ -11,7 +11,7 @@ use omma_proto::v1::Projection;
 use super::deriver::{Deriver, Draft, Input, Source};
 use crate::node::Node;
 
-pub(super) const SOURCE: Source = Source { name: source::PROJECTION, addable: None, deriver: Some(&Projector) };
+pub(super) const SOURCE: Source = Source::new(source::PROJECTION, &Projector);
 
 struct Projector;
 
@@ -46,16 +46,22 @@ pub(crate) async fn project(
     projected.await.ok_or_else(|| ApiError::new(Reason::Internal, "an embedding does not fit its projection"))
 }
 
-/// See `Projection.weights`. `None` if they are not for embeddings of this length.
-fn apply(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
+/// The product of each row of `Projection.weights` with an embedding less the centre. `None` if they are not for one of this length.
+pub(super) fn products(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
     let dimension = embedding.len();
     let (centre, rows) =
         weights.split_at_checked(dimension).filter(|(_, rows)| dimension > 0 && rows.len() % dimension == 0)?;
     let centred: Vec<f32> = embedding.iter().zip(centre).map(|(own, mean)| own - mean).collect();
-    let mut projected: Vec<f32> = rows.chunks_exact(dimension).map(|row| dot(row, &centred)).collect();
+    Some(rows.chunks_exact(dimension).map(|row| dot(row, &centred)).collect())
+}
+
+/// These products, with unit length.
+fn apply(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
+    let mut projected = products(weights, embedding)?;
+    let rows = projected.len();
     // The centre itself has no direction, but its image must be stored.
-    if vector::normalise(&mut projected, rows.len() / dimension).is_err() {
-        projected.fill((dimension as f32 / rows.len() as f32).sqrt());
+    if vector::normalise(&mut projected, rows).is_err() {
+        projected.fill((1.0 / rows as f32).sqrt());
     }
     Some(projected)
 }

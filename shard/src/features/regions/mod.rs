@@ -7,7 +7,7 @@ use omma_proto::internal::v1::PictureParts;
 
 use super::deriver::{Deriver, Draft, Input, Source};
 
-pub(super) const SOURCE: Source = Source { name: source::REGIONS, addable: None, deriver: Some(&Regions) };
+pub(super) const SOURCE: Source = Source::new(source::REGIONS, &Regions);
 
 struct Regions;
 

@@ -6,7 +6,7 @@ use omma_common::schema::FieldView;
 
 use super::deriver::{Deriver, Draft, Input, Source};
 
-pub(super) const SOURCE: Source = Source { name: "thumbnail", addable: None, deriver: Some(&Thumbnail) };
+pub(super) const SOURCE: Source = Source::new("thumbnail", &Thumbnail);
 
 struct Thumbnail;
 

@@ -39,7 +39,8 @@ impl PendingChanges<'_> {
             digest::add(&mut collection.digest, -digest::from_bytes(&totals.digest));
             *removed_bytes += totals.bytes;
             staged.batch.insert(keys::dropped_field(uid, id), []);
-            index_changes.extend((!field.name.is_empty()).then_some(IndexChange::DropAttribute(field.name)));
+            let names = field.attributes.into_iter().chain(Some(field.name).filter(|name| !name.is_empty()));
+            index_changes.extend(names.map(IndexChange::DropAttribute));
         }
         schema
             .fields

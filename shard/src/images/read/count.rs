@@ -7,7 +7,7 @@ use omma_index::AllowList;
 use omma_index::attributes::{AttributeIndex, CountedValue};
 use omma_proto::attributes::string;
 use omma_proto::internal::v1::{CountGroupResponse, DeleteRecords, FieldTotals};
-use omma_proto::v1::{AttributeCounts, AttributeValue, Filter, ValueCount};
+use omma_proto::v1::{AttributeCounts, AttributeValue, Filter, Period, ValueCount};
 use prost::Message;
 
 use super::snapshot::Snapshot;
@@ -32,11 +32,23 @@ impl ImageState {
         attributes: &[String],
         slots: Option<&SlotSet>,
     ) -> Result<CountGroupResponse, StateError> {
+        self.count_by(uid, filter, attributes, Period::Unspecified, slots)
+    }
+
+    /// The same, with each time as the beginning of its `period`.
+    pub(crate) fn count_by(
+        &self,
+        uid: u64,
+        filter: Option<&Filter>,
+        attributes: &[String],
+        period: Period,
+        slots: Option<&SlotSet>,
+    ) -> Result<CountGroupResponse, StateError> {
         let (snapshot, (image_count, counted)) = self.snapshot_with(uid, slots, |now| {
             let selection = now.select(filter.unwrap_or(&Filter::default()), None);
             (
                 selection.len() as u64,
-                Vec::from_iter(attributes.iter().map(|name| now.index.counts(name, &selection, MAX_VALUES))),
+                Vec::from_iter(attributes.iter().map(|name| now.index.counts(name, &selection, period, MAX_VALUES))),
             )
         })?;
         let mut counts = CountGroupResponse { image_count, attributes: Vec::new() };

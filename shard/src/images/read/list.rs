@@ -66,6 +66,9 @@ impl ImageState {
             let asked =
                 PageOptions { among: selection.as_ref(), is_wanted, after: options.after, count: options.count + 1 };
             let Some(order) = options.order else { return now.index.page_by_id(asked) };
+            if order.shuffled {
+                return now.index.page_shuffled(asked);
+            }
             let attribute = if order.by_create_time { INSERTION } else { &order.attribute };
             now.index.page(Order { attribute, descending: order.descending }, asked)
         })

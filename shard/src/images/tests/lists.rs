@@ -59,7 +59,8 @@ fn check(history: &mut History, state: &ImageState) {
         assert_eq!(listed(state, &by_id), want, "{filter:?}");
 
         let name = ["a", "b", "c"][i % 3];
-        let order = ImageOrder { attribute: name.to_owned(), descending: i % 2 == 0, by_create_time: false };
+        let order =
+            ImageOrder { attribute: name.to_owned(), descending: i % 2 == 0, by_create_time: false, shuffled: false };
         let by_value = ListOptions { order: Some(&order), id_prefix: "", ..by_id };
         let value = |id: &String| sortable(history.model[id].1.get(name));
         let mut want: Vec<_> = satisfying().filter_map(|(id, _)| value(id)).collect();
@@ -71,7 +72,8 @@ fn check(history: &mut History, state: &ImageState) {
         assert_eq!(ids.iter().filter_map(value).collect::<Vec<_>>(), want, "{order:?} {filter:?}");
         assert_eq!(ids.iter().collect::<std::collections::BTreeSet<_>>().len(), want.len(), "one is there twice");
 
-        let order = ImageOrder { attribute: String::new(), descending: i % 2 == 0, by_create_time: true };
+        let order =
+            ImageOrder { attribute: String::new(), descending: i % 2 == 0, by_create_time: true, shuffled: false };
         let by_age = ListOptions { order: Some(&order), ..by_id };
         let mut want: Vec<_> = satisfying().map(|(id, _)| id.clone()).filter(|id| id.starts_with(prefix)).collect();
         want.sort_by_key(|id| history.created[id]);
@@ -142,8 +144,8 @@ fn images_replaced_meanwhile_are_listed_and_counted_once() {
     let state = open(&dir);
     apply(&state, 1, put(0..IMAGES, 0, &mut rng));
     let done = AtomicBool::new(false);
-    let order = ImageOrder { attribute: "n".to_owned(), descending: false, by_create_time: false };
-    let by_age = ImageOrder { attribute: String::new(), descending: true, by_create_time: true };
+    let order = ImageOrder { attribute: "n".to_owned(), descending: false, by_create_time: false, shuffled: false };
+    let by_age = ImageOrder { attribute: String::new(), descending: true, by_create_time: true, shuffled: false };
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for index in 2..600 {

@@ -84,7 +84,10 @@ fn counts_and_orders_have_only_the_new_values() {
     index.update(4, &n(3), &n(4));
     let all = index.select(&Filter::default());
     assert_eq!(index.integers("n", &all), [3]);
-    assert_eq!(Vec::from_iter(index.counts("n", &all, 10).0.into_iter().map(|(_, count)| count)), [2]);
+    assert_eq!(
+        Vec::from_iter(index.counts("n", &all, Default::default(), 10).0.into_iter().map(|(_, count)| count)),
+        [2]
+    );
     let options = PageOptions { among: None, is_wanted: &|_: &str| true, after: &[], count: 10 };
     let page = index.page(Order { attribute: "n", descending: false }, options);
     assert_eq!(BTreeSet::from_iter(page.iter().map(|(_, key)| *key)), BTreeSet::from([1, 3]));
