@@ -473,6 +473,23 @@ export interface paths {
         patch: operations["UpdateImage"];
         trace?: never;
     };
+    "/v1/collections/{collection}/images/{id}/original": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** @description Returns the picture of an image at the size of a screen, as a JPEG. This needs `omma serve --originals`. */
+        get: operations["GetOriginal"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/collections/{collection}/images/{id}/thumbnail": {
         parameters: {
             query?: never;
@@ -996,8 +1013,6 @@ export interface components {
              */
             without_thumbnails?: boolean;
         };
-        /** @enum {string} */
-        Age: "newest" | "oldest";
         /**
          * @description Whether the replicas of a group are equal.
          *     - "equal": All replicas that answered have the same applied index and the same digest.
@@ -1919,6 +1934,11 @@ export interface components {
          */
         Field: {
             /**
+             * @description Output only, of the kind ATTRIBUTES: the names by which filters, counts and orders know its values.
+             * @default []
+             */
+            attributes?: string[];
+            /**
              * @description Writes do not wait for its values: a job follows them. The source must need no more than the thumbnail.
              * @default false
              */
@@ -1938,7 +1958,7 @@ export interface components {
             image_count?: number;
             /**
              * @description Name of the field that this one belongs to: a ready VECTOR that is no projection. Empty in a request for regions: the
-             *     field with their model, or else the default field.
+             *     field with their model, or else the default field. For tags, a map, outliers and labels: the default field, or its input.
              * @default
              */
             input?: string;
@@ -1947,6 +1967,11 @@ export interface components {
              * @default unspecified
              */
             kind?: components["schemas"]["FieldKind"];
+            /**
+             * @description For "mislabelled": the attribute with the labels, as strings, numbers or bools. Of a list, the first string counts.
+             * @default
+             */
+            label_attribute?: string;
             /**
              * @description One of the cluster's models: see ModelService.
              * @default
@@ -1958,7 +1983,10 @@ export interface components {
              * @default
              */
             name?: string;
-            /** @description Its weights are only in requests, and in the answer to GetProjection. */
+            /**
+             * @description Its weights are only in requests, and in the answer to GetProjection. Tags and a map have one, too, which the server makes if a
+             *     request has none.
+             */
             projection?: components["schemas"]["Projection"];
             /**
              * @description Who computes the values. Empty in a request: it follows from model, projection or vector_space.
@@ -1969,6 +1997,12 @@ export interface components {
              *       - "projection": it maps the embeddings of the input. Queries are those of the input, also embeddings, and pass through it.
              *       - "ocr": the model reads the text in the picture. That needs the picture itself: see Image.needs_picture. A collection
              *         has at most one such field.
+             *       - "tags": the one of the words that fits the input's embedding best, or none.
+             *       - "map": a place on a map of the collection, where alike images lie together: NAME.x and NAME.y from 0 to 1, and
+             *         NAME.cluster. The call lays out a sample of the images, which may take a minute; all others are put beside these.
+             *       - "outlier": how far an image is from its nearest neighbours, from 0 to 2.
+             *       - "mislabelled": NAME.label is the label that its neighbours suggest, and NAME.score how much they contradict its own, from
+             *         0 to 1. This field and the previous one are as of the time when they were computed, and always in the background.
              *       - Another source of the shard nodes, which needs no further settings. The error for an unknown one lists them.
              * @default
              */
@@ -1983,6 +2017,12 @@ export interface components {
              *     followed by "-whole". The model's own vector space means that pictures are prepared as by its publisher, who may crop them.
              */
             vector_space?: components["schemas"]["VectorSpace"];
+            /**
+             * @description Up to 256 of at most 64 bytes. For tags: the tags. For a map: the names of its clusters; in a request without a projection, the
+             *     words to choose them from. Empty there: everyday words.
+             * @default []
+             */
+            words?: string[];
         };
         /** @description A field of the request that is wrong. */
         FieldFailure: {
@@ -2204,7 +2244,10 @@ export interface components {
             };
             /** @description Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match. */
             etag: string;
-            /** @description The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names. Its colours are among them, as omma.colours. */
+            /**
+             * @description The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colours are
+             *     among them, as omma.colours.
+             */
             fields?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
@@ -2395,7 +2438,10 @@ export interface components {
             };
             /** @description Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match. */
             etag: string;
-            /** @description The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names. Its colours are among them, as omma.colours. */
+            /**
+             * @description The values of its fields of the kinds NUMBER, KEYWORDS and TEXT, by their names, and those of Field.attributes. Its colours are
+             *     among them, as omma.colours.
+             */
             fields?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
@@ -2638,8 +2684,8 @@ export interface components {
             include_embeddings?: boolean;
             /** @default false */
             include_thumbnail?: boolean;
-            /** @description Orders by the time when images were first stored. */
-            order?: components["schemas"]["Age"];
+            /** @description Orders by the time when images were first stored, or by a hash of the id, so that the first images are a random sample. */
+            order?: components["schemas"]["Order"];
             /** @description Orders by an attribute, a number or a time; with `-` before its name, from the greatest. */
             order_by?: string;
             /**
@@ -2867,6 +2913,8 @@ export interface components {
             version: string;
             zone: string;
         };
+        /** @enum {string} */
+        Order: "newest" | "oldest" | "shuffled";
         /** @description Long work on the images of a collection. */
         PauseJobResponse: {
             /** @description The collection's own name. */
@@ -2919,6 +2967,11 @@ export interface components {
             time_left?: number;
         };
         PauseMovesResponse: Record<string, never>;
+        /**
+         * @description A unit of the calendar.
+         * @enum {string}
+         */
+        Period: "unspecified" | "day" | "month" | "year";
         /** @description A linear map of embeddings: each one less a centre, times a matrix, and scaled to unit length. */
         Projection: {
             /**
@@ -2944,7 +2997,8 @@ export interface components {
             unrelated_score?: number;
             /**
              * @description Packed little-endian floats: the centre, then a row for each dimension of the result. The input has at most 2048
-             *     dimensions, and there are at most as many rows.
+             *     dimensions, and there are at most as many rows. Tags have a row for each word, whose product is the word's score. A map has 64
+             *     rows, and then for each image of its sample the 64 products, x, y, and the position of its cluster among the words.
              */
             weights?: string;
         };
@@ -3073,6 +3127,11 @@ export interface components {
              * @default 0
              */
             k?: number;
+            /**
+             * @description For measuring recall: searches as if the index had never had the image `image_id`.
+             * @default false
+             */
+            leave_one_out?: boolean;
             /**
              * Format: float
              * @description Leaves out hits with a lower relevance: 0 to 1. With 0.5, only images that really match remain.
@@ -4515,6 +4574,7 @@ export interface operations {
                 consistency?: components["schemas"]["Consistency"];
                 filter?: string;
                 max_values?: number;
+                period?: components["schemas"]["Period"];
             };
             header?: {
                 "omma-session-token"?: string;
@@ -4575,6 +4635,11 @@ export interface operations {
                      * @default 0
                      */
                     max_values?: number;
+                    /**
+                     * @description Counts each time as the beginning of its day, month or year in UTC. Unspecified: as it is.
+                     * @default unspecified
+                     */
+                    period?: components["schemas"]["Period"];
                 };
             };
         };
@@ -5120,7 +5185,7 @@ export interface operations {
                 id_prefix?: string;
                 include_embeddings?: boolean;
                 include_thumbnail?: boolean;
-                order?: components["schemas"]["Age"];
+                order?: components["schemas"]["Order"];
                 order_by?: string;
                 page_size?: number;
                 page_token?: string;
@@ -5339,6 +5404,43 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["PutImageResponse"];
+                };
+            };
+            /** @description Why not. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    GetOriginal: {
+        parameters: {
+            query?: {
+                consistency?: components["schemas"]["Consistency"];
+                size?: number;
+            };
+            header?: {
+                "omma-session-token"?: string;
+            };
+            path: {
+                collection: string;
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "image/jpeg": string;
                 };
             };
             /** @description Why not. */
@@ -5730,6 +5832,7 @@ export interface operations {
                 include_hidden?: boolean;
                 include_thumbnail?: boolean;
                 k?: number;
+                leave_one_out?: boolean;
                 min_relevance?: number;
                 min_score?: number;
                 page_token?: string;
@@ -5786,6 +5889,7 @@ export interface operations {
                 include_hidden?: boolean;
                 include_thumbnail?: boolean;
                 k?: number;
+                leave_one_out?: boolean;
                 min_relevance?: number;
                 min_score?: number;
                 page_token?: string;

@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use omma_proto::v1::UpdateCollectionRequest;
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, ClusterOptions};
@@ -29,8 +30,9 @@ use schedule::{Event, draw, draw_kills};
 
 /// Longest time until all replicas are equal after the last fault.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Largest loss of recall during a storm.
+/// Largest loss of recall during a storm, below the target of the collection: an index lowers its effort down to that at any time.
 const RECALL_LOSS: f64 = 0.005;
+const TARGET_RECALL: f64 = 0.99;
 const COLLECTION: &str = "storm";
 /// An empty collection in the encoder's vector space.
 const PICTURES: &str = "pictures";
@@ -88,6 +90,12 @@ pub async fn run(cluster: ClusterOptions, storm: &StormOptions) -> Result<Report
 async fn storm_and_check(cluster: &Cluster, storm: &StormOptions, events: &[Event]) -> Result<Report> {
     let clients = (0..cluster.coordinators()).map(|i| cluster.client_of(i)).collect::<Result<Vec<_>>>()?;
     clients[0].create(COLLECTION, Some(values::DIMENSION as u32)).await?;
+    let target = UpdateCollectionRequest {
+        collection: COLLECTION.into(),
+        target_recall: Some(TARGET_RECALL),
+        ..Default::default()
+    };
+    clients[0].collections().update_collection(target).await?;
     let recall = Recall::prepare(&clients[0], COLLECTION, storm.seed).await?;
     let before = recall.measure(cluster, &BTreeMap::new()).await?;
 
@@ -115,7 +123,7 @@ async fn storm_and_check(cluster: &Cluster, storm: &StormOptions, events: &[Even
     }
     after_storm::any_replica_agrees(&clients[0], COLLECTION, &seen, &present).await?;
     let after_storm = recall.measure(cluster, &present).await?;
-    if after_storm < before - RECALL_LOSS {
+    if after_storm < before.min(TARGET_RECALL) - RECALL_LOSS {
         bail!("recall@10 was {before:.4} before and is {after_storm:.4}");
     }
     let (tally, counts) = (seen.history.tally(), seen.counts());
