@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAX_FIELD_WORDS, MAX_PROJECTED_DIMENSION};
+use omma_common::limits::{MAX_ATTRIBUTE_NAME_BYTES, MAX_ATTRIBUTES, MAX_FIELD_WORDS, MAX_PROJECTED_DIMENSION};
 use omma_common::schema::{FieldView, Schema, source};
 use omma_proto::internal::v1::FieldSource;
 use omma_proto::v1::Field;
@@ -39,12 +39,30 @@ fn input<'a>(path: &str, new: &Field, schema: Schema<'a>) -> Result<FieldView<'a
     projection::input(path, default.map_or(&new.input, |default| &default.settings().name), schema)
 }
 
+/// Checks the sizes of the words and the names of attributes in any new field.
+pub(super) fn sizes(path: &str, new: &Field) -> Result<(), ApiError> {
+    let lists = [
+        ("words", &new.words, MAX_FIELD_WORDS),
+        ("attributes", &new.attributes, (MAX_ATTRIBUTES, MAX_ATTRIBUTE_NAME_BYTES)),
+    ];
+    for (name, texts, (most, most_bytes)) in lists {
+        let at = format!("{path}{name}");
+        at_most(&at, ["has", "entries"], texts.len(), "entries of a field", most)?;
+        texts.iter().try_for_each(|text| bytes_at_most(&at, text.len(), "entry bytes", most_bytes))?;
+    }
+    bytes_at_most(
+        &format!("{path}label_attribute"),
+        new.label_attribute.len(),
+        "attribute name bytes",
+        MAX_ATTRIBUTE_NAME_BYTES,
+    )
+}
+
 /// The input of a field with words and weights. Also checks the words.
 pub(crate) fn weighed_input<'a>(path: &str, new: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
-    let (at, (most, most_bytes), mut seen) = (format!("{path}words"), MAX_FIELD_WORDS, BTreeSet::new());
-    at_most(&at, ["has", "entries"], new.words.len(), "words of a field", most)?;
+    sizes(path, new)?;
+    let (at, mut seen) = (format!("{path}words"), BTreeSet::new());
     for word in &new.words {
-        bytes_at_most(&at, word.len(), "word bytes", most_bytes)?;
         if word.trim().is_empty() || word.contains(char::is_control) || !seen.insert(word) {
             return Err(ApiError::field(
                 at,

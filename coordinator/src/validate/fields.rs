@@ -34,6 +34,7 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
     }
     new.vector_space.iter().try_for_each(|space| vector_space(&at("vector_space"), space))?;
     new.projection.iter().try_for_each(|given| projection::sizes(path, given))?;
+    derived::sizes(path, &new)?;
     let (given, is_inferred) = (new.clone(), new.source.is_empty());
     let reader = within.models.iter().find(|model| model.name == new.model && reads_text(model));
     let text_source = within.sources.iter().find(|known| known.kind() == FieldKind::Text);

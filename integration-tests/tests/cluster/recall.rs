@@ -41,9 +41,11 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
         cluster.wait_until("the recall is reported", PATIENCE, is_reported).await
     };
     reports(|recall| recall < 0.95).await?;
-    let of_new = found_by_new_queries(&omma, rng).await? as f64 / 1_500.0;
-    let measured = measured_by_command(&cluster)?;
-    ensure!((measured - of_new).abs() < 0.05, "the command measures {measured}, and new queries get {of_new}");
+    // An index may tune itself at any time, so new queries are asked before and after the command.
+    let before = found_by_new_queries(&omma, rng).await? as f64 / 1_500.0;
+    let (measured, after) = (measured_by_command(&cluster)?, found_by_new_queries(&omma, rng).await? as f64 / 1_500.0);
+    let is_alike = (before.min(after) - 0.05..before.max(after) + 0.05).contains(&measured);
+    ensure!(is_alike, "the command measures {measured}, and new queries get {before} and {after}");
     omma.update_collection("noise", CollectionChanges { target_recall: Some(0.99), ..Default::default() }).await?;
     reports(|recall| recall >= 0.99).await?;
     let found = found_by_new_queries(&omma, rng).await?;
