@@ -108,8 +108,12 @@ impl LiveIndex {
         if self.misses_nothing() { Some(1.0) } else { (share > 0.0).then_some(near + (far - near) * of_far) }
     }
 
+    /// Those that it has measured, and more for what has changed since: up to twice as much, once it has doubled.
     pub(crate) fn efforts(&self) -> Efforts {
-        self.tuner.tuned().efforts
+        let (Tuned { efforts, share, .. }, changes) = (self.tuner.tuned(), self.tuner.changes.load(Ordering::Relaxed));
+        let changed = if share > 0.0 { changes as f32 / rows_of(&self.segments()).max(1) as f32 } else { 0.0 };
+        let [near, far, astray] = [efforts.near, efforts.far, efforts.astray].map(|own| own * (1.0 + changed.min(1.0)));
+        Efforts { near, far, astray, ..efforts }
     }
 
     fn misses_nothing(&self) -> bool {

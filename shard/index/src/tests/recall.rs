@@ -69,6 +69,19 @@ fn only_walks_in_the_wrong_cluster_get_more_effort_and_only_if_each_segment_has_
 }
 
 #[test]
+fn recall_does_not_fall_while_an_index_grows_between_two_measurements() {
+    let mut vectors = far(&mut SmallRng::seed_from_u64(19), 8_400, 32);
+    let queries = vectors.split_off(8_000);
+    let all = Indexed::of(&vectors[..4_000], IndexConfig { threads: 1, ..sparse(IndexConfig::new(32)) });
+    assert!(all.tune(GOAL));
+    let all = Indexed { vectors: &vectors, ..all };
+    (4_000..8_000).for_each(|i| all.insert(i));
+    all.settle();
+    let recall = all.recall(&queries, &SearchOptions::new(10));
+    assert!(recall >= GOAL.recall, "{recall}");
+}
+
+#[test]
 fn what_is_removed_during_a_measurement_is_not_missed() {
     let vectors = far(&mut SmallRng::seed_from_u64(17), 3_000, 32);
     let (all, mut calls) = (Indexed::of(&vectors, sparse(IndexConfig::new(32))), 0..);
