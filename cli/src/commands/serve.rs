@@ -48,7 +48,7 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "HOST:PORT", env = "OMMA_HTTP")]
     http: Option<String>,
     /// Let the page show the pictures of a collection in full size, from the folder that was indexed into it. Whoever may read an
-    /// image may see its file, and no other. Can be repeated.
+    /// image may see its file, and no other. Name the collection itself, not an alias. Can be repeated.
     #[arg(long, value_name = "COLLECTION=FOLDER", value_parser = named_folder)]
     originals: Vec<(String, PathBuf)>,
     /// Address of the shard node in this process. Use the same one at every start.

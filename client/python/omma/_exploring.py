@@ -46,7 +46,7 @@ def _weights(embeddings: list[Any]) -> bytes:
     return np.vstack([np.zeros_like(rows[0]), unit]).astype("<f4").tobytes()
 
 
-def check_is_meant(known: Field, wanted: pb.Field) -> None:
+def check_is_meant(known: Field, wanted: pb.Field, any_words: bool) -> None:
     """Raises AlreadyExistsError unless the `known` field has all settings that are `wanted`."""
     # A map only keeps the words that name its clusters.
     chosen = {word if word in wanted.words else re.sub(r" \d+$", "", word) for word in known.words}
@@ -55,7 +55,7 @@ def check_is_meant(known: Field, wanted: pb.Field) -> None:
     same = {
         "source": known.source == wanted.source,
         "input": wanted.input in ("", known.input),
-        "words": has_words or not wanted.words,
+        "words": has_words or any_words or not wanted.words,
         "labels": known.labels == wanted.label_attribute,
         "min_score": math.isclose(min_score or 0, known.min_score or 0),
     }

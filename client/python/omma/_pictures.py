@@ -20,7 +20,7 @@ from omma.errors import invalid_argument, missing_file
 _MAX_BYTES = 16 << 20
 _MAX_PIXELS = 64_000_000
 # Smaller files are sent without a look at their number of pixels.
-_CHECK_ABOVE_BYTES = 2 << 20
+_CHECK_ABOVE_BYTES = 512 << 10
 # What fits into a message.
 _MAX_SENT_BYTES = 31 << 20
 # Shorter side of a picture that is scaled down. Models see only about 224 x 224 pixels.

@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 import omma
-from omma.errors import AlreadyExistsError, InvalidArgumentError
+from omma.errors import AccessError, AlreadyExistsError, InvalidArgumentError
 from tests.drawing import draw
 
 AXES = np.eye(8)
@@ -92,7 +92,29 @@ def test_pictures_get_words_and_scores(photos: omma.Collection) -> None:
     assert photos.spoiled().set_index("id").darkness.idxmax() == "2"
     for _ in range(2):
         assert {*photos.tags(["cat", "dog"], min_score=-1).tag} <= {"cat", "dog"}
-        assert len(photos.map(["cat", "envelope"])) == 4
+
+
+def test_a_map_keeps_its_names_until_it_is_refreshed(photos: omma.Collection) -> None:
+    photos.ingest((str(n), draw(n)) for n in range(4))
+    words = ["cat", "envelope", "dog", "boot", "cup"]
+    table = photos.map(words)
+    with pytest.warns(UserWarning, match="pass refresh=True"):
+        assert photos.map([*words, "hat"]).equals(table)
+    assert all(name.startswith(("flag", "cluster")) for name in photos.map(["flag"], refresh=True).cluster)
+
+
+def test_a_reader_gets_the_values_that_are_there(pets: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(*_: object) -> None:
+        raise AccessError("this call needs the role admin", code="PERMISSION_DENIED", reason="PERMISSION_DENIED")
+
+    pets.add_field("mine", dimension=2)
+    pets.update_embeddings("mine", {"cat-1": [1.0, 0.0], "cat-2": [0.0, 1.0]})
+    pets.add_field("outlier", input="mine")
+    monkeypatch.setattr(pets, "_add", refuse)
+    with pytest.warns(UserWarning, match="no value for 59 images so far"):
+        assert pets.outliers().score.count() == 2
+    with pytest.raises(AccessError):
+        pets.outliers(name="another")
 
 
 def test_shuffled_lists_and_counts_by_period(pets: omma.Collection) -> None:

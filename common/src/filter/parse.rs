@@ -336,10 +336,13 @@ impl Parser {
     /// Parses a value. A day returns its first moment and that of the next day.
     fn value(&mut self) -> Result<Value, Problem> {
         const DAY: i64 = 24 * 60 * 60;
+        /// No day follows 9999-12-31.
+        const LAST: Timestamp = Timestamp { seconds: 253_402_300_799, nanos: 999_999_999 };
         let value = match self.peek() {
             Token::Value(value) => value.clone(),
             Token::Day(first) => {
                 let (first, next) = (*first, Timestamp { seconds: first.seconds + DAY, ..*first });
+                let next = if next.seconds > LAST.seconds { LAST } else { next };
                 self.next += 1;
                 return Ok((attributes::timestamp(first), Some(attributes::timestamp(next))));
             }

@@ -12,6 +12,7 @@ from omma._filters import Filter
 from omma._proto import api_pb2 as pb
 from omma._tables import to_frame
 from omma.aio._fields import CollectionFields
+from omma.errors import AccessError
 
 if TYPE_CHECKING:
     import pandas
@@ -64,7 +65,8 @@ class CollectionExploring(CollectionFields):
         """Returns the columns `id`, `x`, `y` and `cluster`: a place from 0 to 1 where alike images lie together, and the
         name of that region. New images are put beside old ones, so `refresh` the map when other things have been added.
 
-        - `words`: those from which the names of the clusters are chosen. Default: everyday words.
+        - `words`: those from which the names of the clusters are chosen. Default: everyday words. A map keeps its
+          names until you `refresh` it.
         """
         await self._ensure(new_field(name, "map", input=input, words=words), refresh, progress)
         return await self._table({column: f"{name}.{column}" for column in ("x", "y", "cluster")}, filter)
@@ -114,8 +116,11 @@ class CollectionExploring(CollectionFields):
     async def _ensure(self, field: pb.Field, refresh: bool, progress: bool | None) -> None:
         info = await self._info()
         if known := info.fields.get(field.name):
-            check_is_meant(known, field)
-            # Adding needs an admin's key, even if nothing is left to do.
+            is_map = field.source == "map"
+            check_is_meant(known, field, any_words=is_map and refresh)
+            if is_map and not refresh and (unused := [word for word in field.words if word not in known.words]):
+                advice = "pass refresh=True to choose its names again"
+                warnings.warn(f"{field.name} exists, and no cluster is named {unused!r:.200}: {advice}", stacklevel=3)
             if not refresh and known.images == info.images:
                 return
             field.input, field.background = known.input, known.background
@@ -125,7 +130,15 @@ class CollectionExploring(CollectionFields):
                 # Without these, the server takes the field's own, and only finds its job.
                 field.ClearField("words")
                 field.ClearField("projection")
-        await self._fill(field, True, progress, stacklevel=4)
+        try:
+            await self._fill(field, True, progress, stacklevel=4)
+        except AccessError:
+            # Adding needs an admin's key, even if the field only lacks some values.
+            if not known:
+                raise
+            lacking = (info.images or 0) - (known.images or 0)
+            warnings.warn(f"{field.name} has no value for {lacking:,} images so far", stacklevel=3)
+            return
         info = await self._info()
         input = info.fields.get(info.fields[field.name].input)
         if input and (lacking := (info.images or 0) - (input.images or 0)) > 0:

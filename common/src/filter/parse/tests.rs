@@ -24,6 +24,7 @@ fn everything_in_the_grammar_is_understood() {
         ("a < 2024-05-01", less_than("a", time("2024-05-01"))),
         ("a <= 2024-02-29", less_than("a", time("2024-03-01"))),
         ("a = 2024-05-01", within("a".into(), time("2024-05-01"), time("2024-05-02"))),
+        ("a <= 9999-12-31", less_than("a", time("9999-12-31T23:59:59.999999999Z"))),
         ("a > '2024-05-01'", at_least("a", time("2024-05-02"))),
         ("a between '1' and \"2.5\"", between("a", integer(1), float(2.5))),
         ("a = '1'", equals("a", string("1"))),

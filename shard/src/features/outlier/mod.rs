@@ -23,7 +23,7 @@ impl Deriver for Outlier {
 
     async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
         let near = image.neighbours(field, NEIGHBOURS, None).await?;
-        let distances: f64 = near.iter().map(|hit| f64::from(1.0 - hit.score).clamp(0.0, 2.0)).sum();
+        let distances = near.iter().fold(0.0, |sum, hit| sum + f64::from(1.0 - hit.score).clamp(0.0, 2.0));
         Ok(values::of_scalar(&float(distances / near.len().max(1) as f64)))
     }
 }
