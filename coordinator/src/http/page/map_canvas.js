@@ -131,7 +131,7 @@ export class MapCanvas {
     dots(pen, camera, [{ colour: theme.ink, points: this.selected }], radius + 0.6, hasty);
     const labels = this.#place(seen);
     const lit = new Set(scene.lit.map(({ id }) => id));
-    for (const one of this.tiles) leader(pen, one, lit.size ? theme.iris : scene.colourOf(one.point) ?? theme.quiet);
+    for (const one of this.tiles.filter(({ point }) => this.#imageOf(point))) leader(pen, one, lit.size ? theme.iris : scene.colourOf(one.point) ?? theme.quiet);
     for (const one of this.tiles) {
       const image = this.#imageOf(one.point);
       if (!image) continue;
@@ -158,7 +158,7 @@ export class MapCanvas {
     for (const point of near ? [] : scene.lit) forNames.spare(camera.toView(point));
     const named = scene.clusters.map(({ name: text, point }) => {
       const width = this.pen.measureText(text).width + 12;
-      const one = scene.lit.length ? undefined : callouts?.add(point, width);
+      const one = scene.lit.length || this.pictures.get(point.id)?.missing ? undefined : callouts?.add(point, width);
       if (one) forNames.take({ x: one.x, y: one.y + CAPTION / 2 }, Math.max(width, side), side + CAPTION);
       return { name: text, width, placed: Boolean(one), ...(one ? { x: one.x, y: one.y + (side + CAPTION) / 2 } : camera.toView(point)) };
     });
