@@ -41,8 +41,14 @@ fn within<'s>(span: &'s Span, parent: &Span, service: &str) -> Result<&'s Span> 
     Ok(span)
 }
 
+/// The clients of other tests in this process are traced, too.
+fn is_of_this_cluster(spans: &[Span], span: &Span) -> bool {
+    spans.iter().any(|other| other.trace == span.trace && other.service != CLIENT)
+}
+
 fn root<'s>(spans: &'s [Span], name: &str) -> Result<&'s Span> {
     let roots = spans.iter().filter(|s| s.service == CLIENT && s.name == name && s.parent.is_empty());
+    let roots = roots.filter(|root| is_of_this_cluster(spans, root));
     roots.max_by_key(|s| s.start).with_context(|| format!("no trace begins with {name:?}"))
 }
 
@@ -99,7 +105,7 @@ fn search_is_whole(spans: &[Span], groups: usize) -> Result<()> {
 
 /// `refused` is the trace of a search in a collection that does not exist.
 fn calls_follow_the_conventions(spans: &[Span], refused: &str) -> Result<()> {
-    for span in spans.iter().filter(|span| span.name.starts_with("omma.")) {
+    for span in spans.iter().filter(|span| span.name.starts_with("omma.") && is_of_this_cluster(spans, span)) {
         let get = |key: &str| span.attributes.iter().find(|(name, _)| name == key).map_or("", |(_, value)| value);
         let is_public = span.name.starts_with("omma.v1.");
         let is_client = span.service == if is_public { CLIENT } else { COORDINATOR };
