@@ -115,6 +115,8 @@ def test_a_reader_gets_the_values_that_are_there(pets: omma.Collection, monkeypa
         assert pets.outliers().score.count() == 2
     with pytest.raises(AccessError):
         pets.outliers(name="another")
+    with pytest.raises(AccessError):
+        pets.outliers(refresh=True)
 
 
 def test_shuffled_lists_and_counts_by_period(pets: omma.Collection) -> None:

@@ -134,7 +134,7 @@ class CollectionExploring(CollectionFields):
             await self._fill(field, True, progress, stacklevel=4)
         except AccessError:
             # Adding needs an admin's key, even if the field only lacks some values.
-            if not known:
+            if refresh or not known:
                 raise
             lacking = (info.images or 0) - (known.images or 0)
             warnings.warn(f"{field.name} has no value for {lacking:,} images so far", stacklevel=3)
