@@ -2,14 +2,16 @@
 //! process.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use omma_common::error::ApiError;
 use omma_common::limits::DEFAULT_MAX_PICTURE_PIXELS;
 use omma_decode::Decode;
 use omma_test_support::shared_data;
+use rustix::time::{ClockId, clock_gettime};
 
-const LIMIT: Duration = Duration::from_secs(1);
+/// Of processor time. It catches bombs, not a slow machine: there the largest animation takes nearly a second.
+const LIMIT: Duration = Duration::from_secs(3);
 
 /// One line of a CSV file; quotes may hold commas.
 pub(crate) fn fields(line: &str) -> Vec<String> {
@@ -24,16 +26,12 @@ pub(crate) fn fields(line: &str) -> Vec<String> {
     all
 }
 
-/// Decodes twice if the first try is slow: a busy machine may be the reason, but a slow picture is slow each time.
+/// With the processor time of this thread, which other tests do not stretch.
 fn timed(bytes: &[u8]) -> (Result<image::RgbImage, ApiError>, Duration) {
-    let once = || {
-        let start = Instant::now();
-        let whole =
-            Decode { max_pixels: DEFAULT_MAX_PICTURE_PIXELS, needed: u32::MAX, page: 0, reserve: &mut |_| Ok(()) };
-        (whole.run(bytes).map(|picture| picture.pixels).map_err(crate::error::not_decoded), start.elapsed())
-    };
-    let first = once();
-    if first.1 < LIMIT { first } else { once() }
+    let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
+    let start = now();
+    let whole = Decode { max_pixels: DEFAULT_MAX_PICTURE_PIXELS, needed: u32::MAX, page: 0, reserve: &mut |_| Ok(()) };
+    (whole.run(bytes).map(|picture| picture.pixels).map_err(crate::error::not_decoded), now() - start)
 }
 
 /// Peak memory of this process, if the system reports it.
