@@ -196,6 +196,7 @@ async fn a_node_with_a_new_disk_is_rebuilt() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "nightly: half a minute"]
 async fn a_node_that_stays_away_is_replaced_and_may_come_back() -> Result<()> {
     let (cluster, _, ingest) = start("stays_away", 4, &["--replace-after", "8"]).await?;
     let status = cluster.status().await?;

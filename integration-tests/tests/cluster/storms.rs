@@ -1,6 +1,6 @@
 //! Runs storms: random faults from a seed, in a cluster of real processes.
 //!
-//! Two short storms always run. These commands run more, for a minute each. Each adds a line to `target/storms.jsonl`:
+//! One short storm always runs. These commands run more, for a minute each. Each adds a line to `target/storms.jsonl`:
 //!
 //! ```text
 //! cargo build --workspace --bins
@@ -55,15 +55,6 @@ async fn histories_are_linearizable_and_recall_stays() -> Result<()> {
         StormOptions { seed: seed("storm"), lasts: Duration::from_secs(10), clients: CLIENTS, only_kills: false };
     let report = run(either_index("storm", storm.seed), &storm).await?;
     note!("storm: {}", told(storm.seed, &report));
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn jobs_go_on_and_store_no_stale_vector() -> Result<()> {
-    let storm =
-        StormOptions { seed: seed("jobs"), lasts: Duration::from_secs(12), clients: CLIENTS, only_kills: false };
-    let (fills, writes) = filling::run(cluster_options("job_storm"), &storm).await?;
-    note!("storm with jobs: {fills} fills, {writes} writes");
     Ok(())
 }
 

@@ -44,6 +44,7 @@ async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "nightly: a minute"]
 async fn any_cluster_finds_the_same_groups() -> Result<()> {
     let files = (0..SCENES).map(family).collect::<Result<Vec<_>>>()?.into_iter().flatten();
     let mut images: Vec<_> = files.map(|(id, bytes)| image_from_picture(id, bytes)).collect();

@@ -11,8 +11,8 @@ fn sparse(config: IndexConfig) -> IndexConfig {
     IndexConfig { connectivity: 4, expansion_add: 24, segment_rows: 4_000, ..config }
 }
 
-#[test]
-fn an_index_reaches_its_goal_and_knows_its_recall_on_any_data() {
+/// On four kinds of data.
+fn check_goal(config: &IndexConfig, goal: Goal) {
     let rng = &mut SmallRng::seed_from_u64(12);
     let kinds = [
         clustered(rng, 6_400, 128, 40),
@@ -22,22 +22,28 @@ fn an_index_reaches_its_goal_and_knows_its_recall_on_any_data() {
     ];
     for (kind, vectors) in kinds.iter().enumerate() {
         let (base, queries) = vectors.split_at(6_000);
-        for config in [IndexConfig::new(128), of_codes(128)] {
-            let all = Indexed::of(base, sparse(config));
-            assert_eq!(all.index.recall(), None);
-            for goal in [GOAL, Goal { recall: 0.99, ..GOAL }] {
-                assert!(all.tune(goal));
-                let (recall, reported) = (all.recall(queries, &SearchOptions::new(10)), all.index.recall().unwrap());
-                assert!(
-                    recall >= goal.recall - 0.012 && (recall - reported).abs() < 0.015,
-                    "{kind}: {recall}, {reported}"
-                );
-            }
-        }
+        let all = Indexed::of(base, sparse(config.clone()));
+        assert!(all.index.recall().is_none() && all.tune(goal));
+        let (recall, reported) = (all.recall(queries, &SearchOptions::new(10)), all.index.recall().unwrap());
+        assert!(recall >= goal.recall - 0.012 && (recall - reported).abs() < 0.015, "{kind}: {recall}, {reported}");
     }
 }
 
 #[test]
+fn an_index_reaches_its_goal_and_knows_its_recall_on_any_data() {
+    check_goal(&of_codes(128), GOAL);
+}
+
+#[test]
+#[ignore = "nightly: minutes"]
+fn so_it_does_without_codes_and_for_a_high_goal() {
+    let high = Goal { recall: 0.99, ..GOAL };
+    check_goal(&IndexConfig::new(128), GOAL);
+    [IndexConfig::new(128), of_codes(128)].iter().for_each(|config| check_goal(config, high));
+}
+
+#[test]
+#[ignore = "nightly: a minute"]
 fn easy_frames_and_copies_do_not_hide_the_misses_of_new_pictures() {
     let rng = &mut SmallRng::seed_from_u64(16);
     for (scenes, single) in [(100, 2_400), (150, 2_000), (200, 1_200), (1_400, 300), (3_000, 0)] {
