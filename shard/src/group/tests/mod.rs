@@ -1,5 +1,6 @@
 //! Groups of real replicas over loopback gRPC, in one process.
 
+mod heartbeats;
 mod hosts;
 mod leaders;
 mod members;
