@@ -31,6 +31,10 @@ def search(cluster, data, *more):
     """Recall@10, CPU time, and the median and the 99th percentile of one client's waits, in milliseconds."""
     once = lambda count: ["--queries", count, "--requests", count, "--warm-up", "0s", "--clients", 1]
     recall = cluster.bench("search", *data, *more, *once(CHECKED))["recall"]["mean"]
+    # In a pause an index tries the queries that it has got.
+    time.sleep(3)
+    if cluster.nodes == 1:
+        cluster.wait_idle()
     report = cluster.bench("search", *data, *more, *once(TIMED), "--no-recall")
     return recall, report["server_cpu_milliseconds_each"], report["latency"]["p50"] * 1e3, report["latency"]["p99"] * 1e3
 

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-/// The process counts as searched for this long after a search.
-const PAUSE: Duration = Duration::from_millis(500);
+/// The process counts as searched for this long after a search. This crate's tests would slow each other down.
+const PAUSE: Duration = Duration::from_millis(if cfg!(test) { 0 } else { 500 });
 
 /// Time of the last search, in milliseconds from the first call of [`now`], plus one; 0: none yet.
 static LAST: AtomicU64 = AtomicU64::new(0);

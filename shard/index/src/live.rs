@@ -160,7 +160,10 @@ impl LiveIndex {
         let (segments, efforts) = (self.segments(), self.efforts());
         let search = Search { config: &self.config, segments: &segments, options: *options, efforts };
         let found = search.run(query, exact)?;
-        found.nearest.into_iter().for_each(|nearest| self.tuner.note_search(query, nearest < efforts.far_below));
+        // A query that is hidden from its own search is a test.
+        if let Some(nearest) = found.nearest.filter(|_| options.left_out.is_none()) {
+            self.tuner.note_search(query, nearest < efforts.far_below);
+        }
         Ok(found.hits)
     }
 

@@ -113,7 +113,9 @@ impl Search<'_> {
                 line = effort.line(&state.hits);
             }
             let nearest = sources.iter().map(Source::nearest).fold(f32::MIN, f32::max);
-            effort.update(nearest, state.hits.len());
+            // Not by the nearest row, which a filter may forbid, or which may be removed.
+            let best = state.hits.first().map_or(nearest.min(self.options.least), |(best, _)| best.score);
+            effort.update(best, state.hits.len());
             let known = state.unread.len();
             let is_spent = self.is_spent(&state);
             if !is_spent {

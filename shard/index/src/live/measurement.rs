@@ -1,12 +1,13 @@
 //! Measures the recall of an index against exact search, and chooses the least effort that reaches its goal. It measures all segments
 //! together, because a search draws one line for all.
 //!
-//! *Near* queries are stored embeddings, each of which is hidden from its own search. *Far* ones are those that the index has lately got.
-//! Until it has enough of these, random directions through the data stand in for them.
+//! It begins with queries of its own: stored embeddings, each hidden from its own search, are *near* ones, and random directions
+//! through the data are *far* ones. The queries that the index has lately got may raise these efforts, but never lower them: easy
+//! traffic must not spoil the next hard query.
 
 use std::collections::HashMap;
 
-use super::tuning::{Goal, MIN_QUERIES, QUERIES};
+use super::tuning::{Goal, MIN_QUERIES, QUERIES, Tuned};
 use super::{LiveIndex, Stored, sample};
 use crate::activity::ThrottleGuard;
 use crate::search::effort::{Efforts, K, weight};
@@ -28,24 +29,18 @@ struct Trial {
     best: Vec<Hit>,
 }
 
-/// One measurement. It changes the `efforts`.
+/// One measurement. It changes what is `tuned`. Its functions return `None` if it may not continue.
 pub(super) struct Measurement<'a, E, F> {
     pub(super) index: &'a LiveIndex,
     pub(super) goal: Goal,
     pub(super) stored: Stored<'a, E>,
     pub(super) may_continue: F,
-    pub(super) efforts: Efforts,
+    pub(super) tuned: Tuned,
 }
 
 impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
-    /// Sets the efforts, and returns the new [`Tuned::recalls`](super::tuning::Tuned::recalls); `None` if it may not continue.
-    pub(super) fn run(
-        &mut self,
-        mut recalls: [f32; 2],
-        with_near: bool,
-        far: Vec<Vec<f32>>,
-        seed: usize,
-    ) -> Result<Option<[f32; 2]>, E> {
+    /// Chooses the efforts for queries of its own.
+    pub(super) fn try_own(&mut self, seed: usize) -> Result<Option<()>, E> {
         let (segments, mut near) = (self.index.segments(), Vec::new());
         for (rows, row) in
             sample(&segments, 4 * QUERIES, seed).filter(|(rows, row)| !rows.is_removed(*row)).take(QUERIES)
@@ -56,28 +51,46 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             );
         }
         drop(segments);
-        let is_real = far.len() >= MIN_QUERIES;
-        let far = if is_real { far } else { stand_ins(&near) };
-        let Some(mut near) = self.trials(if with_near { near } else { Vec::new() })? else { return Ok(None) };
-        if let Some((poor, usual)) = near.get(near.len() / 3).zip(near.get(near.len() / 2)) {
-            self.efforts.far_below = far_below(poor.best[0].score, usual.best[0].score);
+        let (far, before) = (stand_ins(&near), self.tuned);
+        let Some(mut near) = self.trials(near)? else { return Ok(None) };
+        let best = |one_in: usize| near.get(near.len() / one_in).map(|trial| trial.best[0].score);
+        if let [Some(lonely), Some(poor), Some(usual)] = [50, 3, 2].map(best) {
+            self.tuned.efforts.unrelated = unrelated(poor, usual);
+            // The sample tells nothing of a query that is lonelier than nearly all of it, such as a new subject.
+            self.tuned.efforts.far_below = self.tuned.efforts.unrelated.max(lonely.min(poor - 0.02));
         }
-        near.retain(|trial| trial.best[0].score >= self.efforts.far_below);
-        // After a restart, what real queries have shown is still the better guess.
-        let far = far.into_iter().filter(|_| is_real || recalls[1] == 0.0).map(|query| (query, None));
-        let Some(mut far) = self.trials(far.collect())? else { return Ok(None) };
-        far.retain(|trial| trial.best[0].score < self.efforts.far_below);
-        if with_near {
-            let Some(recall) = self.choose_near(&mut near)? else { return Ok(None) };
-            recalls[0] = recall.mean;
+        near.retain(|trial| trial.best[0].score >= self.tuned.efforts.far_below);
+        let Some(recall) = self.choose_near(&mut near)? else { return Ok(None) };
+        self.tuned.least = [self.tuned.efforts.near; 2];
+        if self.try_queries(far, true, 1)?.is_none() {
+            return Ok(None);
         }
-        if !far.is_empty() {
-            let Some(recall) = self.choose(&mut far, self.efforts.near, |efforts| &mut efforts.far)? else {
-                return Ok(None);
-            };
-            recalls[1] = if is_real { recall.mean } else { 0.0 };
+        self.tuned.least[1] = self.tuned.efforts.far;
+        self.tuned.recalls = [recall.mean, before.recalls[1]];
+        // After a restart, the queries that have needed more are gone.
+        if before.recalls[1] > 0.0 {
+            self.tuned.efforts.far = self.tuned.efforts.far.max(before.efforts.far);
         }
-        Ok(Some(recalls))
+        Ok(Some(()))
+    }
+
+    /// Chooses the effort for near or far `queries`, and notes their recall, if at least `fewest` are of that kind.
+    pub(super) fn try_queries(
+        &mut self,
+        queries: Vec<Vec<f32>>,
+        are_far: bool,
+        fewest: usize,
+    ) -> Result<Option<()>, E> {
+        let Some(mut trials) = self.trials(queries.into_iter().map(|query| (query, None)).collect())? else {
+            return Ok(None);
+        };
+        trials.retain(|trial| (trial.best[0].score < self.tuned.efforts.far_below) == are_far);
+        if trials.len() < fewest {
+            return Ok(Some(()));
+        }
+        let kind = usize::from(are_far);
+        let recall = self.choose(&mut trials, self.tuned.least[kind], are_far)?;
+        Ok(recall.map(|recall| self.tuned.recalls[kind] = recall.mean))
     }
 
     /// Those that have hits, sorted by the best one, the lowest first.
@@ -112,7 +125,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             }
             Ok(scores[key])
         };
-        let search = Search { config, segments, options, efforts: self.efforts };
+        let search = Search { config, segments, options, efforts: self.tuned.efforts };
         let mut found = search.run(query, |keys| keys.iter().map(&mut score).collect())?;
         found.hits.truncate(K);
         Ok(found)
@@ -120,30 +133,28 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
 
     /// Sets the effort for near queries: the same for all walks, or more for those that are astray if that is less work.
     fn choose_near(&mut self, trials: &mut [Trial]) -> Result<Option<Recall>, E> {
-        self.efforts.astray = 0.0;
-        let Some(even) = self.choose(trials, MIN_EFFORT, |efforts| &mut efforts.near)? else { return Ok(None) };
-        let efforts = self.efforts;
+        self.tuned.efforts.astray = 0.0;
+        let Some(even) = self.choose(trials, MIN_EFFORT, false)? else { return Ok(None) };
+        let efforts = self.tuned.efforts;
         if efforts.near > 2.0 * MIN_EFFORT {
-            self.efforts.astray = 2.0 * efforts.near;
-            match self.choose(trials, MIN_EFFORT, |efforts| &mut efforts.near)? {
-                Some(uneven) if uneven.sure < self.goal.recall || uneven.work >= even.work => self.efforts = efforts,
+            self.tuned.efforts.astray = 2.0 * efforts.near;
+            match self.choose(trials, MIN_EFFORT, false)? {
+                Some(uneven) if uneven.sure < self.goal.recall || uneven.work >= even.work => {
+                    self.tuned.efforts = efforts;
+                }
                 uneven => return Ok(uneven),
             }
         }
         Ok(Some(even))
     }
 
-    /// Sets one `effort` to the least that reaches the goal, to within a tenth, and returns its recall. If more effort stops
-    /// helping before that, it is the least that does as well.
-    fn choose(
-        &mut self,
-        trials: &mut [Trial],
-        least: f32,
-        effort: impl Fn(&mut Efforts) -> &mut f32,
-    ) -> Result<Option<Recall>, E> {
+    /// Sets the effort for near or far queries to the least that reaches the goal, to within a tenth, and returns its recall. If more
+    /// effort stops helping before that, it is the least that does as well.
+    fn choose(&mut self, trials: &mut [Trial], least: f32, are_far: bool) -> Result<Option<Recall>, E> {
+        let set = |efforts: &mut Efforts, to| if are_far { efforts.far = to } else { efforts.near = to };
         let goal = self.goal.recall;
         let mut measure = |tried: f32| {
-            *effort(&mut self.efforts) = tried;
+            set(&mut self.tuned.efforts, tried);
             self.recall(trials)
         };
         let (mut low, mut tried, mut chosen) = (least, least, (least, Recall { mean: 0.0, sure: -1.0, work: 0 }));
@@ -159,7 +170,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             let Some(recall) = measure(tried)? else { return Ok(None) };
             if recall.sure >= goal { chosen = (tried, recall) } else { low = tried }
         }
-        *effort(&mut self.efforts) = chosen.0;
+        set(&mut self.tuned.efforts, chosen.0);
         Ok(Some(chosen.1))
     }
 
@@ -213,9 +224,9 @@ impl Recall {
     }
 }
 
-/// The score below which the best hit of a query makes it far. A third of the stored embeddings have a `poor` best hit or a worse one,
-/// and half of them the `usual` one. Where most have copies, any new picture is far.
-fn far_below(poor: f32, usual: f32) -> f32 {
+/// A score that is clearly less than that of a query's best hit. A third of the stored embeddings have a `poor` best hit or a worse one,
+/// and half of them the `usual` one. Where most have copies, it is that of any new picture.
+fn unrelated(poor: f32, usual: f32) -> f32 {
     // That is five standard deviations of a normal distribution, unless the copies begin between the two.
     poor - (10.0 * (usual - poor)).min(poor.abs() / 4.0) - 0.02
 }

@@ -2,17 +2,20 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 
 use super::measurement::{Measurement, unit};
-use super::{LiveIndex, Stored, rows_of};
+use super::{LiveIndex, QUIET, Stored, rows_of};
 use crate::IndexError;
 use crate::search::effort::Efforts;
 
 /// Queries of each kind for a measurement, which then has a standard error of about 0.004; and the fewest that are worth one.
 pub(super) const QUERIES: usize = 400;
 pub(super) const MIN_QUERIES: usize = 50;
+/// It tries the queries that it gets after so many new ones at the latest: in a pause between them, and without one.
+const MAX_UNTRIED: [usize; 2] = [20_000, 100_000];
 
 /// What an index tunes itself for.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -31,14 +34,17 @@ pub(crate) struct Tuned {
     pub(crate) share: f32,
     /// The recall of near queries, and that of far ones; 0 while only stand-ins for these were measured.
     pub(crate) recalls: [f32; 2],
+    /// The efforts that its own near and far queries need.
+    pub(crate) least: [f32; 2],
 }
 
 impl Default for Tuned {
     fn default() -> Self {
         Self {
-            efforts: Efforts { target: 0.97, near: 200.0, far: 200.0, far_below: -1.0, astray: 0.0 },
+            efforts: Efforts { target: 0.97, near: 200.0, far: 200.0, far_below: -1.0, unrelated: -1.0, astray: 0.0 },
             share: 0.0,
             recalls: [0.0; 2],
+            least: [200.0; 2],
         }
     }
 }
@@ -49,18 +55,32 @@ pub(super) struct Tuner {
     tuned: Mutex<Tuned>,
     /// Rows that were inserted, removed or rebuilt, or that have entered a graph.
     pub(super) changes: AtomicUsize,
-    traffic: Mutex<Traffic>,
+    /// Of near queries, and of far ones.
+    traffic: Mutex<[Traffic; 2]>,
 }
 
 #[derive(Default)]
 struct Traffic {
-    /// Numbers of near and far searches. They are halved now and then.
-    counts: [u32; 2],
-    /// Different far queries, the latest last, in one byte for each number.
-    far: VecDeque<Vec<i8>>,
-    /// How many of them were ever noted, and how many were at the last measurement.
+    /// Number of searches. It is halved now and then.
+    count: u32,
+    last: Option<Instant>,
+    /// Different queries, the latest last, in one byte for each number. The sum of these tells most of them apart at once.
+    queries: VecDeque<(i32, Vec<i8>)>,
+    /// How many of them were ever noted, and how many were at their last measurement.
     noted: usize,
     measured: usize,
+}
+
+impl Traffic {
+    /// Its queries, if enough are new or the index `is_stale`. Near ones seldom need more effort, and wait for a pause.
+    fn due(&self, is_stale: bool, are_far: bool) -> Vec<Vec<f32>> {
+        let is_pause = self.last.is_none_or(|last| last.elapsed() >= QUIET);
+        let most = MAX_UNTRIED[usize::from(!is_pause)];
+        let enough = if is_pause || are_far { (3 * self.measured).clamp(MIN_QUERIES, most) } else { most };
+        let is_due = self.queries.len() >= MIN_QUERIES && (is_stale || self.noted - self.measured >= enough);
+        let numbers = |(_, bytes): &(i32, Vec<i8>)| unit(bytes.iter().map(|x| f32::from(*x)).collect());
+        self.queries.iter().filter(|_| is_due).map(numbers).collect()
+    }
 }
 
 impl Tuner {
@@ -73,7 +93,7 @@ impl Tuner {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.traffic.lock().far.iter().map(Vec::len).sum()
+        self.traffic.lock().iter().flat_map(|own| &own.queries).map(|(_, bytes)| bytes.len()).sum()
     }
 
     pub(super) fn note_changes(&self, rows: usize) {
@@ -81,19 +101,21 @@ impl Tuner {
     }
 
     pub(super) fn note_search(&self, query: &[f32], is_far: bool) {
-        let mut traffic = self.traffic.lock();
-        traffic.counts[usize::from(is_far)] += 1;
-        if traffic.counts.iter().sum::<u32>() > 1_000 {
-            traffic.counts = traffic.counts.map(|count| count / 2);
+        // An index that is always scanned is never measured, and needs no queries.
+        if self.tuned().share == 0.0 {
+            return;
         }
-        let largest = || query.iter().fold(f32::MIN_POSITIVE, |most, x| x.abs().max(most));
-        let bytes = is_far
-            .then(largest)
-            .map(|largest| Vec::from_iter(query.iter().map(|x| (x / largest * 127.0).round() as i8)));
-        if let Some(new) = bytes.filter(|bytes| !traffic.far.contains(bytes)) {
-            let full = traffic.far.len() / QUERIES;
-            traffic.far.drain(..full);
-            traffic.far.push_back(new);
+        let scale = 127.0 / query.iter().fold(1e-20, |most, x| x.abs().max(most));
+        let bytes = Vec::from_iter(query.iter().map(|x| (x * scale + 0.5f32.copysign(*x)) as i8));
+        let (new, mut both) = ((bytes.iter().map(|x| i32::from(*x)).sum(), bytes), self.traffic.lock());
+        if both[0].count + both[1].count >= 1_000 {
+            both.iter_mut().for_each(|traffic| traffic.count /= 2);
+        }
+        let traffic = &mut both[usize::from(is_far)];
+        (traffic.count, traffic.last) = (traffic.count + 1, Some(Instant::now()));
+        if !traffic.queries.contains(&new) {
+            traffic.queries.drain(..traffic.queries.len() / QUERIES);
+            traffic.queries.push_back(new);
             traffic.noted += 1;
         }
     }
@@ -103,7 +125,7 @@ impl LiveIndex {
     /// Its measured recall at the usual accuracy, for the kinds of queries that it has lately got. `None` until it is measured.
     pub fn recall(&self) -> Option<f32> {
         let (Tuned { share, recalls: [near, far], .. }, counts) =
-            (self.tuner.tuned(), self.tuner.traffic.lock().counts);
+            (self.tuner.tuned(), self.tuner.traffic.lock().each_ref().map(|traffic| traffic.count));
         let of_far = if far > 0.0 { counts[1] as f32 / (counts[0] + counts[1]).max(1) as f32 } else { 0.0 };
         if self.misses_nothing() { Some(1.0) } else { (share > 0.0).then_some(near + (far - near) * of_far) }
     }
@@ -120,7 +142,7 @@ impl LiveIndex {
         self.segments().iter().all(|segment| !segment.rows.codec.is_codes() && segment.graph().rows() == 0)
     }
 
-    /// Measures its recall and chooses its effort, if it has changed much, or the `goal` has, or if it has got many far queries. It
+    /// Measures its recall and chooses its effort, if it has changed much, or the `goal` has, or if it has got many queries. It
     /// does so sooner if it `is_idle`. That takes seconds for each million vectors. `may_continue`: see [`LiveIndex::rebuild`].
     /// Returns whether it measured.
     pub fn tune<E: From<IndexError>>(
@@ -130,25 +152,32 @@ impl LiveIndex {
         stored: Stored<E>,
         may_continue: impl FnMut() -> bool,
     ) -> Result<bool, E> {
-        let (mut tuned, changes) = (self.tuner.tuned(), self.tuner.changes.load(Ordering::Relaxed));
+        let (tuned, changes) = (self.tuner.tuned(), self.tuner.changes.load(Ordering::Relaxed));
         let has_goal = tuned.efforts.target == goal.recall && (0.8..1.25).contains(&(tuned.share / goal.share));
         let rows = rows_of(&self.segments());
         let is_stale = !has_goal || changes > if is_idle && self.is_quiet() { rows / 16 } else { rows };
-        let traffic = self.tuner.traffic.lock();
-        let (noted, new) = (traffic.noted, traffic.noted - traffic.measured);
         // While many rows wait for their links, a measurement would mostly be one of scans.
-        if self.misses_nothing()
-            || self.unindexed() > rows / 8
-            || !(is_stale || new >= (3 * traffic.measured).clamp(MIN_QUERIES, 100_000))
-        {
+        if self.misses_nothing() || self.unindexed() > rows / 8 {
             return Ok(false);
         }
-        let far = Vec::from_iter(traffic.far.iter().map(|bytes| unit(bytes.iter().map(|x| f32::from(*x)).collect())));
-        drop(traffic);
-        let mut measurement = Measurement { index: self, goal, stored, may_continue, efforts: tuned.efforts };
-        measurement.efforts.target = goal.recall;
-        let Some(recalls) = measurement.run(tuned.recalls, is_stale, far, changes)? else { return Ok(false) };
-        tuned = Tuned { efforts: measurement.efforts, share: goal.share, recalls };
+        let asked = [false, true].map(|are_far| {
+            let traffic = &self.tuner.traffic.lock()[usize::from(are_far)];
+            (are_far, traffic.noted, traffic.due(is_stale, are_far))
+        });
+        let mut measurement = Measurement { index: self, goal, stored, may_continue, tuned };
+        (measurement.tuned.efforts.target, measurement.tuned.share) = (goal.recall, goal.share);
+        let mut tried = Vec::new();
+        if is_stale && measurement.try_own(changes)?.is_none() {
+            return Ok(false);
+        }
+        for (are_far, noted, queries) in asked.into_iter().filter(|(_, _, queries)| !queries.is_empty()) {
+            let Some(()) = measurement.try_queries(queries, are_far, MIN_QUERIES / 2)? else { return Ok(false) };
+            tried.push((usize::from(are_far), noted));
+        }
+        if !is_stale && tried.is_empty() {
+            return Ok(false);
+        }
+        let tuned @ Tuned { recalls, .. } = measurement.tuned;
         tracing::debug!(?tuned, rows, "an index has measured its recall");
         if is_stale && recalls[0] < goal.recall - 0.01 {
             tracing::warn!(
@@ -158,7 +187,7 @@ impl LiveIndex {
             );
         }
         *self.tuner.tuned.lock() = tuned;
-        self.tuner.traffic.lock().measured = noted;
+        tried.into_iter().for_each(|(kind, noted)| self.tuner.traffic.lock()[kind].measured = noted);
         self.tuner.changes.fetch_sub(usize::from(is_stale) * changes, Ordering::Relaxed);
         Ok(true)
     }

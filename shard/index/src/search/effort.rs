@@ -23,10 +23,12 @@ pub(crate) struct Efforts {
     pub(crate) near: f32,
     /// For others, such as words. Their hits are scattered over the graph.
     pub(crate) far: f32,
-    /// A query is far if no row scores as much as this.
+    /// A query is far if no hit scores as much as this.
     pub(crate) far_below: f32,
-    /// A walk whose best row is nearer to that than to the hits may be in the wrong cluster. It goes on until it finds better ones, up to this width. 0 where that
-    /// does not pay, such as where each segment has other things.
+    /// The score of unrelated rows. A walk whose best row is nearer to that than to the hits may be in the wrong cluster.
+    pub(crate) unrelated: f32,
+    /// Such a walk goes on until it finds better rows, up to this width. 0 where that does not pay, such as where each segment has
+    /// other things.
     pub(crate) astray: f32,
 }
 
@@ -51,9 +53,9 @@ impl<'a> Effort<'a> {
         Self { efforts, options, all_rows, is_far: false, hits: options.k }
     }
 
-    /// Notes the best estimate so far, and the number of hits.
-    pub(super) fn update(&mut self, nearest: f32, hits: usize) {
-        (self.is_far, self.hits) = (nearest < self.efforts.far_below, hits.min(self.options.k));
+    /// Notes the best score so far, and the number of hits.
+    pub(super) fn update(&mut self, best: f32, hits: usize) {
+        (self.is_far, self.hits) = (best < self.efforts.far_below, hits.min(self.options.k));
     }
 
     pub(super) fn lacks_hits(&self) -> bool {
@@ -79,7 +81,7 @@ impl<'a> Effort<'a> {
 
     /// The next width of a walk that `has` one, would usually get this `width`, and whose best estimate is `nearest`.
     pub(super) fn next_width(&self, has: usize, width: usize, nearest: f32, line: Line) -> usize {
-        let is_astray = nearest < self.efforts.far_below.midpoint(line.score.max(self.efforts.far_below));
+        let is_astray = nearest < self.efforts.unrelated.midpoint(line.score.max(self.efforts.unrelated));
         let most = (self.options.accuracy * self.efforts.astray) as usize;
         // In steps, because the first row of the right cluster ends it.
         if most > 0 && is_astray { width.max(most).min(2 * has) } else { width }
@@ -124,8 +126,8 @@ mod tests {
 
     #[test]
     fn hits_that_lie_close_together_make_a_search_read_deeper() {
-        let (efforts, options) =
-            (Efforts { target: 0.96, near: 1.0, far: 1.0, far_below: 0.0, astray: 0.0 }, SearchOptions::new(10));
+        let efforts = Efforts { target: 0.96, near: 1.0, far: 1.0, far_below: 0.0, unrelated: 0.0, astray: 0.0 };
+        let options = SearchOptions::new(10);
         let deviations = |gap: f32| {
             let hits = Vec::from_iter((0..10u8).map(|i| (Hit { key: 1, score: 0.9 - gap * f32::from(i) }, 0.01)));
             Effort::new(&efforts, &options, 100).line(&hits).deviations

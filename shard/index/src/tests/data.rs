@@ -52,3 +52,15 @@ pub(crate) fn frames(rng: &mut SmallRng, count: usize, dimension: usize, scenes:
 pub(crate) fn far(rng: &mut SmallRng, count: usize, dimension: usize) -> Vec<Vec<f32>> {
     clustered(rng, count, dimension, count)
 }
+
+/// `each` unit vectors of one subject after the other. Subjects share a direction, and some are much denser than others.
+pub(crate) fn subjects(rng: &mut SmallRng, subjects: usize, each: usize, dimension: usize) -> Vec<Vec<f32>> {
+    let (centres, mut all) = (far(rng, subjects + 1, dimension), Vec::new());
+    for centre in &centres[1..] {
+        let spread = rng.random_range(0.25..1.1) / (2.0 * dimension as f32).sqrt();
+        let mut point =
+            || centre.iter().zip(&centres[0]).map(|(own, mean)| own + mean + spread * normal(rng)).collect();
+        all.extend((0..each).map(|_| of_unit_length(point())));
+    }
+    all
+}

@@ -3,7 +3,7 @@
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use super::data::{clustered, far, frames, of_unit_length, overlapping};
+use super::data::{clustered, far, frames, of_unit_length, overlapping, subjects};
 use super::*;
 
 /// Few links, so that even a small graph needs effort.
@@ -102,11 +102,34 @@ fn an_index_learns_the_effort_for_far_queries_from_those_that_it_gets() {
     let (vectors, words) = (overlapping(rng, 6_000, 256, 100), far(rng, 800, 256));
     let all = Indexed::of(&vectors, sparse(of_codes(256)));
     assert!(all.tune(GOAL));
-    let near = || vectors[..50].iter().map(|query| all.search_with(query, &SearchOptions::new(10))).collect::<Vec<_>>();
-    let (before, first) = (near(), all.recall(&words[..400], &SearchOptions::new(10)));
-    assert!(all.tune(GOAL) && !all.tune(GOAL) && near() == before);
+    let (before, first) = (all.index.efforts(), all.recall(&words[..400], &SearchOptions::new(10)));
+    assert!(all.tune(GOAL) && !all.tune(GOAL) && all.index.efforts().near == before.near);
     let (recall, reported) = (all.recall(&words[400..], &SearchOptions::new(10)), all.index.recall().unwrap());
     assert!(first >= 0.94 && recall >= 0.96 && (recall - reported).abs() < 0.015, "{first}, {recall}, {reported}");
+}
+
+#[test]
+fn queries_that_are_unlike_the_stored_embeddings_reach_the_goal_whatever_came_before() {
+    let rng = &mut SmallRng::seed_from_u64(20);
+    let mut vectors = subjects(rng, 300, 67, 64);
+    let strangers = Vec::from_iter(vectors.drain(13_400..).step_by(22));
+    let all = Indexed::of(&vectors, IndexConfig { threads: 1, connectivity: 8, ..IndexConfig::new(64) });
+    assert!(all.tune(GOAL));
+    let sum = |a: &[f32], b: &[f32]| of_unit_length(a.iter().zip(b).map(|(a, b)| a + b).collect());
+    let noise = far(rng, 300, 64);
+    let noisy = Vec::from_iter(noise.iter().zip(vectors.iter().step_by(43)).map(|(a, b)| sum(a, b)));
+    let pairs = Vec::from_iter((0..800).map(|i| sum(&vectors[i * 16], &vectors[i * 7_919 % 13_400])));
+    let recall = |queries: &[Vec<f32>]| all.recall(queries, &SearchOptions::new(10));
+    let mut recalls = vec![recall(&noisy)];
+    assert!(all.tune(GOAL));
+    let allowed = Allowed((0..6_700).map(key).collect());
+    let forbidden = Vec::from_iter(vectors[6_700..].iter().step_by(33).cloned());
+    recalls.push(all.recall(&forbidden, &SearchOptions { allowed: Some(&allowed), ..SearchOptions::new(10) }));
+    recalls.extend([recall(&noise), recall(&strangers)]);
+    let first = recall(&pairs[..400]);
+    assert!(all.tune(GOAL));
+    recalls.push(recall(&pairs[400..]));
+    assert!(recalls.iter().all(|recall| *recall >= 0.95), "{first}, {recalls:?}");
 }
 
 /// In embeddings of some models one number is most of the length. Others have many numbers near zero and few large
