@@ -38,9 +38,9 @@ pub(crate) fn write(
     out: &mut dyn Write,
 ) -> std::io::Result<()> {
     let mut out = Output(BufWriter::with_capacity(1 << 20, out));
-    let Tuned { efforts: Efforts { target, near, far, far_below, unrelated, astray }, share, recalls, least } = tuned;
+    let Tuned { efforts: Efforts { target, near, far, far_below, unrelated, astray }, share, recalls } = tuned;
     out.0.write_all(head(config).as_flattened())?;
-    let numbers = [target, near, far, far_below, share, recalls[0], recalls[1], astray, least[0], least[1], unrelated];
+    let numbers = [target, near, far, far_below, share, recalls[0], recalls[1], astray, unrelated];
     out.list(&numbers, f32::to_le_bytes)?;
     out.large(changes)?;
     out.large(segments.len())?;
@@ -77,11 +77,11 @@ pub(crate) fn read(export: impl Read, config: &IndexConfig) -> Result<(Vec<Arc<S
     let Some(&[target, near, far, far_below, share, of_near, of_far, ref later @ ..]) = numbers.as_deref() else {
         return Err(damaged("an invalid measurement"));
     };
-    // Earlier files lack these numbers.
-    let [astray, least @ .., unrelated] =
-        [(0, 0.0), (1, near), (2, far), (3, far_below)].map(|(at, or)| later.get(at).copied().unwrap_or(or));
+    // An earlier file lacks these numbers, and its index must be measured again.
+    let (astray, unrelated, share) =
+        if let [astray, unrelated] = *later { (astray, unrelated, share) } else { (0.0, far_below, 0.0) };
     let efforts = Efforts { target, near, far, far_below, unrelated, astray };
-    let tuned = Tuned { efforts, share, recalls: [of_near, of_far], least };
+    let tuned = Tuned { efforts, share, recalls: [of_near, of_far] };
     let changes = input.large()?;
     let segments = (0..input.large()?).map(|_| read_segment(&mut input, config).map(Arc::new));
     let segments = segments.collect::<Result<Vec<_>, _>>()?;

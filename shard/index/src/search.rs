@@ -77,7 +77,7 @@ pub struct Hit {
 pub(crate) struct Found {
     /// The best first: `k`, and all further ones that it knows to be as good as the last one.
     pub(crate) hits: Vec<Hit>,
-    /// The best estimate; `None` if it has only compared what a filter allows.
+    /// The best score that it knows, whatever a filter allows; `None` if it has only compared what a filter allows.
     pub(crate) nearest: Option<f32>,
     /// Its cost, in rows of a walk's width.
     pub(crate) work: usize,
@@ -114,7 +114,8 @@ impl Search<'_> {
             }
             let nearest = sources.iter().map(Source::nearest).fold(f32::MIN, f32::max);
             // Not by the nearest row, which a filter may forbid, or which may be removed.
-            let best = state.hits.first().map_or(nearest.min(self.options.least), |(best, _)| best.score);
+            let unknown = if batch.is_empty() { nearest.min(self.options.least) } else { nearest };
+            let best = state.hits.first().map_or(unknown, |(best, _)| best.score);
             effort.update(best, state.hits.len());
             let known = state.unread.len();
             let is_spent = self.is_spent(&state);
@@ -122,8 +123,10 @@ impl Search<'_> {
                 sources.iter_mut().for_each(|source| source.widen(self, &effort, Some(line), &mut state.unread));
             }
             if is_spent || (batch.is_empty() && state.unread.len() == known) {
-                let nearest =
-                    Some(nearest).filter(|_| self.options.allowed.is_none() || sources.iter().any(Source::is_walked));
+                let nearest = match self.options.allowed {
+                    None => Some(best),
+                    Some(_) => Some(nearest).filter(|_| sources.iter().any(Source::is_walked)),
+                };
                 let hits = state.hits.into_iter().map(|(hit, _)| hit).collect();
                 return Ok(Found { hits, nearest, work: sources.iter().map(Source::work).sum() });
             }

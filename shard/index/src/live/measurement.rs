@@ -19,6 +19,8 @@ const MAX_READS: usize = 200_000;
 /// The range of efforts. Less would save little of a whole call, and more is a scan.
 const MIN_EFFORT: f32 = 40.0;
 const MAX_EFFORT: f32 = 20_000.0;
+/// A query with such a hit is a stored embedding. It finds itself, which would flatter the recall.
+const STORED: f32 = 0.999;
 
 /// A query with its exact answer.
 struct Trial {
@@ -39,8 +41,8 @@ pub(super) struct Measurement<'a, E, F> {
 }
 
 impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
-    /// Chooses the efforts for queries of its own.
-    pub(super) fn try_own(&mut self, seed: usize) -> Result<Option<()>, E> {
+    /// Chooses the efforts anew, for queries of its own. It `keeps_far` if the queries that have needed more are gone, as after a restart.
+    pub(super) fn try_own(&mut self, seed: usize, keeps_far: bool) -> Result<Option<()>, E> {
         let (segments, mut near) = (self.index.segments(), Vec::new());
         for (rows, row) in
             sample(&segments, 4 * QUERIES, seed).filter(|(rows, row)| !rows.is_removed(*row)).take(QUERIES)
@@ -60,21 +62,18 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             self.tuned.efforts.far_below = self.tuned.efforts.unrelated.max(lonely.min(poor - 0.02));
         }
         near.retain(|trial| trial.best[0].score >= self.tuned.efforts.far_below);
+        // A near walk that begins badly looks far, but must not rely on an effort that is yet to be chosen.
+        self.tuned.efforts.far = 0.0;
         let Some(recall) = self.choose_near(&mut near)? else { return Ok(None) };
-        self.tuned.least = [self.tuned.efforts.near; 2];
-        if self.try_queries(far, true, 1)?.is_none() {
-            return Ok(None);
-        }
-        self.tuned.least[1] = self.tuned.efforts.far;
+        let Some(()) = self.try_queries(far, true, 1)? else { return Ok(None) };
         self.tuned.recalls = [recall.mean, before.recalls[1]];
-        // After a restart, the queries that have needed more are gone.
-        if before.recalls[1] > 0.0 {
+        if keeps_far && before.recalls[1] > 0.0 {
             self.tuned.efforts.far = self.tuned.efforts.far.max(before.efforts.far);
         }
         Ok(Some(()))
     }
 
-    /// Chooses the effort for near or far `queries`, and notes their recall, if at least `fewest` are of that kind.
+    /// Raises the effort for near or far `queries` if they need more, and notes their recall, if at least `fewest` are of that kind.
     pub(super) fn try_queries(
         &mut self,
         queries: Vec<Vec<f32>>,
@@ -84,13 +83,13 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         let Some(mut trials) = self.trials(queries.into_iter().map(|query| (query, None)).collect())? else {
             return Ok(None);
         };
-        trials.retain(|trial| (trial.best[0].score < self.tuned.efforts.far_below) == are_far);
+        let Efforts { near, far, far_below, .. } = self.tuned.efforts;
+        trials.retain(|trial| (trial.best[0].score < far_below) == are_far && trial.best[0].score < STORED);
         if trials.len() < fewest {
             return Ok(Some(()));
         }
-        let kind = usize::from(are_far);
-        let recall = self.choose(&mut trials, self.tuned.least[kind], are_far)?;
-        Ok(recall.map(|recall| self.tuned.recalls[kind] = recall.mean))
+        let recall = self.choose(&mut trials, if are_far { far.max(near) } else { near }, are_far)?;
+        Ok(recall.map(|recall| self.tuned.recalls[usize::from(are_far)] = recall.mean))
     }
 
     /// Those that have hits, sorted by the best one, the lowest first.

@@ -34,8 +34,6 @@ pub(crate) struct Tuned {
     pub(crate) share: f32,
     /// The recall of near queries, and that of far ones; 0 while only stand-ins for these were measured.
     pub(crate) recalls: [f32; 2],
-    /// The efforts that its own near and far queries need.
-    pub(crate) least: [f32; 2],
 }
 
 impl Default for Tuned {
@@ -44,7 +42,6 @@ impl Default for Tuned {
             efforts: Efforts { target: 0.97, near: 200.0, far: 200.0, far_below: -1.0, unrelated: -1.0, astray: 0.0 },
             share: 0.0,
             recalls: [0.0; 2],
-            least: [200.0; 2],
         }
     }
 }
@@ -167,7 +164,7 @@ impl LiveIndex {
         let mut measurement = Measurement { index: self, goal, stored, may_continue, tuned };
         (measurement.tuned.efforts.target, measurement.tuned.share) = (goal.recall, goal.share);
         let mut tried = Vec::new();
-        if is_stale && measurement.try_own(changes)?.is_none() {
+        if is_stale && measurement.try_own(changes, asked[1].2.is_empty())?.is_none() {
             return Ok(false);
         }
         for (are_far, noted, queries) in asked.into_iter().filter(|(_, _, queries)| !queries.is_empty()) {

@@ -128,6 +128,10 @@ fn queries_that_are_unlike_the_stored_embeddings_reach_the_goal_whatever_came_be
     recalls.extend([recall(&noise), recall(&strangers)]);
     let first = recall(&pairs[..400]);
     assert!(all.tune(GOAL));
+    // The stored embeddings and slightly other ones are easy.
+    let easy = Vec::from_iter((0..3_000).map(|i| sum(&vectors[3 * i], &vectors[3 * i + i % 2])));
+    easy.iter().for_each(|query| drop(all.search(query, 10)));
+    assert!(all.tune(GOAL));
     recalls.push(recall(&pairs[400..]));
     assert!(recalls.iter().all(|recall| *recall >= 0.95), "{first}, {recalls:?}");
 }
