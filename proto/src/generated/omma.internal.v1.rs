@@ -5005,40 +5005,6 @@ impl ::prost::Name for AppendAccepted {
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct HeartbeatsRequest {
-    #[prost(message, repeated, tag = "1")]
-    pub heartbeats: ::prost::alloc::vec::Vec<AppendRequest>,
-}
-impl ::prost::Name for HeartbeatsRequest {
-    const NAME: &'static str = "HeartbeatsRequest";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.HeartbeatsRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.HeartbeatsRequest".into()
-    }
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HeartbeatsResponse {
-    /// The position of a heartbeat in the request, from 0.
-    #[prost(uint32, tag = "1")]
-    pub position: u32,
-    /// Not set if the heartbeat is refused. Append tells why.
-    #[prost(message, optional, tag = "2")]
-    pub answer: ::core::option::Option<AppendResponse>,
-}
-impl ::prost::Name for HeartbeatsResponse {
-    const NAME: &'static str = "HeartbeatsResponse";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.HeartbeatsResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.HeartbeatsResponse".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InstallSnapshotRequest {
     #[prost(oneof = "install_snapshot_request::Message", tags = "1, 2, 3")]
     pub message: ::core::option::Option<install_snapshot_request::Message>,
@@ -5342,31 +5308,6 @@ pub mod raft_service_client {
                 .insert(GrpcMethod::new("omma.internal.v1.RaftService", "Append"));
             self.inner.unary(req, path, codec).await
         }
-        /// The heartbeats of several groups. Each is answered as soon as it is handled, so in any order.
-        pub async fn heartbeats(
-            &mut self,
-            request: impl tonic::IntoRequest<super::HeartbeatsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::HeartbeatsResponse>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.RaftService/Heartbeats",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.RaftService", "Heartbeats"));
-            self.inner.server_streaming(req, path, codec).await
-        }
         /// Log replication. Requests are pipelined; the responses have the same order.
         pub async fn stream_append(
             &mut self,
@@ -5472,17 +5413,6 @@ pub mod raft_service_server {
             &self,
             request: tonic::Request<super::AppendRequest>,
         ) -> std::result::Result<tonic::Response<super::AppendResponse>, tonic::Status>;
-        /// Server streaming response type for the Heartbeats method.
-        type HeartbeatsStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::HeartbeatsResponse, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// The heartbeats of several groups. Each is answered as soon as it is handled, so in any order.
-        async fn heartbeats(
-            &self,
-            request: tonic::Request<super::HeartbeatsRequest>,
-        ) -> std::result::Result<tonic::Response<Self::HeartbeatsStream>, tonic::Status>;
         /// Server streaming response type for the StreamAppend method.
         type StreamAppendStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::AppendResponse, tonic::Status>,
@@ -5674,52 +5604,6 @@ pub mod raft_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.internal.v1.RaftService/Heartbeats" => {
-                    #[allow(non_camel_case_types)]
-                    struct HeartbeatsSvc<T: RaftService>(pub Arc<T>);
-                    impl<
-                        T: RaftService,
-                    > tonic::server::ServerStreamingService<super::HeartbeatsRequest>
-                    for HeartbeatsSvc<T> {
-                        type Response = super::HeartbeatsResponse;
-                        type ResponseStream = T::HeartbeatsStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::HeartbeatsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RaftService>::heartbeats(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = HeartbeatsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -21,8 +21,7 @@ const HELPERS: &[PeerKind] = &[Shard, Encoder];
 
 /// A service, the kinds of certificates, and the methods that they may call.
 const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
-    ("omma.internal.v1.RaftService", NODES, &["Vote", "TransferLeader"]),
-    ("omma.internal.v1.RaftService", NODES, &["Append", "Heartbeats", "StreamAppend", "InstallSnapshot"]),
+    ("omma.internal.v1.RaftService", NODES, &["Vote", "Append", "StreamAppend", "InstallSnapshot", "TransferLeader"]),
     ("omma.internal.v1.PlacementService", NODES, &["ObserveNode", "ChangeMembers"]),
     ("omma.internal.v1.PlacementService", NODES, &["StepSlots", "ExportSlots", "ImportSlots", "PurgeSlots"]),
     ("omma.internal.v1.PlacementService", NODES, &["ExportEvents", "ImportEvents"]),

@@ -28,9 +28,6 @@ use crate::runtime::blocking;
 
 type RpcResult<T> = Result<Response<T>, Status>;
 
-/// Most heartbeats of one call that are handled at once.
-const HEARTBEATS_AT_ONCE: usize = 1024;
-
 impl From<Malformed> for Status {
     fn from(error: Malformed) -> Self {
         Self::invalid_argument(error.to_string())
@@ -42,7 +39,6 @@ pub(crate) struct RaftApi(pub(crate) Arc<GroupHost>);
 
 #[tonic::async_trait]
 impl RaftService for RaftApi {
-    type HeartbeatsStream = BoxStream<'static, Result<HeartbeatsResponse, Status>>;
     type StreamAppendStream = BoxStream<'static, Result<AppendResponse, Status>>;
 
     /// Answers a candidate that asks for this replica's vote, or whether it would get it.
@@ -72,16 +68,11 @@ impl RaftService for RaftApi {
 
     /// Handles a heartbeat or a single append.
     async fn append(&self, request: Request<AppendRequest>) -> RpcResult<AppendResponse> {
-        self.0.handle_append(request.into_inner()).await.map(Response::new)
-    }
-
-    async fn heartbeats(&self, request: Request<HeartbeatsRequest>) -> RpcResult<Self::HeartbeatsStream> {
-        let host = self.0.clone();
-        let answers = stream::iter((0..).zip(request.into_inner().heartbeats)).map(move |(position, heartbeat)| {
-            let host = host.clone();
-            async move { Ok(HeartbeatsResponse { position, answer: host.handle_append(heartbeat).await.ok() }) }
-        });
-        Ok(Response::new(answers.buffer_unordered(HEARTBEATS_AT_ONCE).boxed()))
+        let request = request.into_inner();
+        let replica = self.0.find(request.group_id, request.to)?;
+        replica.0.leader_contact.renew();
+        let answer = replica.0.raft.append_entries(self.0.read_append(request)?).await;
+        Ok(Response::new(wire::append_response(&answer.map_err(|_| GroupError::stopped(replica.group()))?)))
     }
 
     /// Handles a pipelined stream of log entries. The first request names the group, and the first refusal ends the stream.
@@ -140,13 +131,6 @@ impl GroupHost {
         }
         let unknown = || GroupError::new(Reason::UnknownGroup, format!("this node has no replica of group {group}"));
         self.get(group).ok_or_else(unknown)
-    }
-
-    async fn handle_append(&self, request: AppendRequest) -> Result<AppendResponse, Status> {
-        let replica = self.find(request.group_id, request.to)?;
-        replica.0.leader_contact.renew();
-        let answer = replica.0.raft.append_entries(self.read_append(request)?).await;
-        Ok(wire::append_response(&answer.map_err(|_| GroupError::stopped(replica.group()))?))
     }
 
     /// Refuses entries before the disk is full, because the store accepts nothing after a failed write. The leader sends

@@ -5,14 +5,13 @@
 //! [`proposals`]; once it is committed, [`state_machine_adapter`] applies it to a [`state_machine::StateMachine`].
 //! [`barrier`] and [`lease`] make reads fresh, and [`failover`] replaces a silent leader.
 //! [`storage`] presents [`crate::log`] to openraft. [`network`] sends to
-//! [`peers`], [`heartbeats`] joins those of all groups, [`snapshot`] transfers snapshots, and [`wire`] converts what is sent and stored.
+//! [`peers`], [`snapshot`] transfers snapshots, and [`wire`] converts what is sent and stored.
 
 mod barrier;
 pub mod error;
 mod failover;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
-mod heartbeats;
 pub mod host;
 mod inbound;
 mod lease;

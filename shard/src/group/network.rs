@@ -21,7 +21,6 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
-use super::heartbeats;
 use super::lease::Lease;
 use super::peers::{Peer, Peers};
 use super::snapshot::{SNAPSHOT_STALL, SnapshotChecksum};
@@ -56,7 +55,7 @@ pub(super) struct Link {
     target: NodeId,
     /// The address in the group's membership.
     address: String,
-    /// Heartbeats are sent with those of other groups, log entries in a stream.
+    /// Heartbeats are sent one by one, log entries in a stream.
     for_heartbeats: bool,
 }
 
@@ -224,16 +223,10 @@ impl RaftNetworkV2<Config> for Link {
         request: AppendEntriesRequest<Config>,
         option: RPCOption,
     ) -> Result<AppendResult<Config>, RpcError> {
-        let (mut peer, interval) = (self.peer()?, option.hard_ttl());
+        let mut client = self.peer()?.quick;
         let (term, sent) = (request.vote.leader_id.term, Instant::now());
         let request = wire::append_request(self.network.group, self.target, &request);
-        let answer = async {
-            match peer.heartbeats.send(request.clone(), interval).await {
-                Some(answer) => Ok(tonic::Response::new(answer)),
-                None => peer.quick.append(request).await,
-            }
-        };
-        let response = self.call(RPCTypes::AppendEntries, heartbeats::max_wait(interval) + interval, answer).await?;
+        let response = self.call(RPCTypes::AppendEntries, option.hard_ttl(), client.append(request)).await?;
         let response = wire::read_append_response(&response).map_err(|e| malformed(&e))?;
         if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.network.lease.record_contact(self.target, term, sent);

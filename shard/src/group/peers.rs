@@ -11,8 +11,6 @@ use omma_proto::internal::v1::raft_service_client::RaftServiceClient;
 use parking_lot::{Mutex, RwLock};
 use tonic::transport::Channel;
 
-use super::heartbeats::Heartbeats;
-
 /// A connection is closed if a ping is not answered for this long.
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -40,7 +38,6 @@ pub(super) struct Peer {
     pub(super) bulk: RaftServiceClient<Channel>,
     /// For heartbeats, votes and leadership transfers, which must not wait behind bulk data.
     pub(super) quick: RaftServiceClient<Channel>,
-    pub(super) heartbeats: Arc<Heartbeats>,
 }
 
 /// Connections to all nodes, opened when first needed.
@@ -68,8 +65,8 @@ impl Peers {
         if let Some(peer) = known.get(&node).filter(|peer| peer.address == address) {
             return Ok(peer.clone());
         }
-        let (bulk, quick) = (connect(&self.dialer, &address)?, connect(&self.dialer, &address)?);
-        let peer = Peer { address, bulk, heartbeats: Arc::new(Heartbeats::new(quick.clone())), quick };
+        let connect = || connect(&self.dialer, &address);
+        let peer = Peer { bulk: connect()?, quick: connect()?, address: address.clone() };
         known.insert(node, peer.clone());
         Ok(peer)
     }

@@ -1,6 +1,5 @@
 //! Groups of real replicas over loopback gRPC, in one process.
 
-mod heartbeats;
 mod hosts;
 mod leaders;
 mod members;
