@@ -184,6 +184,7 @@ async fn a_paused_leader_is_replaced_and_serves_nothing_stale() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "nightly: half a minute"]
 async fn searches_go_on_while_a_node_is_down() -> Result<()> {
     let (cluster, client, options) = start("search_while_down", &[]).await?;
     let ingest = Ingest::begin(&client, &options);

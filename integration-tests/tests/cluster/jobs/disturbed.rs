@@ -104,6 +104,7 @@ async fn with_full_memory(cluster: &Cluster, omma: &Omma) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "nightly: half a minute"]
 async fn a_disturbed_job_has_the_undisturbed_result_or_says_why_not() -> Result<()> {
     let (cluster, omma) = start(ClusterOptions { groups: 2, ..ClusterOptions::single("jobs_disturbed") }).await?;
     for name in ["undisturbed", "full"] {
