@@ -9,7 +9,7 @@ import threading
 import time
 
 from . import plot
-from .cluster import SETTLE, WORK, Cluster, cpu_seconds
+from .cluster import IDLE, SETTLE, WORK, Cluster, cpu_seconds
 from .table import head, row
 
 # Recall is that of so many queries. Costs are those of so many others, each asked once: no cache has their candidates.
@@ -122,6 +122,18 @@ def full(count, dimension, memory, shard_flags):
         cluster.wait_idle()
 
 
+def idle_percent(pid):
+    """What a process takes of a core once that has stayed the same for half a minute, and is not a whole builder's share."""
+    taken = []
+    for _ in range(IDLE // 10):
+        before = cpu_seconds(pid)
+        time.sleep(10)
+        taken = [*taken[-2:], (cpu_seconds(pid) - before) * 10]
+        if len(taken) == 3 and max(taken) < min(1.25 * min(taken) + 1, 40):
+            return statistics.median(taken)
+    raise SystemExit(f"not idle after {IDLE} s")
+
+
 def groups(count, dimension, _memory, shard_flags):
     """Three nodes with three replicas of 4, 16 and 64 groups, and the same vectors in each cluster."""
     head("groups", "idle node, % of a core", "its memory, MB", "its threads", "status, KB", "recall@10", "CPU ms", "median ms", "p99 ms")
@@ -129,11 +141,8 @@ def groups(count, dimension, _memory, shard_flags):
     for number in (4, 16, 64):
         with Cluster(nodes=3, groups=number, shard_flags=shard_flags) as cluster:
             cluster.bench("ingest", *data, "--settle", f"{SETTLE}s")
-            time.sleep(30)
             node = cluster.shards[0].process.pid
-            before = cpu_seconds(node)
-            time.sleep(10)
-            idle = (cpu_seconds(node) - before) * 10
+            idle = idle_percent(node)
             memory, threads = subprocess.check_output(["ps", "-o", "rss=,nlwp=", "-p", str(node)]).split()
             status = len(json.dumps(cluster.omma("status"))) / 1e3
             row(number, f"{idle:.1f}", int(memory) * 1024 // 10**6, int(threads), f"{status:.0f}", *shown(search(cluster, data)))
