@@ -7,7 +7,7 @@ use openraft::SnapshotPolicy;
 /// Timings and log sizes of all groups of a process. Every node of a cluster should have the same.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftTimings {
-    /// Time between two heartbeats of a leader.
+    /// Time between two heartbeats of a leader to a follower that does not answer. Others get half as many.
     pub heartbeat: Duration,
     /// Shortest time before a failed election is repeated; also the time limit for the answer to a request for a vote. Each replica
     /// draws a new time before each election, so that two candidates do not split the votes forever.
@@ -57,8 +57,8 @@ impl RaftTimings {
         openraft::Config {
             cluster_name: format!("group {group}"),
             heartbeat_interval: millis(self.heartbeat),
-            // A follower that has just acknowledged entries needs no heartbeat.
-            heartbeat_min_interval: Some(millis(self.heartbeat)),
+            // A follower that has just answered needs no heartbeat. So an idle group sends every other one, and each after a loss.
+            heartbeat_min_interval: Some(millis(self.heartbeat * 3 / 2)),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),
             install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
