@@ -67,6 +67,12 @@ impl<'a> Effort<'a> {
         (self.options.k as f64 * rows as f64 / self.all_rows as f64 * rows as f64 / allowed.max(1) as f64) as usize
     }
 
+    /// The same for a scan, which only brings allowed rows. The least score is mostly that of other shares' hits, which few beat.
+    pub(super) fn likely_depth_of_scan(&self, rows: usize) -> usize {
+        let share = if self.options.least > f32::MIN { self.options.share } else { 1.0 };
+        (self.likely_depth(rows, rows) as f32 * share) as usize
+    }
+
     /// The width of a walk of a graph of so many `rows`, of which so many are `allowed`, and `depth` reach the line.
     pub(super) fn width(&self, rows: usize, allowed: usize, depth: usize) -> usize {
         let SearchOptions { k, accuracy, share, .. } = *self.options;

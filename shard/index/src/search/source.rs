@@ -132,7 +132,7 @@ impl<'a> Source<'a> {
             {
                 return;
             }
-            depth = effort.likely_depth(self.rows(), self.rows());
+            depth = effort.likely_depth_of_scan(self.rows());
         } else if self.width >= depth + depth / 2 + 4 {
             return;
         }
