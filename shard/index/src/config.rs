@@ -39,8 +39,8 @@ pub const DEFAULT_EXACT_BELOW: usize = if cfg!(test) { 0 } else { 2_000 };
 /// Default of [`IndexConfig::codes_above_bytes`]: about 200,000 embeddings of 768 numbers.
 pub const DEFAULT_CODES_ABOVE_BYTES: usize = 256 << 20;
 
-/// Default of [`IndexConfig::segment_rows`].
-pub const DEFAULT_SEGMENT_ROWS: usize = 250_000;
+/// Default of [`IndexConfig::segment_rows`]. A walk costs about the same in a graph of any size, but a rebuild takes 600 bytes a row.
+pub const DEFAULT_SEGMENT_ROWS: usize = 500_000;
 
 impl IndexConfig {
     /// The defaults for embeddings of `dimension` numbers.

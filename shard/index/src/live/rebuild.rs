@@ -137,7 +137,8 @@ impl LiveIndex {
         may_continue: &mut dyn FnMut() -> bool,
     ) -> Result<bool, E> {
         let mut segments = self.segments.write();
-        if run.end == segments.len() {
+        let was_last = run.end == segments.len();
+        if was_last {
             Arc::make_mut(&mut segments).push(Arc::new(Segment::new(Rows::new(codec.clone()))));
         }
         let (old, new) = (segments[run.clone()].to_vec(), Segment::new(Rows::new(codec)));
@@ -173,8 +174,11 @@ impl LiveIndex {
         let mut segments = self.segments.write();
         repeat_removals();
         self.tuner.note_changes(2 * new.rows.len());
-        // If nothing has come meanwhile, the new segment is the last one, and grows.
-        let is_last = rows_of(&segments[run.end..]) == 0 && new.can_grow();
+        // Each segment costs a walk. So the new one takes the rows that have come meanwhile, unless they have links, and grows on.
+        let later = &segments[run.end..];
+        let is_last =
+            (rows_of(later) == 0 || was_last && matches!(later, [only] if only.linked() == 0)) && new.can_grow();
+        later.iter().filter(|_| is_last).for_each(|later| append_all(&later.rows, &new.rows));
         let (end, is_needed) = (if is_last { segments.len() } else { run.end }, is_last || new.rows.len() > 0);
         Arc::make_mut(&mut segments).splice(run.start..end, is_needed.then(|| Arc::new(new)));
         Ok(true)
@@ -183,6 +187,12 @@ impl LiveIndex {
 
 fn living(rows: &Rows) -> usize {
     rows.len().saturating_sub(rows.removed())
+}
+
+/// Both have the same codec.
+fn append_all(from: &Rows, to: &Rows) {
+    (0..from.len()).for_each(|row| _ = to.append(from.key(row), &from.row(row)));
+    from.removed_since(0).into_iter().for_each(|key| to.remove(key));
 }
 
 /// Copies the rows of one key. Codes are made from the stored embeddings, unless the key is about to be removed.

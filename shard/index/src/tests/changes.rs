@@ -95,6 +95,21 @@ fn nothing_is_lost_or_linked_again_by_the_change_to_codes_and_back() {
 }
 
 #[test]
+fn writes_during_a_change_of_codec_leave_one_segment() {
+    let vectors = vectors(500);
+    let all = Indexed { vectors: &vectors, ..Indexed::of(&vectors[..400], of_codes(DIMENSION)) };
+    let write = || {
+        (400..500).for_each(|i| all.index.insert(key(i), &vectors[i]));
+        [7, 450].into_iter().for_each(|i| all.index.remove(key(i)));
+        true
+    };
+    assert!(all.index.has_codes() && all.index.lengthen(&all.stored(), write).unwrap());
+    let crate::IndexStats { segments, unindexed, removed, .. } = all.index.stats();
+    assert_eq!((segments, unindexed, removed), (1, 100, 2));
+    assert!(all.index.link(100).is_ok() && (0..500).all(|i| all.finds(i) != [7, 450].contains(&i)));
+}
+
+#[test]
 fn a_checkpoint_restores_graph_builder_and_measurement() {
     let mut vectors = vectors(600);
     (vectors[300], vectors[550]) = (vectors[9].clone(), vectors[9].clone());
