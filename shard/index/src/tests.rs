@@ -2,7 +2,6 @@
 
 mod changes;
 pub(crate) mod data;
-mod measure;
 mod recall;
 mod stress;
 

@@ -26,6 +26,8 @@ const DEVIATION: f32 = 0.367;
 const CHANGED: f32 = 0.704;
 /// Below this angle, in radians, the query's own code gives the better estimate.
 const NEARLY_EQUAL: f32 = 0.12;
+/// Rows are ranked by their estimate and so many deviations. Otherwise many certain rows would crowd out an uncertain one.
+const OPTIMISM: f32 = 2.0;
 /// Covers the rounding of stored embeddings, which are not quite of unit length.
 const ROUNDING: f32 = 1e-4;
 
@@ -148,15 +150,20 @@ impl Query {
 
     #[inline]
     pub(super) fn score(&self, row: &Row) -> f32 {
-        let (_, score) = self.product(row);
-        self.of_nearly_equal(row, score).map_or(score, |estimate| estimate.score)
+        let (product, score) = self.product(row);
+        self.of_nearly_equal(row, score).map_or(score + OPTIMISM * self.deviation(row, product), |near| near.score)
+    }
+
+    #[inline(always)]
+    fn deviation(&self, row: &Row, product: f32) -> f32 {
+        let lengths = self.squares * row.scales[0] * row.scales[0];
+        let across = (lengths - product * product).max(lengths * NEARLY_EQUAL * NEARLY_EQUAL);
+        DEVIATION * (across / self.numbers.len() as f32).sqrt()
     }
 
     pub(super) fn estimate(&self, row: &Row) -> Estimate {
         let (product, score) = self.product(row);
-        let lengths = self.squares * row.scales[0] * row.scales[0];
-        let across = (lengths - product * product).max(lengths * NEARLY_EQUAL * NEARLY_EQUAL);
-        let deviation = DEVIATION * (across / self.numbers.len() as f32).sqrt();
+        let deviation = self.deviation(row, product);
         self.of_nearly_equal(row, score).unwrap_or(Estimate { score, bound: ROUNDING, deviation, roughness: 0.0 })
     }
 }

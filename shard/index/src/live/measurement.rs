@@ -19,7 +19,7 @@ const MAX_READS: usize = 200_000;
 /// The range of efforts. Less would save little of a whole call, and more is a scan.
 const MIN_EFFORT: f32 = 40.0;
 const MAX_EFFORT: f32 = 20_000.0;
-/// A query with such a hit is a stored embedding. It finds itself, which would flatter the recall.
+/// A query with such a hit may be a stored embedding. That hit is hidden, or it would flatter the recall.
 const STORED: f32 = 0.999;
 
 /// A query with its exact answer.
@@ -65,7 +65,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         // A near walk that begins badly looks far, but must not rely on an effort that is yet to be chosen.
         self.tuned.efforts.far = 0.0;
         let Some(recall) = self.choose_near(&mut near)? else { return Ok(None) };
-        let Some(()) = self.try_queries(far, true, 1)? else { return Ok(None) };
+        let Some(()) = self.try_queries(far, true, false)? else { return Ok(None) };
         self.tuned.recalls = [recall.mean, before.recalls[1]];
         if keeps_far && before.recalls[1] > 0.0 {
             self.tuned.efforts.far = self.tuned.efforts.far.max(before.efforts.far);
@@ -73,19 +73,20 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         Ok(Some(()))
     }
 
-    /// Raises the effort for near or far `queries` if they need more, and notes their recall, if at least `fewest` are of that kind.
+    /// Raises the effort for near or far `queries` if they need more, and notes their recall, if enough are of that kind.
     pub(super) fn try_queries(
         &mut self,
         queries: Vec<Vec<f32>>,
         are_far: bool,
-        fewest: usize,
+        are_real: bool,
     ) -> Result<Option<()>, E> {
         let Some(mut trials) = self.trials(queries.into_iter().map(|query| (query, None)).collect())? else {
             return Ok(None);
         };
         let Efforts { near, far, far_below, .. } = self.tuned.efforts;
-        trials.retain(|trial| (trial.best[0].score < far_below) == are_far && trial.best[0].score < STORED);
-        if trials.len() < fewest {
+        // A real query also counts as far if its walks have gone astray, and these are the worst misses.
+        trials.retain(|trial| (are_far && are_real) || (trial.best[0].score < far_below) == are_far);
+        if trials.len() < if are_real { MIN_QUERIES / 2 } else { 1 } {
             return Ok(Some(()));
         }
         let recall = self.choose(&mut trials, if are_far { far.max(near) } else { near }, are_far)?;
@@ -102,6 +103,10 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             let mut trial =
                 Trial { query, hidden, scores: HashMap::from_iter(hidden.map(|key| (key, None))), best: Vec::new() };
             trial.best = self.search(&mut trial, SearchOptions::EXACT)?.hits;
+            if let Some(own) = trial.best.first().filter(|best| hidden.is_none() && best.score >= STORED) {
+                trial.scores.insert(*trial.hidden.insert(own.key), None);
+                trial.best = self.search(&mut trial, SearchOptions::EXACT)?.hits;
+            }
             reads += trial.scores.len();
             trials.extend(Some(trial).filter(|trial| !trial.best.is_empty()));
             if reads > MAX_READS && trials.len() >= MIN_QUERIES {

@@ -168,7 +168,7 @@ impl LiveIndex {
             return Ok(false);
         }
         for (are_far, noted, queries) in asked.into_iter().filter(|(_, _, queries)| !queries.is_empty()) {
-            let Some(()) = measurement.try_queries(queries, are_far, MIN_QUERIES / 2)? else { return Ok(false) };
+            let Some(()) = measurement.try_queries(queries, are_far, true)? else { return Ok(false) };
             tried.push((usize::from(are_far), noted));
         }
         if !is_stale && tried.is_empty() {

@@ -3,9 +3,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::effort::{Effort, Line};
+use super::effort::{CERTAIN, Effort, Line};
 use super::{AllowList, Search, SearchOptions};
-use crate::codec::{Estimate, Probe, Query};
+use crate::codec::{Estimate, Probe, Query, Row};
 use crate::graph::Graph;
 use crate::graph::walk::{Scored, Walk};
 use crate::rows::Rows;
@@ -185,11 +185,14 @@ impl<'a> Source<'a> {
             Some(few) if self.allowed.saturating_mul(4) < self.rows() => (Some(few), None),
             many => (None, many),
         };
+        // In that order, no row reaches the line of an exact search behind one that does not.
+        let is_exact = search.options.accuracy >= SearchOptions::EXACT;
+        let rank = |row: &Row| if is_exact { query.estimate(row).reach(CERTAIN) } else { query.rough(row) };
         let (mut best, mut worst) = (Vec::new(), None);
         let mut compare = |batch: &mut Vec<usize>| {
             for (at, row) in batch.iter().enumerate() {
                 batch.get(at + PREFETCH_DISTANCE).inspect(|later| rows.prefetch(**later));
-                let scored = Scored::new(*row, query.rough(&rows.row(*row)));
+                let scored = Scored::new(*row, rank(&rows.row(*row)));
                 if Some(scored) > worst && checked.is_none_or(|allowed| allowed.contains(rows.key(*row))) {
                     best.push(scored);
                 }

@@ -155,6 +155,41 @@ fn each_codec_copes_with_uneven_embeddings() {
     }
 }
 
+/// The estimates of the alike ones are far more certain than those of the others, which may still be nearer.
+#[test]
+fn thousands_of_alike_images_just_behind_the_hits_hide_none_and_an_exact_search_is_exact() {
+    let rng = &mut SmallRng::seed_from_u64(22);
+    let vectors = [frames(rng, 2_700, 128, 1, 0.2), far(rng, 300, 128)].concat();
+    let towards = |query: Vec<f32>| {
+        let by = 0.13 - dot(&query, &vectors[0]);
+        of_unit_length(query.iter().zip(&vectors[0]).map(|(own, alike)| own + by * alike).collect())
+    };
+    let queries = Vec::from_iter(far(rng, 200, 128).into_iter().map(towards));
+    let one_byte = IndexConfig { quantization: Quantization::I8, ..IndexConfig::new(128) };
+    for config in [of_codes(128), one_byte, IndexConfig::new(128)] {
+        let all = Indexed::of(&vectors, IndexConfig { exact_below: 5_000, ..config });
+        let recall = |accuracy| all.recall(&queries, &SearchOptions { accuracy, ..SearchOptions::new(10) });
+        let (usual, exact) = (recall(1.0), recall(SearchOptions::EXACT));
+        assert!(usual >= 0.98 && exact == 1.0, "{usual}, {exact}");
+    }
+}
+
+#[test]
+#[ignore = "nightly: a minute"]
+fn new_frames_of_a_dense_scene_count_in_the_reported_recall() {
+    let rng = &mut SmallRng::seed_from_u64(23);
+    let (mut scene, mut others) = (frames(rng, 13_040, 32, 1, 0.01), clustered(rng, 16_080, 32, 30));
+    let queries = Vec::from_iter((0..120).filter_map(|i| if i % 3 == 0 { scene.pop() } else { others.pop() }));
+    let vectors = [others, scene].concat();
+    let all = Indexed::of(&vectors, IndexConfig { connectivity: 8, ..of_codes(32) });
+    assert!(all.tune(GOAL));
+    queries.iter().for_each(|query| drop(all.search(query, 10)));
+    assert!(all.tune(GOAL));
+    let (recall, reported) = (all.recall(&queries, &SearchOptions::new(10)), all.index.recall().unwrap());
+    // Frames need so many reads that it tries only few queries.
+    assert!(recall < 0.93 && (reported - recall).abs() < 0.05, "{recall}, {reported}");
+}
+
 #[test]
 fn each_image_is_found_by_its_embedding_among_many_clusters_frames_and_duplicates() {
     let rng = &mut SmallRng::seed_from_u64(52);
