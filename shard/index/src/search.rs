@@ -19,6 +19,8 @@ use crate::segment::Segment;
 
 /// Most candidates of codes that a search reads besides its hits; its accuracy multiplies this.
 const MAX_READS_OF_CODES: f32 = 2_000.0;
+/// A filter only makes a query far if a random filter of its share would have allowed more rows than this before the best hit.
+const MAX_PASSED_OVER: f32 = 4.0;
 
 /// The keys that a search may return.
 pub trait AllowList: Sync {
@@ -116,7 +118,9 @@ impl Search<'_> {
             // Not by the nearest row, which a filter may forbid, or which may be removed.
             let unknown = if batch.is_empty() { nearest.min(self.options.least) } else { nearest };
             let best = state.hits.first().map_or(unknown, |(best, _)| best.score);
-            effort.update(best, state.hits.len());
+            let passed_over = || sources.iter().map(|source| source.likely_allowed_above(best)).sum::<f32>();
+            let is_chance = self.options.allowed.is_some() && passed_over() <= MAX_PASSED_OVER;
+            effort.update(if is_chance { best.max(nearest) } else { best }, state.hits.len());
             let known = state.unread.len();
             let is_spent = self.is_spent(&state);
             if !is_spent {

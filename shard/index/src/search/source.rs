@@ -114,6 +114,12 @@ impl<'a> Source<'a> {
         self.brought.iter().map(|estimate| estimate.score).fold(f32::MIN, f32::max)
     }
 
+    /// How many of the rows that it has brought beat `score` and would be allowed, if the filter chose at random.
+    pub(super) fn likely_allowed_above(&self, score: f32) -> f32 {
+        let above = self.brought.iter().filter(|estimate| estimate.score > score).count();
+        above as f32 * self.allowed as f32 / self.rows() as f32
+    }
+
     /// Appends further candidates to `out`, if the search needs them. At first there is no `line`.
     pub(super) fn widen(&mut self, search: &Search, effort: &Effort, line: Option<Line>, out: &mut Vec<Candidate<'a>>) {
         let reaches = |line: Line| {

@@ -54,10 +54,8 @@ fn easy_frames_and_copies_do_not_hide_the_misses_of_new_pictures() {
         let first = all.recall(&far(rng, 300, 64), &SearchOptions::new(10));
         all.tune(GOAL);
         let (recall, reported) = (all.recall(&far(rng, 300, 64), &SearchOptions::new(10)), all.index.recall().unwrap());
-        assert!(
-            first >= 0.95 && recall >= 0.955 && reported < recall + 0.015,
-            "{scenes}: {first}, {recall}, {reported}"
-        );
+        assert!(first >= 0.95 && recall >= 0.955, "{scenes}: {first}, {recall}");
+        assert!(reported < recall + 0.015, "{scenes}: {recall}, {reported}");
     }
 }
 
@@ -234,10 +232,8 @@ fn filtered_searches_have_high_recall() {
                 false => order.sort_by_key(|i| i.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 20),
             }
             let allowed = Allowed(order[..(share * 8_000.0) as usize].iter().map(|i| key(*i)).collect());
-            all.recall(
-                std::slice::from_ref(query),
-                &SearchOptions { allowed: Some(&allowed), ..SearchOptions::new(10) },
-            )
+            let options = SearchOptions { allowed: Some(&allowed), ..SearchOptions::new(10) };
+            all.recall(std::slice::from_ref(query), &options)
         };
         let recall = queries.iter().map(recall).sum::<f32>() / queries.len() as f32;
         assert!(recall >= 0.96, "{share}, far: {is_far}: {recall}");
