@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::{DigestMark, GetDigestsRequest};
 
-use super::{Node, peers};
+use super::Node;
+use super::peers::DigestRound;
 use crate::group::{Replica, Role};
 use crate::images::digest_history::{compare, diverged_at};
 use crate::metrics::{DIGEST_MISMATCHES, DIGESTS_COMPARED};
@@ -37,13 +38,14 @@ pub(super) async fn compare_replicas(node: &Node) {
         let replicas = node.replicas();
         let led = |group: &GroupId| replicas.iter().any(|r| r.group() == *group && r.check_leader().is_ok());
         node.comparisons.lock().retain(|(group, _), _| led(group));
+        let mut round = DigestRound::default();
         for replica in &replicas {
-            compare_group(node, replica).await;
+            compare_group(node, replica, &mut round).await;
         }
     }
 }
 
-async fn compare_group(node: &Node, replica: &Replica) {
+async fn compare_group(node: &Node, replica: &Replica, round: &mut DigestRound) {
     let (group, state) = (replica.group(), replica.status());
     let members: Vec<NodeId> = state.voters.iter().chain(&state.learners).copied().collect();
     node.comparisons.lock().retain(|(of, peer), _| *of != group || members.contains(peer));
@@ -51,7 +53,7 @@ async fn compare_group(node: &Node, replica: &Replica) {
     for peer in members.iter().copied().filter(|peer| *peer != node.node_id) {
         let Some(address) = node.addresses.get(peer) else { continue };
         // A node that does not answer does not count as different. Other checks report it.
-        let Ok(response) = peers::get_digests(&node.dialer, &address, request).await else { continue };
+        let Some(response) = round.ask(&node.dialer, &address, request).await else { continue };
         node.disk_nearly_full.lock().insert(peer, response.disk_nearly_full);
         match response.memory_nearly_full {
             true => node.memory_nearly_full.lock().insert(peer, Instant::now()),

@@ -1,5 +1,6 @@
 //! Calls to other nodes outside Raft.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use omma_common::deadline::Deadline;
@@ -44,7 +45,6 @@ calls! {
     MetadataServiceClient::join(JoinRequest) -> JoinResponse, CALL_TIMEOUT * 2;
     MetadataServiceClient::propose_metadata(ProposeMetadataRequest) -> ProposeMetadataResponse, CALL_TIMEOUT;
     ShardServiceClient::drop_collection(DropCollectionRequest) -> DropCollectionResponse, CALL_TIMEOUT;
-    ShardServiceClient::get_digests(GetDigestsRequest) -> GetDigestsResponse, CALL_TIMEOUT;
     PlacementServiceClient::observe_node(ObserveNodeRequest) -> ObserveNodeResponse, CALL_TIMEOUT;
     PlacementServiceClient::change_members(ChangeMembersRequest) -> ChangeMembersResponse, CALL_TIMEOUT * 2;
 }
@@ -53,4 +53,26 @@ calls! {
 pub(super) async fn placement(dialer: &Dialer, address: &str) -> Result<PlacementServiceClient<Channel>, Status> {
     let client = PlacementServiceClient::new(connect(dialer, address).await?);
     Ok(client.max_decoding_message_size(MAX_MESSAGE_BYTES).max_encoding_message_size(MAX_MESSAGE_BYTES))
+}
+
+/// One round of questions for digests. It connects to each node once: a connection costs far more than a question, and a node that
+/// cannot be reached takes a whole time limit.
+#[derive(Default)]
+pub(super) struct DigestRound(BTreeMap<String, Option<ShardServiceClient<Channel>>>);
+
+impl DigestRound {
+    /// `None` if the node does not answer.
+    pub(super) async fn ask(
+        &mut self,
+        dialer: &Dialer,
+        address: &str,
+        request: GetDigestsRequest,
+    ) -> Option<GetDigestsResponse> {
+        if !self.0.contains_key(address) {
+            let client = connect(dialer, address).await.ok().map(ShardServiceClient::new);
+            self.0.insert(address.to_owned(), client.map(|client| client.max_decoding_message_size(MAX_MESSAGE_BYTES)));
+        }
+        let client = self.0.get_mut(address)?.as_mut()?;
+        Some(client.get_digests(Deadline::after(CALL_TIMEOUT).request(request)).await.ok()?.into_inner())
+    }
 }
