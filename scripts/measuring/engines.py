@@ -8,7 +8,7 @@ import numpy
 from .cluster import WORK
 
 K = 10
-# HNSW's M and efConstruction, as in Omma.
+# HNSW's M and efConstruction, as in Omma without codes. With codes, its efConstruction is half of that.
 LINKS, CANDIDATES = 16, 128
 SHARES = {"1 % filter": 1, "30 % filter": 30}
 

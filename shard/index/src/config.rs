@@ -21,8 +21,8 @@ pub struct IndexConfig {
     pub quantization: Quantization,
     /// HNSW's M: links per node and level (twice that on the ground level).
     pub connectivity: usize,
-    /// HNSW's efConstruction: how many candidates an insert looks at.
-    pub expansion_add: usize,
+    /// HNSW's efConstruction, the candidates of an insert: without codes, and with them. Twice as many save searches a seventh.
+    pub expansion_add: [usize; 2],
     /// Searches scan fewer rows than this, which is faster than a graph, and misses none.
     pub exact_below: usize,
     /// Once that saves so much memory, the index replaces its embeddings by codes of two bits for each number.
@@ -49,7 +49,7 @@ impl IndexConfig {
             dimension,
             quantization: Quantization::default(),
             connectivity: 16,
-            expansion_add: 64,
+            expansion_add: [128, 64],
             exact_below: DEFAULT_EXACT_BELOW,
             codes_above_bytes: DEFAULT_CODES_ABOVE_BYTES,
             segment_rows: DEFAULT_SEGMENT_ROWS,
@@ -58,10 +58,8 @@ impl IndexConfig {
     }
 
     pub(crate) fn check(&self) -> Result<(), IndexError> {
-        if [self.dimension, self.threads, self.expansion_add, self.segment_rows].contains(&0) {
-            return Err(IndexError::Config(
-                "dimension, threads, expansion and the size of segments must be at least 1",
-            ));
+        if [self.dimension, self.threads, self.segment_rows].contains(&0) || self.expansion_add.contains(&0) {
+            return Err(IndexError::Config("dimension, threads, expansion and segment size must be at least 1"));
         }
         if self.connectivity < 2 { Err(IndexError::Config("connectivity must be at least 2")) } else { Ok(()) }
     }

@@ -8,7 +8,7 @@ pub fn config(byte: u8) -> IndexConfig {
     IndexConfig {
         quantization,
         connectivity: 4,
-        expansion_add: 16,
+        expansion_add: [16; 2],
         exact_below: 0,
         segment_rows: 48,
         ..IndexConfig::new(4)

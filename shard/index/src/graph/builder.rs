@@ -163,7 +163,7 @@ fn add(
     new: &[usize],
     threads: usize,
 ) -> Result<(), IndexError> {
-    engine.change_expansion_add(config.expansion_add);
+    engine.change_expansion_add(config.expansion_add[usize::from(rows.codec.is_codes())]);
     let need = engine.size() + new.len();
     if need > engine.capacity() {
         let capacity = need.max(engine.capacity() + engine.capacity() / 4).max(FIRST_CAPACITY);
@@ -187,7 +187,10 @@ fn add(
 fn set_metric(index: &mut Index) -> Result<(), IndexError> {
     // SAFETY: the engine calls the metric with pointers to two of its items.
     let row = |at: *const i8| u32::from_le_bytes(unsafe { at.cast::<Item>().read() }.map(i8::cast_unsigned)) as usize;
-    let distance = |a, b, rows: &Rows| rows.codec.distance(&rows.row(a), &rows.row(b));
+    let distance = |a, b, rows: &Rows| {
+        rows.prefetch(b);
+        rows.codec.distance(&rows.row(a), &rows.row(b))
+    };
     let metric =
         move |a, b| COMPARED.with_borrow(|rows| rows.as_ref().map_or(0.0, |rows| distance(row(a), row(b), rows)));
     i8::change_metric(index, Box::new(metric)).map_err(engine_error)

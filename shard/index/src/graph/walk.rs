@@ -69,8 +69,8 @@ pub(crate) struct Walk<'a> {
     graph: &'a Graph,
     rows: &'a Rows,
     query: &'a Query,
-    /// A bit for each row that it has compared.
-    compared: Vec<u64>,
+    /// A bit for each row that it has not compared. For zeros, jemalloc would take new pages, whose faults cost as much as 400 rows.
+    fresh: Vec<u64>,
     levels: Vec<Known>,
 }
 
@@ -78,28 +78,28 @@ impl<'a> Walk<'a> {
     pub(crate) fn new(graph: &'a Graph, rows: &'a Rows, query: &'a Query) -> Self {
         let entry = graph.entry.map(|row| Scored::new(row as usize, query.rough(&rows.row(row as usize))));
         let levels = vec![Known { done: Vec::new(), open: Vec::from_iter(entry) }; graph.levels.len()];
-        let mut walk = Self { graph, rows, query, compared: vec![0; graph.rows().div_ceil(64)], levels };
+        let mut walk = Self { graph, rows, query, fresh: vec![u64::MAX; graph.rows().div_ceil(64)], levels };
         entry.into_iter().for_each(|entry| walk.pass_over(entry.row()));
         walk
     }
 
     /// It goes on as if the graph lacked this row.
     pub(crate) fn pass_over(&mut self, row: usize) {
-        self.compared[row / 64] |= 1 << (row % 64);
+        self.fresh[row / 64] &= !(1 << (row % 64));
     }
 
     /// It also begins at the rows whose bytes are sorted next to these.
     pub(crate) fn begin_near(&mut self, high: &[i8]) {
         let (sorted, mut near) = (&self.graph.sorted, Vec::new());
         let at = sorted.partition_point(|row| unsigned(self.rows.row(*row as usize).high) < unsigned(high));
-        push_new(&sorted[at.saturating_sub(2)..sorted.len().min(at + 2)], &mut self.compared, &mut near);
+        push_new(&sorted[at.saturating_sub(2)..sorted.len().min(at + 2)], &mut self.fresh, &mut near);
         let scored =
             near.into_iter().map(|row| Scored::new(row as usize, self.query.rough(&self.rows.row(row as usize))));
         self.levels[0].open.extend(scored);
     }
 
     pub(crate) fn has_compared(&self, row: usize) -> bool {
-        self.compared[row / 64] >> (row % 64) & 1 == 1
+        self.fresh[row / 64] >> (row % 64) & 1 == 0
     }
 
     /// The rows whose links on the ground level it has followed, in that order. The best ones are among them.
@@ -132,7 +132,7 @@ impl<'a> Walk<'a> {
                 && let Some(best) = next.pop()
             {
                 done.push(best);
-                push_new(level.links(best.row()), &mut self.compared, &mut near);
+                push_new(level.links(best.row()), &mut self.fresh, &mut near);
             }
             near.iter().for_each(|row| self.rows.prefetch(*row as usize));
             let score = |row: u32| Scored::new(row as usize, self.query.rough(&self.rows.row(row as usize)));
@@ -153,17 +153,16 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// Appends those `rows` to `out` that are not `compared` yet, and marks them. It does not branch on that, because the processor could
-/// not predict it.
+/// Appends those `rows` to `out` that are still `fresh`, and clears their bits. It has no branch, which the processor would mispredict.
 #[inline]
-fn push_new(rows: &[u32], compared: &mut [u64], out: &mut Vec<u32>) {
+fn push_new(rows: &[u32], fresh: &mut [u64], out: &mut Vec<u32>) {
     let mut kept = out.len();
     out.resize(kept + rows.len(), 0);
     for row in rows {
-        let word = &mut compared[*row as usize / 64];
+        let word = &mut fresh[*row as usize / 64];
         out[kept] = *row;
-        kept += (!*word >> (row % 64) & 1) as usize;
-        *word |= 1 << (row % 64);
+        kept += (*word >> (row % 64) & 1) as usize;
+        *word &= !(1 << (row % 64));
     }
     out.truncate(kept);
 }

@@ -8,7 +8,7 @@ use super::*;
 
 /// Few links, so that even a small graph needs effort.
 fn sparse(config: IndexConfig) -> IndexConfig {
-    IndexConfig { connectivity: 4, expansion_add: 24, segment_rows: 4_000, ..config }
+    IndexConfig { connectivity: 4, expansion_add: [24; 2], segment_rows: 4_000, ..config }
 }
 
 /// On four kinds of data.
@@ -197,7 +197,7 @@ fn each_image_is_found_by_its_embedding_among_many_clusters_frames_and_duplicate
         [clustered(rng, 6_000, 200, 400), frames(rng, 2_000, 200, 4, 0.08), frames(rng, 1_200, 200, 8, 0.01), same];
     for (kind, vectors) in kinds.iter().enumerate() {
         for config in [IndexConfig::new(200), of_codes(200)] {
-            let all = Indexed::of(vectors, IndexConfig { connectivity: 8, expansion_add: 48, ..config });
+            let all = Indexed::of(vectors, IndexConfig { connectivity: 8, expansion_add: [48; 2], ..config });
             all.tune(GOAL);
             let missed = (0..vectors.len()).filter(|i| !all.finds(*i)).count();
             assert_eq!(missed, 0, "{kind}, with codes: {}", all.index.has_codes());
@@ -220,7 +220,7 @@ fn filtered_searches_have_high_recall() {
     let mut vectors = overlapping(&mut SmallRng::seed_from_u64(5), 8_020, 24, 40);
     let queries = vectors.split_off(8_000);
     let all =
-        Indexed::of(&vectors[..6_000], IndexConfig { connectivity: 8, expansion_add: 48, ..IndexConfig::new(24) });
+        Indexed::of(&vectors[..6_000], IndexConfig { connectivity: 8, expansion_add: [48; 2], ..IndexConfig::new(24) });
     assert!(all.tune(GOAL));
     let all = Indexed { vectors: &vectors, ..all };
     (6_000..8_000).for_each(|i| all.insert(i));
