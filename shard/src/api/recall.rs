@@ -58,6 +58,10 @@ impl ShardApi {
         }
         let (shard, header) = self.local_replica(request.header.clone())?;
         shard.replica.check_leader()?;
+        // Nearly all requests are new, and are spared the way to another thread.
+        if !shard.state.knows_request(header.request_scope, header.collection_uid, &request.request_id)? {
+            return Ok(RecallPutResponse::default());
+        }
         let images = request.images.iter().zip(&request.intents).map(|(image, intent)| outline(image, intent));
         let records = Vec::from_iter(images.chain(updates.iter().map(update::outline)));
         let request_id = request.request_id.clone();

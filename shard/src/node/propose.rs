@@ -115,7 +115,7 @@ impl LocalReplica {
         let mut cost =
             write_cost::of(command.command.as_ref(), bytes.len(), (mean.0.max(largest), mean.1.max(largest)));
         // Applying it reads all earlier outcomes of its request.
-        if self.state.knows_request(&command)? {
+        if self.state.knows_request(command.request_scope, uid, &command.request_id)? {
             cost = cost.max(write_cost::BUDGET as usize / 2);
         }
         let stores = matches!(&command.command, Some(Command::Put(put)) if put.records.iter().any(is_sent_image));

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{GroupRequestHeader, ImageCommand, ImageOutcome, PutRecord, PutRecords};
+use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, PutRecord, PutRecords};
 
 use crate::group::state_machine::StateError;
 use crate::images::apply::{command, retry};
@@ -22,10 +22,10 @@ pub(crate) struct FirstTry {
 }
 
 impl ImageState {
-    /// Whether the request id of a command has been used before. It reads one key.
-    pub(crate) fn knows_request(&self, command: &ImageCommand) -> Result<bool, StateError> {
-        let key = keys::request(outcomes::scope(command.request_scope, command.collection_uid), &command.request_id);
-        Ok(!command.request_id.is_empty() && self.data().table.get(key)?.is_some())
+    /// Whether a request id has been used before, with this scope or else in this collection. It reads one key.
+    pub(crate) fn knows_request(&self, request_scope: u64, uid: u64, request_id: &str) -> Result<bool, StateError> {
+        let key = keys::request(outcomes::scope(request_scope, uid), request_id);
+        Ok(!request_id.is_empty() && self.data().table.get(key)?.is_some())
     }
 
     /// Looks up `records` that have their intents. Blocks.
