@@ -24,11 +24,9 @@ pub(super) fn note_search() {
     LAST.store(now(), Ordering::Relaxed);
 }
 
-fn is_searched() -> bool {
-    match LAST.load(Ordering::Relaxed) {
-        0 => false,
-        last => now() < last + PAUSE.as_millis() as u64,
-    }
+/// Whether a search has begun in this process `within` so long.
+pub(super) fn is_searched(within: Duration) -> bool {
+    matches!(LAST.load(Ordering::Relaxed), last @ 1.. if now() < last + within.as_millis() as u64)
 }
 
 /// A builder's piece of work. Dropping it sleeps if anybody searches, so that the builder keeps to its share of the processors.
@@ -42,7 +40,7 @@ impl ThrottleGuard {
     /// Begins a piece of work on at most `most` threads.
     pub(super) fn begin(most: usize) -> Self {
         let builders = BUILDERS.fetch_add(1, Ordering::Relaxed) + 1;
-        let threads = if is_searched() { share(cores(), builders) } else { cores() };
+        let threads = if is_searched(PAUSE) { share(cores(), builders) } else { cores() };
         Self { threads: threads.min(most), begun: Instant::now() }
     }
 }
@@ -50,7 +48,7 @@ impl ThrottleGuard {
 impl Drop for ThrottleGuard {
     fn drop(&mut self) {
         const MAX_REST: Duration = Duration::from_secs(2);
-        if is_searched() {
+        if is_searched(PAUSE) {
             let builders = BUILDERS.load(Ordering::Relaxed);
             std::thread::sleep(rest(cores(), builders, self.begun.elapsed()).min(MAX_REST));
         }

@@ -175,12 +175,12 @@ impl LiveIndex {
         for (number, segment) in (1..).zip(segments.iter()) {
             left -= segment.link(&self.config, left)?;
             let (is_sealed, before) = (number < segments.len(), segment.graph().rows());
-            // All rows are checked for each graph, and searches scan those that it lacks.
+            // All rows are checked for each graph, and searches scan those that it lacks. A bulk load needs only its last graph.
             let lacking = match segment.unlinked(&self.config) {
                 0 if is_sealed => 1,
                 0 if self.is_quiet() => before / 50,
+                _ if is_sealed || !activity::is_searched(MAX_RESTLESS) => usize::MAX,
                 0 => (before / 4).max(self.config.exact_below),
-                _ if is_sealed => usize::MAX,
                 waiting => before.max(2 * waiting).max(self.config.exact_below),
             };
             is_publishing = is_publishing || segment.publish(&self.config, lacking, max)?;

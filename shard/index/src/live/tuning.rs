@@ -153,8 +153,9 @@ impl LiveIndex {
         let has_goal = tuned.efforts.target == goal.recall && (0.8..1.25).contains(&(tuned.share / goal.share));
         let rows = rows_of(&self.segments());
         let is_stale = !has_goal || changes > if is_idle && self.is_quiet() { rows / 16 } else { rows };
-        // While many rows wait for their links, a measurement would mostly be one of scans.
-        if self.misses_nothing() || self.unindexed() > rows / 8 {
+        // While many rows wait for their links or for a graph, a measurement would mostly be one of scans.
+        let lacking: usize = self.segments().iter().map(|own| own.linked().saturating_sub(own.graph().rows())).sum();
+        if self.misses_nothing() || self.unindexed() > rows / 8 || lacking > (rows / 2).max(self.config.exact_below) {
             return Ok(false);
         }
         let asked = [false, true].map(|are_far| {
