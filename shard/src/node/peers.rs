@@ -72,7 +72,10 @@ impl DigestRound {
             let client = connect(dialer, address).await.ok().map(ShardServiceClient::new);
             self.0.insert(address.to_owned(), client.map(|client| client.max_decoding_message_size(MAX_MESSAGE_BYTES)));
         }
-        let client = self.0.get_mut(address)?.as_mut()?;
-        Some(client.get_digests(Deadline::after(CALL_TIMEOUT).request(request)).await.ok()?.into_inner())
+        let (client, deadline) = (self.0.get_mut(address)?, Deadline::after(CALL_TIMEOUT));
+        let answer = client.as_mut()?.get_digests(deadline.request(request)).await;
+        // A frozen node still accepts connections.
+        client.take_if(|_| deadline.passed());
+        Some(answer.ok()?.into_inner())
     }
 }
