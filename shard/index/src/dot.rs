@@ -8,15 +8,9 @@ pub fn dot(a: &[f32], b: &[f32]) -> f32 {
     let n = a.len().min(b.len());
     let (a, b) = (&a[..n], &b[..n]);
     #[cfg(target_arch = "x86_64")]
-    {
-        if is_x86_feature_detected!("avx512f") {
-            // SAFETY: the processor has AVX-512F, which is all that the function asks for.
-            return unsafe { x86::avx512(a, b) };
-        }
-        if is_x86_feature_detected!("avx2") && is_x86_feature_detected!("fma") {
-            // SAFETY: the processor has AVX2 and FMA, which is all that the function asks for.
-            return unsafe { x86::avx2(a, b) };
-        }
+    if is_x86_feature_detected!("avx2") && is_x86_feature_detected!("fma") {
+        // SAFETY: the processor has AVX2 and FMA, which is all that the function asks for.
+        return unsafe { x86::avx2(a, b) };
     }
     #[cfg(target_arch = "aarch64")]
     if std::arch::is_aarch64_feature_detected!("neon") {
@@ -43,31 +37,7 @@ fn portable(a: &[f32], b: &[f32]) -> f32 {
 mod x86 {
     use std::arch::x86_64::*;
 
-    /// Four independent sums hide the latency of the fused multiply-add.
-    #[target_feature(enable = "avx512f")]
-    pub(super) fn avx512(a: &[f32], b: &[f32]) -> f32 {
-        let mut sums = [_mm512_setzero_ps(); 4];
-        let (a_blocks, a) = a.as_chunks::<64>();
-        let (b_blocks, b) = b.as_chunks::<64>();
-        for (a, b) in a_blocks.iter().zip(b_blocks) {
-            for (i, sum) in sums.iter_mut().enumerate() {
-                // SAFETY: i < 4, so 16 floats from 16 * i lie inside the 64 of each block; loadu needs no alignment.
-                let (x, y) = unsafe { (load512(a, 16 * i), load512(b, 16 * i)) };
-                *sum = _mm512_fmadd_ps(x, y, *sum);
-            }
-        }
-        let (a_blocks, a) = a.as_chunks::<16>();
-        let (b_blocks, b) = b.as_chunks::<16>();
-        for (a, b) in a_blocks.iter().zip(b_blocks) {
-            // SAFETY: each block is exactly 16 floats.
-            let (x, y) = unsafe { (load512(a, 0), load512(b, 0)) };
-            sums[0] = _mm512_fmadd_ps(x, y, sums[0]);
-        }
-        let sum = _mm512_add_ps(_mm512_add_ps(sums[0], sums[1]), _mm512_add_ps(sums[2], sums[3]));
-        _mm512_reduce_add_ps(sum) + a.iter().zip(b).map(|(a, b)| a * b).sum::<f32>()
-    }
-
-    /// As above, with half as wide registers.
+    /// Four independent sums hide the latency of the fused multiply-add. AVX-512 is hardly faster, because the loads set the pace.
     #[target_feature(enable = "avx2,fma")]
     pub(super) fn avx2(a: &[f32], b: &[f32]) -> f32 {
         let mut sums = [_mm256_setzero_ps(); 4];
@@ -85,15 +55,6 @@ mod x86 {
         // SAFETY: `lanes` has room for 8 floats; storeu needs no alignment.
         unsafe { _mm256_storeu_ps(lanes.as_mut_ptr(), sum) };
         lanes.iter().sum::<f32>() + a.iter().zip(b).map(|(a, b)| a * b).sum::<f32>()
-    }
-
-    /// # Safety
-    /// `from + 16 <= v.len()`.
-    #[target_feature(enable = "avx512f")]
-    #[inline]
-    unsafe fn load512(v: &[f32], from: usize) -> __m512 {
-        // SAFETY: the caller keeps 16 floats from `from` inside `v`.
-        unsafe { _mm512_loadu_ps(v.as_ptr().add(from)) }
     }
 
     /// # Safety
@@ -135,19 +96,7 @@ mod tests {
 
     /// Every implementation that this processor can run.
     fn all(a: &[f32], b: &[f32]) -> Vec<(&'static str, f32)> {
-        let mut out = vec![("dispatched", dot(a, b)), ("portable", portable(a, b))];
-        #[cfg(target_arch = "x86_64")]
-        {
-            if is_x86_feature_detected!("avx512f") {
-                // SAFETY: the processor has AVX-512F.
-                out.push(("avx512", unsafe { x86::avx512(a, b) }));
-            }
-            if is_x86_feature_detected!("avx2") && is_x86_feature_detected!("fma") {
-                // SAFETY: the processor has AVX2 and FMA.
-                out.push(("avx2", unsafe { x86::avx2(a, b) }));
-            }
-        }
-        out
+        vec![("dispatched", dot(a, b)), ("portable", portable(a, b))]
     }
 
     proptest! {
