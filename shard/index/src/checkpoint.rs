@@ -20,7 +20,7 @@ use crate::segment::Segment;
 use crate::{IndexConfig, IndexError};
 
 /// An index of an earlier version is rebuilt from the records.
-const VERSION: u32 = 10;
+const VERSION: u32 = 11;
 
 fn head(config: &IndexConfig) -> [[u8; 4]; 4] {
     [
@@ -40,7 +40,7 @@ pub(crate) fn write(
     let mut out = Output(BufWriter::with_capacity(1 << 20, out));
     let Tuned { efforts: Efforts { target, near, far, far_below, unrelated, astray }, share, recalls } = tuned;
     out.0.write_all(head(config).as_flattened())?;
-    let numbers = [target, near, far, far_below, share, recalls[0], recalls[1], astray, unrelated];
+    let numbers = [target, near, far, far_below, unrelated, astray, share, recalls[0], recalls[1]];
     out.list(&numbers, f32::to_le_bytes)?;
     out.large(changes)?;
     out.large(segments.len())?;
@@ -74,12 +74,9 @@ pub(crate) fn read(export: impl Read, config: &IndexConfig) -> Result<(Vec<Arc<S
         return Err(damaged("another version, dimension or quantization"));
     }
     let numbers = Some(input.list(f32::from_le_bytes)?).filter(|all| all.iter().all(|number| number.abs() < 1e6));
-    let Some(&[target, near, far, far_below, share, of_near, of_far, ref later @ ..]) = numbers.as_deref() else {
+    let Some(&[target, near, far, far_below, unrelated, astray, share, of_near, of_far]) = numbers.as_deref() else {
         return Err(damaged("an invalid measurement"));
     };
-    // An earlier file lacks these numbers, and its index must be measured again.
-    let (astray, unrelated, share) =
-        if let [astray, unrelated] = *later { (astray, unrelated, share) } else { (0.0, far_below, 0.0) };
     let efforts = Efforts { target, near, far, far_below, unrelated, astray };
     let tuned = Tuned { efforts, share, recalls: [of_near, of_far] };
     let changes = input.large()?;

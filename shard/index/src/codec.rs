@@ -28,16 +28,15 @@ pub(crate) struct Row<'a> {
     pub(crate) scales: [f32; 2],
 }
 
-/// The embedding of a query, whose numbers are finite, with the forms of it that all segments share.
+/// The embedding of a query, whose numbers are finite, with the form of it that all segments share.
 pub(crate) struct Probe<'a> {
     embedding: &'a [f32],
     stored: OnceCell<Vec<f32>>,
-    rotated: OnceCell<Vec<f32>>,
 }
 
 impl<'a> Probe<'a> {
     pub(crate) fn new(embedding: &'a [f32]) -> Self {
-        Self { embedding, stored: OnceCell::new(), rotated: OnceCell::new() }
+        Self { embedding, stored: OnceCell::new() }
     }
 
     /// Rounded as the store does it, so that its row is the very one of an image with this embedding.
@@ -122,7 +121,7 @@ impl Codec {
     pub(crate) fn query(&self, probe: &Probe) -> Query {
         match self {
             Self::Bytes(..) => Query::Bytes(bytes::Query::new(probe.embedding)),
-            Self::Codes(of) => Query::Codes(of.query(probe.rotated.get_or_init(|| of.rotated(probe.stored())))),
+            Self::Codes(of) => Query::Codes(of.query(probe.stored())),
         }
     }
 
@@ -130,7 +129,7 @@ impl Codec {
     pub(crate) fn query_of_row(&self, row: &Row) -> Query {
         match self {
             Self::Bytes(..) => Query::Bytes(bytes::Query::new(&bytes::decode(row))),
-            Self::Codes(of) => Query::Codes(of.query(&of.decode_rotated(row))),
+            Self::Codes(of) => Query::Codes(of.query_of_rotated(&of.decode_rotated(row))),
         }
     }
 }

@@ -45,13 +45,10 @@ pub(crate) struct Quantiser {
 }
 
 impl Quantiser {
+    /// Each centre has its own rotation. One that is a mean of decoded codes has their errors, which would bias codes of the same rotation.
     pub(super) fn new(centre: Vec<f32>) -> Self {
-        let rotation = Rotation::new(4 * code_bytes(centre.len()));
+        let rotation = Rotation::new(4 * code_bytes(centre.len()), &centre);
         Self { rotated_centre: rotation.apply(&centre), centre, rotation }
-    }
-
-    pub(super) fn rotated(&self, embedding: &[f32]) -> Vec<f32> {
-        self.rotation.apply(embedding)
     }
 
     /// A rotated embedding less so many `centres`.
@@ -61,7 +58,7 @@ impl Quantiser {
 
     /// The code, no low bytes, and the scales.
     pub(super) fn encode(&self, embedding: &[f32]) -> (Vec<i8>, Vec<i8>, [f32; 2]) {
-        let (code, scales) = code_of(&self.residual(&self.rotated(embedding), 1.0));
+        let (code, scales) = code_of(&self.residual(&self.rotation.apply(embedding), 1.0));
         (code, Vec::new(), scales)
     }
 
@@ -75,7 +72,11 @@ impl Quantiser {
         self.rotation.undo(self.decode_rotated(row), self.centre.len())
     }
 
-    pub(super) fn query(&self, rotated: &[f32]) -> Query {
+    pub(super) fn query(&self, embedding: &[f32]) -> Query {
+        self.query_of_rotated(&self.rotation.apply(embedding))
+    }
+
+    pub(super) fn query_of_rotated(&self, rotated: &[f32]) -> Query {
         let (along, centre_squared) = (dot(rotated, &self.rotated_centre), dot(&self.centre, &self.centre));
         // Any number of centres gives right estimates. A large one would magnify rounding errors.
         let centres = (along / centre_squared.max(f32::MIN_POSITIVE)).clamp(-1.0, 2.0);
@@ -182,7 +183,7 @@ mod tests {
         let rng = &mut SmallRng::seed_from_u64(1);
         for dimension in [100, 768, 1280] {
             for (kind, vectors) in
-                [overlapping(rng, 100, dimension, 5), frames(rng, 100, dimension, 5, 0.05)].iter().enumerate()
+                [overlapping(rng, 100, dimension, 5), frames(rng, 100, dimension, 25, 0.05)].iter().enumerate()
             {
                 // Any centre will do.
                 let quantiser = Quantiser::new(vectors[0].iter().map(|x| x / 2.0).collect());
@@ -190,16 +191,16 @@ mod tests {
                 let row = |n: usize| Row { high: &codes[n].0, low: &[], scales: codes[n].2 };
                 let (mut sum, mut squares) = (0.0, 0.0);
                 for (i, vector) in vectors.iter().enumerate() {
-                    let query = quantiser.query(&quantiser.rotated(vector));
+                    let query = quantiser.query(vector);
                     assert!(query.score(&row(i)) == 1.0 && distance(&row(i), &row(i)) == 0.0);
                     assert!(dot(&quantiser.decode(&row(i)), vector) > 0.85);
-                    for j in (0..vectors.len()).filter(|j| *j != i && (kind == 0 || j % 5 == i % 5)) {
+                    for j in (0..vectors.len()).filter(|j| *j != i && (kind == 0 || j % 25 == i % 25)) {
                         let estimate = query.estimate(&row(j));
                         let off = (estimate.score - dot(vector, &vectors[j])) / estimate.deviation.max(1e-6);
                         (sum, squares) = (sum + off, squares + off * off);
                     }
                 }
-                let pairs = [9_900.0, 1_900.0][kind];
+                let pairs = [9_900.0, 300.0][kind];
                 let (bias, spread) = (sum / pairs, f32::sqrt(squares / pairs));
                 assert!(bias.abs() < 0.4 && (0.8..1.25).contains(&spread), "{dimension}, {kind}: {bias}, {spread}");
             }

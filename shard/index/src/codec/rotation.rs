@@ -1,4 +1,4 @@
-//! A fixed rotation that looks random: sign flips and fast Walsh-Hadamard transforms (Ailon and Chazelle, 2009).
+//! A rotation that looks random: sign flips and fast Walsh-Hadamard transforms (Ailon and Chazelle, 2009).
 
 use std::f32::consts::FRAC_1_SQRT_2;
 
@@ -12,10 +12,10 @@ pub(super) struct Rotation {
 }
 
 impl Rotation {
-    /// For vectors of an even `length`, at least 8.
-    pub(super) fn new(length: usize) -> Self {
-        let mut random = vec![0; ROUNDS * length];
-        blake3::Hasher::new().update(b"omma rotation").finalize_xof().fill(&mut random);
+    /// For vectors of an even `length`, at least 8. Each `seed` gives another one.
+    pub(super) fn new(length: usize, seed: &[f32]) -> Self {
+        let (mut random, seed) = (vec![0; ROUNDS * length], Vec::from_iter(seed.iter().map(|x| x.to_le_bytes())));
+        blake3::Hasher::new().update(seed.as_flattened()).finalize_xof().fill(&mut random);
         Self { signs: random.iter().map(|byte| if byte & 1 == 0 { 1.0 } else { -1.0 }).collect() }
     }
 
@@ -79,8 +79,8 @@ mod tests {
             let rotated = [0, length - 1].map(|spike| {
                 let mut numbers = vec![0.0; length];
                 numbers[spike] = 1.0;
-                let rotated = Rotation::new(length).apply(&numbers);
-                assert!((Rotation::new(length).undo(rotated.clone(), length)[spike] - 1.0).abs() < 1e-4);
+                let rotated = Rotation::new(length, &[]).apply(&numbers);
+                assert!((Rotation::new(length, &[]).undo(rotated.clone(), length)[spike] - 1.0).abs() < 1e-4);
                 rotated
             });
             assert!((dot(&rotated[0], &rotated[0]) - 1.0).abs() < 1e-4 && dot(&rotated[0], &rotated[1]).abs() < 1e-4);

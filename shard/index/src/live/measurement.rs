@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use super::tuning::{Goal, MIN_QUERIES, QUERIES, Tuned};
 use super::{LiveIndex, Stored, sample};
 use crate::activity::ThrottleGuard;
-use crate::search::effort::{Efforts, K, weight};
+use crate::search::effort::{Efforts, K, STORED, weight};
 use crate::search::{Found, Search};
 use crate::{Hit, SearchOptions, dot};
 
@@ -19,8 +19,6 @@ const MAX_READS: usize = 200_000;
 /// The range of efforts. Less would save little of a whole call, and more is a scan.
 const MIN_EFFORT: f32 = 40.0;
 const MAX_EFFORT: f32 = 20_000.0;
-/// A query with such a hit may be a stored embedding. That hit is hidden, or it would flatter the recall.
-const STORED: f32 = 0.999;
 
 /// A query with its exact answer.
 struct Trial {

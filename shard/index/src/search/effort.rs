@@ -11,6 +11,8 @@ use crate::graph::walk::MIN_WIDTH;
 pub(super) const CERTAIN: f32 = 5.0;
 /// Efforts and recalls are those for so many hits.
 pub(crate) const K: usize = 10;
+/// A query with such a hit may be a stored embedding. That hit tells nothing of how hard the others are, and would flatter the recall.
+pub(crate) const STORED: f32 = 0.999;
 /// The share of all misses that reading may cause.
 const MISSES_OF_READING: f32 = 0.25;
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::effort::{CERTAIN, Effort, Line};
+use super::effort::{CERTAIN, Effort, Line, STORED};
 use super::{AllowList, Search, SearchOptions};
 use crate::codec::{Estimate, Probe, Query, Row};
 use crate::graph::Graph;
@@ -38,7 +38,8 @@ impl<'a> Target<'a> {
             let per_key = self.rows.len() as f64 / self.rows.key_count() as f64;
             let count = |allowed: &dyn AllowList| allowed.count(keys, (range.len() as f64 / per_key) as usize) as f64;
             let allowed = search.options.allowed.map_or(range.len(), |allowed| (count(allowed) * per_key) as usize);
-            Some(Source { target: self, range, allowed, way: Way::Undecided, width: 0, brought: Vec::new() })
+            let (way, brought) = (Way::Undecided, Vec::new());
+            Some(Source { target: self, range, allowed, way, width: 0, brought, nearest: f32::MIN })
         };
         [source(0..self.graph.rows()), source(self.graph.rows()..self.rows.len())].into_iter().flatten()
     }
@@ -93,6 +94,8 @@ pub(super) struct Source<'a> {
     /// It has brought so many of its best rows, as far as it knows them.
     width: usize,
     brought: Vec<Estimate>,
+    /// The best estimate of those that are neither removed nor the query itself.
+    pub(super) nearest: f32,
 }
 
 impl<'a> Source<'a> {
@@ -107,11 +110,6 @@ impl<'a> Source<'a> {
 
     pub(super) fn is_walked(&self) -> bool {
         matches!(self.way, Way::Walk(_))
-    }
-
-    /// The best estimate of the rows that it has brought.
-    pub(super) fn nearest(&self) -> f32 {
-        self.brought.iter().map(|estimate| estimate.score).fold(f32::MIN, f32::max)
     }
 
     /// How many of the rows that it has brought beat `score` and would be allowed, if the filter chose at random.
@@ -130,7 +128,7 @@ impl<'a> Source<'a> {
             let is_short = line.is_some() && effort.lacks_hits() && depth >= self.width;
             let usual = effort.width(self.rows(), self.allowed, depth);
             let width = line
-                .map_or(usual, |line| effort.next_width(self.width, usual, self.nearest(), line))
+                .map_or(usual, |line| effort.next_width(self.width, usual, self.nearest, line))
                 .max(usize::from(is_short) * 2 * self.width);
             // A little more is not worth another round.
             if width <= self.width + self.width / 8
@@ -232,6 +230,9 @@ impl<'a> Source<'a> {
         for row in found.iter().map(|scored| scored.row()) {
             let estimate = target.query.estimate(&target.rows.row(row));
             self.brought.push(estimate);
+            if (self.nearest..STORED).contains(&estimate.score) && !target.rows.is_removed(row) {
+                self.nearest = estimate.score;
+            }
             out.push(Candidate { target, row, has_copies, estimate });
         }
     }

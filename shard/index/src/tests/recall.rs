@@ -124,6 +124,11 @@ fn queries_that_are_unlike_the_stored_embeddings_reach_the_goal_whatever_came_be
     let forbidden = Vec::from_iter(vectors[6_700..].iter().step_by(33).cloned());
     recalls.push(all.recall(&forbidden, &SearchOptions { allowed: Some(&allowed), ..SearchOptions::new(10) }));
     recalls.extend([recall(&noise), recall(&strangers)]);
+    (0..150).for_each(|i| all.index.insert(key(13_400 + i), &noise[i]));
+    let with_lone = [&vectors, &noise[..150]].concat();
+    let all = Indexed { vectors: &with_lone, ..all };
+    let recall = |queries: &[Vec<f32>]| all.recall(queries, &SearchOptions::new(10));
+    recalls.push(recall(&noise[..150]));
     let first = recall(&pairs[..400]);
     assert!(all.tune(GOAL));
     // The stored embeddings and slightly other ones are easy.
@@ -169,6 +174,21 @@ fn thousands_of_alike_images_just_behind_the_hits_hide_none_and_an_exact_search_
         let recall = |accuracy| all.recall(&queries, &SearchOptions { accuracy, ..SearchOptions::new(10) });
         let (usual, exact) = (recall(1.0), recall(SearchOptions::EXACT));
         assert!(usual >= 0.98 && exact == 1.0, "{usual}, {exact}");
+    }
+}
+
+/// Their centres are means of decoded codes.
+#[test]
+fn later_and_rebuilt_segments_find_as_much_as_the_first() {
+    let rng = &mut SmallRng::seed_from_u64(24);
+    let (scene, others) = (frames(rng, 820, 256, 1, 0.1), far(rng, 800, 256));
+    let vectors = Vec::from_iter(scene[20..].iter().zip(&others).flat_map(|(a, b)| [a.clone(), b.clone()]));
+    let all = Indexed::of(&vectors, IndexConfig { exact_below: 5_000, segment_rows: 800, ..of_codes(256) });
+    for when in ["later", "rebuilt"] {
+        let recall = |accuracy| all.recall(&scene[..20], &SearchOptions { accuracy, ..SearchOptions::new(10) });
+        assert!(recall(1.0) >= 0.97 && recall(SearchOptions::EXACT) == 1.0, "{when}: {}", recall(1.0));
+        (1..1_600).step_by(2).for_each(|i| all.index.remove(key(i)));
+        assert!(all.rebuild(|| true));
     }
 }
 
