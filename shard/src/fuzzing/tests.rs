@@ -75,6 +75,13 @@ fn the_seed_of_snapshots_is_valid() {
     assert_eq!(state.stats().images, 1);
 }
 
+/// A new format makes the whole corpus useless. Then replace it by new seeds.
+#[test]
+fn the_corpus_of_graphs_has_the_present_format() {
+    let seed = include_bytes!("../../../integration-tests/fuzz/corpus/graph/seed-0");
+    LiveIndex::restore(omma_index::fuzzing::config(seed[0]), &seed[1..]).unwrap();
+}
+
 /// Writes the seeds to the folder `OMMA_FUZZ_SEEDS`, if that is set.
 #[test]
 fn every_seed_is_harmless() {
