@@ -11,7 +11,7 @@ use std::collections::HashSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use self::effort::{Effort, Efforts, STORED};
+use self::effort::{Effort, Efforts};
 use self::source::{Candidate, Source, Target};
 use crate::IndexConfig;
 use crate::codec::Probe;
@@ -79,7 +79,7 @@ pub struct Hit {
 pub(crate) struct Found {
     /// The best first: `k`, and all further ones that it knows to be as good as the last one.
     pub(crate) hits: Vec<Hit>,
-    /// The best score that it knows besides the query's own, whatever a filter allows; `None` if it has only compared what a filter allows.
+    /// The best score that it knows besides copies of the query, whatever a filter allows; `None` if it has only compared what a filter allows.
     pub(crate) nearest: Option<f32>,
     /// Its cost, in rows of a walk's width.
     pub(crate) work: usize,
@@ -100,7 +100,7 @@ impl Search<'_> {
         embedding: &[f32],
         mut exact: impl FnMut(&[u64]) -> Result<Vec<Option<f32>>, E>,
     ) -> Result<Found, E> {
-        let (probe, SearchOptions { k, left_out, .. }) = (Probe::new(embedding), self.options);
+        let (probe, SearchOptions { k, .. }) = (Probe::new(embedding), self.options);
         let targets = Vec::from_iter(self.segments.iter().map(|segment| Target::new(segment, &probe)));
         let mut sources = Vec::from_iter(targets.iter().flat_map(|target| target.sources(self)));
         let (all_rows, mut state) = (sources.iter().map(Source::rows).sum::<usize>(), State::default());
@@ -118,8 +118,7 @@ impl Search<'_> {
             let nearest = sources.iter().map(|source| source.nearest).fold(f32::MIN, f32::max);
             // Not by the nearest row, which a filter may forbid.
             let unknown = if batch.is_empty() { nearest.min(self.options.least) } else { nearest };
-            let is_own = k > 1 && left_out.is_none() && state.hits.first().is_some_and(|(own, _)| own.score >= STORED);
-            let best = state.hits.get(usize::from(is_own)).map_or(unknown, |(best, _)| best.score);
+            let best = state.hits.get(effort.copies(&state.hits)).map_or(unknown, |(best, _)| best.score);
             let passed_over = || sources.iter().map(|source| source.likely_allowed_above(best)).sum::<f32>();
             let is_chance = self.options.allowed.is_some() && passed_over() <= MAX_PASSED_OVER;
             effort.update(if is_chance { best.max(nearest) } else { best }, state.hits.len());

@@ -16,6 +16,9 @@ pub(super) const QUERIES: usize = 400;
 pub(super) const MIN_QUERIES: usize = 50;
 /// It tries the queries that it gets after so many new ones at the latest: in a pause between them, and without one.
 const MAX_UNTRIED: [usize; 2] = [20_000, 100_000];
+/// With so many changes for each row, as after a load to four times its size, an index counts as unmeasured, and takes this effort.
+const OUTGROWN: f32 = 1.5;
+const UNMEASURED: f32 = 200.0;
 
 /// What an index tunes itself for.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -38,11 +41,9 @@ pub(crate) struct Tuned {
 
 impl Default for Tuned {
     fn default() -> Self {
-        Self {
-            efforts: Efforts { target: 0.97, near: 200.0, far: 200.0, far_below: -1.0, unrelated: -1.0, astray: 0.0 },
-            share: 0.0,
-            recalls: [0.0; 2],
-        }
+        let efforts =
+            Efforts { target: 0.97, near: UNMEASURED, far: 0.0, far_below: -1.0, unrelated: -1.0, astray: 0.0 };
+        Self { efforts, share: 0.0, recalls: [0.0; 2] }
     }
 }
 
@@ -119,20 +120,26 @@ impl Tuner {
 }
 
 impl LiveIndex {
-    /// Its measured recall at the usual accuracy, for the kinds of queries that it has lately got. `None` until it is measured.
+    /// Its measured recall at the usual accuracy, for the kinds of queries that it has lately got. `None` until it is measured, or after a large load.
     pub fn recall(&self) -> Option<f32> {
         let (Tuned { share, recalls: [near, far], .. }, counts) =
             (self.tuner.tuned(), self.tuner.traffic.lock().each_ref().map(|traffic| traffic.count));
         let of_far = if far > 0.0 { counts[1] as f32 / (counts[0] + counts[1]).max(1) as f32 } else { 0.0 };
-        if self.misses_nothing() { Some(1.0) } else { (share > 0.0).then_some(near + (far - near) * of_far) }
+        let is_known = share > 0.0 && self.changed() < OUTGROWN;
+        if self.misses_nothing() { Some(1.0) } else { is_known.then_some(near + (far - near) * of_far) }
     }
 
     /// Those that it has measured, and more for what has changed since: up to twice as much, once it has doubled.
     pub(crate) fn efforts(&self) -> Efforts {
-        let (Tuned { efforts, share, .. }, changes) = (self.tuner.tuned(), self.tuner.changes.load(Ordering::Relaxed));
-        let changed = if share > 0.0 { changes as f32 / rows_of(&self.segments()).max(1) as f32 } else { 0.0 };
+        let Tuned { efforts, share, .. } = self.tuner.tuned();
+        let changed = if share > 0.0 { self.changed() } else { 0.0 };
         let [near, far, astray] = [efforts.near, efforts.far, efforts.astray].map(|own| own * (1.0 + changed.min(1.0)));
-        Efforts { near, far, astray, ..efforts }
+        Efforts { near: if changed < OUTGROWN { near } else { near.max(UNMEASURED) }, far, astray, ..efforts }
+    }
+
+    /// The changes since its last measurement, for each row.
+    fn changed(&self) -> f32 {
+        self.tuner.changes.load(Ordering::Relaxed) as f32 / rows_of(&self.segments()).max(1) as f32
     }
 
     fn misses_nothing(&self) -> bool {

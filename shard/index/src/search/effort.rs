@@ -60,6 +60,14 @@ impl<'a> Effort<'a> {
         (self.is_far, self.hits) = (best < self.efforts.far_below, hits.min(self.options.k));
     }
 
+    /// How many of the best `hits` are copies of the query, and so do not tell whether the others are far. Where most embeddings
+    /// have copies, the effort for near queries was measured with these, and only the query itself counts.
+    pub(super) fn copies(&self, hits: &[(Hit, f32)]) -> usize {
+        let (usual, own) = (1.0 - self.efforts.far_below, usize::from(self.options.left_out.is_none()));
+        let (above, most) = if usual > 0.1 { (1.0 - usual / 4.0, usize::MAX) } else { (STORED, own) };
+        hits.iter().take(most.min(self.options.k - 1)).take_while(|(hit, _)| hit.score >= above).count()
+    }
+
     pub(super) fn lacks_hits(&self) -> bool {
         self.hits < self.options.k
     }

@@ -76,13 +76,15 @@ fn only_walks_in_the_wrong_cluster_get_more_effort_and_only_if_each_segment_has_
 fn recall_does_not_fall_while_an_index_grows_between_two_measurements() {
     let mut vectors = far(&mut SmallRng::seed_from_u64(19), 8_400, 32);
     let queries = vectors.split_off(8_000);
-    let all = Indexed::of(&vectors[..4_000], IndexConfig { threads: 1, ..sparse(IndexConfig::new(32)) });
-    assert!(all.tune(GOAL));
-    let all = Indexed { vectors: &vectors, ..all };
-    (4_000..8_000).for_each(|i| all.insert(i));
-    all.settle();
-    let recall = all.recall(&queries, &SearchOptions::new(10));
-    assert!(recall >= GOAL.recall, "{recall}");
+    for (measured, connectivity) in [(4_000, 4), (100, 8)] {
+        let config = IndexConfig { threads: 1, connectivity, ..sparse(IndexConfig::new(32)) };
+        let all = Indexed { vectors: &vectors, ..Indexed::of(&vectors[..measured], config) };
+        assert!(all.tune(GOAL));
+        (measured..8_000).for_each(|i| all.insert(i));
+        all.settle();
+        let recall = all.recall(&queries, &SearchOptions::new(10));
+        assert!(recall >= GOAL.recall && all.index.recall().is_some() == (measured > 100), "{measured}: {recall}");
+    }
 }
 
 #[test]
@@ -128,7 +130,8 @@ fn queries_that_are_unlike_the_stored_embeddings_reach_the_goal_whatever_came_be
     let with_lone = [&vectors, &noise[..150]].concat();
     let all = Indexed { vectors: &with_lone, ..all };
     let recall = |queries: &[Vec<f32>]| all.recall(queries, &SearchOptions::new(10));
-    recalls.push(recall(&noise[..150]));
+    let copies = Vec::from_iter((0..150).map(|i| sum(&noise[i], &sum(&noise[i], &sum(&noise[i], &noise[i + 150])))));
+    recalls.extend([recall(&noise[..150]), recall(&copies)]);
     let first = recall(&pairs[..400]);
     assert!(all.tune(GOAL));
     // The stored embeddings and slightly other ones are easy.
