@@ -46,7 +46,7 @@ mod x86 {
         for (a, b) in a_blocks.iter().zip(b_blocks) {
             for (i, sum) in sums.iter_mut().enumerate() {
                 // SAFETY: i < 4, so 8 floats from 8 * i lie inside the 32 of each block; loadu needs no alignment.
-                let (x, y) = unsafe { (load256(a, 8 * i), load256(b, 8 * i)) };
+                let (x, y) = unsafe { (_mm256_loadu_ps(a[8 * i..].as_ptr()), _mm256_loadu_ps(b[8 * i..].as_ptr())) };
                 *sum = _mm256_fmadd_ps(x, y, *sum);
             }
         }
@@ -55,15 +55,6 @@ mod x86 {
         // SAFETY: `lanes` has room for 8 floats; storeu needs no alignment.
         unsafe { _mm256_storeu_ps(lanes.as_mut_ptr(), sum) };
         lanes.iter().sum::<f32>() + a.iter().zip(b).map(|(a, b)| a * b).sum::<f32>()
-    }
-
-    /// # Safety
-    /// `from + 8 <= v.len()`.
-    #[target_feature(enable = "avx2")]
-    #[inline]
-    unsafe fn load256(v: &[f32], from: usize) -> __m256 {
-        // SAFETY: the caller keeps 8 floats from `from` inside `v`.
-        unsafe { _mm256_loadu_ps(v.as_ptr().add(from)) }
     }
 }
 

@@ -1,7 +1,8 @@
 //! Sorted values with their rows. A range of values is one slice.
 
 use std::cmp::Ordering;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering as MemoryOrdering};
 
 use roaring::RoaringBitmap;
@@ -13,6 +14,8 @@ const MERGE_MIN_VALUES: usize = 2048;
 const MERGE_DIVISOR: usize = 512;
 /// Up to this fraction of all rows it is faster to sort the found ones than to fill a bitmap.
 const SPARSE_DIVISOR: usize = 512;
+/// Wide ranges are put together from so many parts of the long list, each of which takes a bit for each row.
+const PARTS: usize = 16;
 
 /// Values of one type, each with its row. A row has at most one.
 #[derive(Debug)]
@@ -23,18 +26,20 @@ pub(super) struct Ordered<T> {
     stale: RoaringBitmap,
     /// Number of rows at the start of `old` that are known to be removed.
     dead: AtomicUsize,
+    /// For each of its [`PARTS`], the bits of the rows up to its end. The first wide range after a change of `old` makes them.
+    prefixes: OnceLock<Vec<Vec<u8>>>,
 }
 
 impl<T> Default for Ordered<T> {
     fn default() -> Self {
-        Self { old: Vec::new(), recent: Vec::new(), stale: RoaringBitmap::new(), dead: AtomicUsize::new(0) }
+        let (old, recent, stale, dead, prefixes) = Default::default();
+        Self { old, recent, stale, dead, prefixes }
     }
 }
 
 impl<T: Copy> Clone for Ordered<T> {
     fn clone(&self) -> Self {
-        let dead = AtomicUsize::new(self.dead.load(MemoryOrdering::Relaxed));
-        Self { old: self.old.clone(), recent: self.recent.clone(), stale: self.stale.clone(), dead }
+        Self { old: self.old.clone(), recent: self.recent.clone(), stale: self.stale.clone(), ..Self::default() }
     }
 }
 
@@ -66,7 +71,7 @@ impl<T: Ord + Copy> Ordered<T> {
         let stale = std::mem::take(&mut self.stale);
         if !stale.is_empty() {
             self.old.retain(|(_, row)| !stale.contains(*row));
-            *self.dead.get_mut() = 0;
+            (self.dead, self.prefixes) = Default::default();
         }
     }
 
@@ -81,7 +86,7 @@ impl<T: Ord + Copy> Ordered<T> {
         self.old.append(&mut self.recent);
         // The standard sort detects two sorted runs and merges them.
         self.old.sort();
-        *self.dead.get_mut() = 0;
+        (self.dead, self.prefixes) = Default::default();
     }
 
     /// Whether a row that `lives` has a value up to `limit`.
@@ -102,13 +107,23 @@ impl<T: Ord + Copy> Ordered<T> {
     /// `rows`: greater than any row.
     pub(super) fn within(&self, rows: usize, compare: impl Fn(T) -> Ordering) -> RoaringBitmap {
         let [old, recent] = [&self.old, &self.recent].map(|entries| {
-            let inside = &entries[entries.partition_point(|(value, _)| compare(*value) == Ordering::Less)..];
-            &inside[..inside.partition_point(|(value, _)| compare(*value) == Ordering::Equal)]
+            let first = entries.partition_point(|(value, _)| compare(*value) == Ordering::Less);
+            first..first + entries[first..].partition_point(|(value, _)| compare(*value) == Ordering::Equal)
         });
-        if self.stale.is_empty() {
-            return bitmap(rows, old.len() + recent.len(), old.iter().chain(recent));
+        let old = if old.len() * PARTS > rows { self.wide(rows, old) } else { bitmap(rows, &self.old[old]) };
+        (old - &self.stale) | bitmap(rows, &self.recent[recent])
+    }
+
+    /// The rows of a range of `old`: those before its end, less those before its start. A row is there once at most.
+    fn wide(&self, rows: usize, range: Range<usize>) -> RoaringBitmap {
+        let (part, mut bits) = (self.old.len().div_ceil(PARTS), vec![0; rows.div_ceil(8)]);
+        let all = || self.old.chunks(part).scan(bits.clone(), |bits, more| Some(flip(bits, more).to_vec())).collect();
+        let prefixes = self.prefixes.get_or_init(all);
+        for end in [range.start, range.end] {
+            let prefix = prefixes[..end / part].last().map_or(&[][..], Vec::as_slice);
+            flip(&mut bits, &self.old[end - end % part..end]).iter_mut().zip(prefix).for_each(|(own, bit)| *own ^= bit);
         }
-        (bitmap(rows, old.len(), old.iter()) - &self.stale) | bitmap(rows, recent.len(), recent.iter())
+        RoaringBitmap::from_lsb0_bytes(0, &bits)
     }
 
     /// All values with their rows, unordered.
@@ -149,24 +164,27 @@ impl<T: Ord + Copy> Ordered<T> {
             });
         }
         self.old.shrink_to_fit();
-        *self.dead.get_mut() = 0;
+        (self.dead, self.prefixes) = Default::default();
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
         let allocations = [&self.old, &self.recent].iter().filter(|list| list.capacity() > 0).count();
-        (self.old.len() + self.recent.capacity()) * size_of::<(T, u32)>() + allocations * super::ALLOCATION_BYTES
+        let bits: usize = self.prefixes.get().into_iter().flatten().map(Vec::len).sum();
+        (self.old.len() + self.recent.capacity()) * size_of::<(T, u32)>() + allocations * super::ALLOCATION_BYTES + bits
     }
 }
 
-/// The rows of `count` entries. `rows`: greater than any row.
-fn bitmap<'a, T: 'a>(rows: usize, count: usize, entries: impl Iterator<Item = &'a (T, u32)>) -> RoaringBitmap {
-    let found = entries.map(|(_, row)| *row);
-    if count * SPARSE_DIVISOR <= rows {
-        let mut few: Vec<u32> = found.collect();
-        few.sort_unstable();
-        return few.into_iter().collect();
+/// The rows of some entries. `rows`: greater than any row.
+fn bitmap<T>(rows: usize, entries: &[(T, u32)]) -> RoaringBitmap {
+    if entries.len() * SPARSE_DIVISOR > rows {
+        return RoaringBitmap::from_lsb0_bytes(0, flip(&mut vec![0; rows.div_ceil(8)], entries));
     }
-    let mut bits = vec![0u8; rows.div_ceil(8)];
-    found.for_each(|row| bits[row as usize / 8] |= 1 << (row % 8));
-    RoaringBitmap::from_lsb0_bytes(0, &bits)
+    let mut few = Vec::from_iter(entries.iter().map(|(_, row)| *row));
+    few.sort_unstable();
+    few.into_iter().collect()
+}
+
+fn flip<'a, T>(bits: &'a mut [u8], entries: &[(T, u32)]) -> &'a mut [u8] {
+    entries.iter().for_each(|(_, row)| bits[*row as usize / 8] ^= 1 << (row % 8));
+    bits
 }
