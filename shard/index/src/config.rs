@@ -21,7 +21,7 @@ pub struct IndexConfig {
     pub quantization: Quantization,
     /// HNSW's M: links per node and level (twice that on the ground level).
     pub connectivity: usize,
-    /// HNSW's efConstruction, the candidates of an insert: without codes, and with them. Twice as many save searches a seventh.
+    /// HNSW's efConstruction (how many candidates an insert looks at) for segments without codes, and for those with codes.
     pub expansion_add: [usize; 2],
     /// Searches scan fewer rows than this, which is faster than a graph, and misses none.
     pub exact_below: usize,

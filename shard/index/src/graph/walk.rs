@@ -69,7 +69,7 @@ pub(crate) struct Walk<'a> {
     graph: &'a Graph,
     rows: &'a Rows,
     query: &'a Query,
-    /// A bit for each row that it has not compared. For zeros, jemalloc would take new pages, whose faults cost as much as 400 rows.
+    /// A set bit for each row that it has not compared yet. Inverted, because jemalloc zeroes a large block with slow page faults.
     fresh: Vec<u64>,
     levels: Vec<Known>,
 }
