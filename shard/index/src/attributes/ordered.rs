@@ -188,3 +188,25 @@ fn flip<'a, T>(bits: &'a mut [u8], entries: &[(T, u32)]) -> &'a mut [u8] {
     entries.iter().for_each(|(_, row)| bits[*row as usize / 8] ^= 1 << (row % 8));
     bits
 }
+
+#[cfg(test)]
+proptest::proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(32))]
+    /// Prefixes must not outlive any change of the long list.
+    #[test]
+    fn ranges_have_their_rows_after_each_change(steps: Vec<(u8, u8, Vec<u8>)>) {
+        let (mut ordered, mut rows) = (Ordered::default(), 0);
+        for (what, some, values) in steps {
+            values.iter().zip(rows..).for_each(|(value, row)| ordered.insert(*value, row));
+            rows += values.len() as u32;
+            match what % 3 {
+                0 => ordered.merge(),
+                1 => ordered.remove_all(&(0..rows).step_by(usize::from(some) + 2).collect()),
+                _ => ordered.renumber(&Vec::from_iter((0..rows).map(|row| row.checked_sub(1)))),
+            }
+            let compare = |value: u8| (value / 64).cmp(&(some / 64));
+            let want = ordered.all().filter_map(|(value, row)| compare(value).is_eq().then_some(row));
+            assert_eq!(ordered.within(rows as usize, compare), want.collect());
+        }
+    }
+}

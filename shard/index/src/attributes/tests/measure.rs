@@ -10,7 +10,6 @@ use omma_proto::v1::{EqualsCondition, RangeCondition};
 use parking_lot::RwLock;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use roaring::RoaringTreemap;
 
 use crate::AllowList;
 use crate::attributes::*;
@@ -92,31 +91,5 @@ fn measure_the_index() {
             }
         });
         println!("  a writer waited for {longest:.1?} at most");
-    }
-}
-
-/// Compares sets of keys with sets of rows: their size, and the time of an intersection.
-#[test]
-#[ignore = "measures"]
-fn measure_sets_of_keys_against_sets_of_rows() {
-    let count = 1_000_000u64;
-    for (name, per_command) in [("one record to a command", 1), ("256 records to a command", 256)] {
-        println!("{name}:");
-        for share in [0.5, 0.1, 0.01] {
-            let mut rng = StdRng::seed_from_u64(2);
-            let mut draw = || (0..count).filter(|_| rng.random_bool(share)).collect::<Vec<u64>>();
-            let (a, b) = (draw(), draw());
-            let key = |i: &u64| ((i / per_command + 1) << 12) + i % per_command;
-            let keys = [&a, &b].map(|set| set.iter().map(key).collect::<RoaringTreemap>());
-            let rows = [&a, &b].map(|set| set.iter().map(|i| *i as u32).collect::<RoaringBitmap>());
-            let size = (keys[0].serialized_size() as f64, rows[0].serialized_size() as f64);
-            println!(
-                "  {share}: {:.2} against {:.2} bytes for each in the set",
-                size.0 / a.len() as f64,
-                size.1 / a.len() as f64
-            );
-            timed("  and, of keys", 5, || &keys[0] & &keys[1]);
-            timed("  and, of rows", 5, || &rows[0] & &rows[1]);
-        }
     }
 }
