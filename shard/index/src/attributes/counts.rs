@@ -130,18 +130,14 @@ fn scalars<T: Ord + Copy, K: Hash + Eq>(
 mod tests {
     use std::collections::BTreeMap;
 
-    use omma_proto::v1::{Filter, StringList};
+    use omma_proto::attributes::{boolean, float, integer, string, strings, timestamp};
+    use omma_proto::v1::Filter;
 
     use super::*;
 
-    fn value(kind: Kind) -> AttributeValue {
-        AttributeValue { kind: Some(kind) }
-    }
-
     #[test]
     fn times_are_counted_by_their_periods() {
-        let (mut index, time) =
-            (AttributeIndex::default(), |text: &str| value(Kind::TimestampValue(text.parse().unwrap())));
+        let (mut index, time) = (AttributeIndex::default(), |text: &str| timestamp(text.parse().unwrap()));
         for (key, text) in
             (1..).zip(["1969-12-31T23:59:59.5Z", "1969-12-31T00:00:00Z", "1969-12-01T10:00:00Z", "1969-02-28"])
         {
@@ -158,24 +154,14 @@ mod tests {
     #[test]
     fn values_of_removed_records_are_not_counted() {
         let mut index = AttributeIndex::default();
-        let list = StringList { values: vec!["red".to_owned(), "blue".to_owned()] };
-        for (key, kind) in (1..).zip([
-            Kind::StringValue("red".to_owned()),
-            Kind::StringListValue(list.clone()),
-            Kind::IntegerValue(5),
-            Kind::FloatValue(-0.0),
-            Kind::FloatValue(0.0),
-            Kind::BoolValue(true),
-            Kind::StringValue("gone".to_owned()),
-        ]) {
-            index.insert(key, &BTreeMap::from([("a".to_owned(), value(kind))]));
-        }
+        let list = strings(["red", "blue"]);
+        let values = [string("red"), list.clone(), integer(5), float(-0.0), float(0.0), boolean(true), string("gone")];
+        (1..).zip(values).for_each(|(key, value)| index.insert(key, &BTreeMap::from([("a".to_owned(), value)])));
         index.remove(7);
         let selection = index.select(&Filter::default());
         let (counts, truncated) = index.counts("a", &selection, Period::Unspecified, 9);
         assert!(!truncated);
         assert_eq!(counts.iter().map(|(_, count)| count).collect::<Vec<_>>(), [&2, &2, &1, &1, &1]);
-        let list = value(Kind::StringListValue(list));
         let texts: Vec<_> = counts.iter().filter_map(|(value, _)| value.text_in(&list)).collect();
         assert!(texts.contains(&"red") && texts.contains(&"blue") && texts.len() == 2, "{counts:?}");
         let (one, truncated) = index.counts("a", &selection, Period::Unspecified, 1);

@@ -8,8 +8,8 @@ mod updates;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use omma_proto::attributes::{integer, timestamp};
 use omma_proto::v1::RangeCondition;
-use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::range_condition::Upper;
 use parking_lot::RwLock;
 use proptest::prelude::*;
@@ -85,15 +85,12 @@ proptest! {
 
 fn numbered(count: u64) -> AttributeIndex {
     let mut index = AttributeIndex::default();
-    for i in 1..=count {
-        let kind = Kind::IntegerValue(i as i64);
-        index.insert(i, &BTreeMap::from([("n".to_owned(), AttributeValue { kind: Some(kind) })]));
-    }
+    (1..=count).for_each(|i| index.insert(i, &BTreeMap::from([("n".to_owned(), integer(i as i64))])));
     index
 }
 
 fn below(n: i64) -> Filter {
-    let upper = Some(Upper::LessThan(AttributeValue { kind: Some(Kind::IntegerValue(n)) }));
+    let upper = Some(Upper::LessThan(integer(n)));
     Filter::from(Condition::Range(RangeCondition { attribute: "n".into(), lower: None, upper }))
 }
 
@@ -213,15 +210,12 @@ fn an_index_of_an_earlier_format_is_refused() {
 fn records_with_a_past_time_are_detected() {
     let mut index = AttributeIndex::default();
     let time = |seconds| prost_types::Timestamp { seconds, nanos: 0 };
-    for key in 1..=20_000 {
-        let kind = Some(Kind::TimestampValue(time(key as i64)));
-        index.insert(key, &BTreeMap::from([("until".to_owned(), AttributeValue { kind })]));
-    }
+    let until = |seconds| BTreeMap::from([("until".to_owned(), timestamp(time(seconds)))]);
+    (1..=20_000).for_each(|key| index.insert(key, &until(key as i64)));
     let has = |index: &AttributeIndex, until| index.has_time_until("until", &time(until));
     assert!(!has(&index, 0) && has(&index, 1) && !index.has_time_until("other", &time(1)));
     (1..=5_000).for_each(|key| index.remove(key));
     assert!(!has(&index, 5_000) && has(&index, 5_001) && !has(&index, 4_000));
-    let kind = Some(Kind::TimestampValue(time(7)));
-    index.insert(20_001, &BTreeMap::from([("until".to_owned(), AttributeValue { kind })]));
+    index.insert(20_001, &until(7));
     assert!(has(&index, 7) && !has(&index, 6));
 }

@@ -4,7 +4,7 @@ use std::hint::black_box;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use omma_proto::v1::attribute_value::Kind;
+use omma_proto::attributes::{boolean, float, string, timestamp};
 use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::{EqualsCondition, RangeCondition};
 use parking_lot::RwLock;
@@ -14,31 +14,26 @@ use rand::{RngExt, SeedableRng};
 use crate::AllowList;
 use crate::attributes::*;
 
-fn value(kind: Kind) -> AttributeValue {
-    AttributeValue { kind: Some(kind) }
-}
-
 /// Five attributes, like those of a shop's pictures.
 fn record(rng: &mut StdRng) -> BTreeMap<String, AttributeValue> {
     let taken = prost_types::Timestamp { seconds: rng.random_range(0..1 << 30), nanos: 0 };
     BTreeMap::from([
-        ("colour".to_owned(), value(Kind::StringValue(format!("colour-{}", rng.random_range(0..20))))),
-        ("sku".to_owned(), value(Kind::StringValue(format!("sku-{}", rng.random::<u64>())))),
-        ("sold".to_owned(), value(Kind::BoolValue(rng.random()))),
-        ("price".to_owned(), value(Kind::FloatValue(rng.random_range(0.0..100.0)))),
-        ("taken".to_owned(), value(Kind::TimestampValue(taken))),
+        ("colour".to_owned(), string(format!("colour-{}", rng.random_range(0..20)))),
+        ("sku".to_owned(), string(format!("sku-{}", rng.random::<u64>()))),
+        ("sold".to_owned(), boolean(rng.random())),
+        ("price".to_owned(), float(rng.random_range(0.0..100.0))),
+        ("taken".to_owned(), timestamp(taken)),
     ])
 }
 
 fn price(from: f64, to: f64) -> Filter {
-    let (lower, upper) = (Lower::AtLeast(value(Kind::FloatValue(from))), Upper::LessThan(value(Kind::FloatValue(to))));
+    let (lower, upper) = (Lower::AtLeast(float(from)), Upper::LessThan(float(to)));
     let range = RangeCondition { attribute: "price".into(), lower: Some(lower), upper: Some(upper) };
     Filter::from(Condition::Range(range))
 }
 
 fn colour(name: &str) -> Filter {
-    let value = Some(value(Kind::StringValue(name.into())));
-    Filter::from(Condition::Equals(EqualsCondition { attribute: "colour".into(), value }))
+    Filter::from(Condition::Equals(EqualsCondition { attribute: "colour".into(), value: Some(string(name)) }))
 }
 
 fn timed<T>(what: &str, times: u32, mut work: impl FnMut() -> T) -> T {

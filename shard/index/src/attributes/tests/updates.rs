@@ -1,7 +1,5 @@
 //! Records whose attributes change.
 
-use omma_proto::attributes::{integer, timestamp};
-
 use super::*;
 
 /// There are enough for a compaction to be due once most are removed.
