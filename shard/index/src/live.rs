@@ -161,8 +161,8 @@ impl LiveIndex {
         let search = Search { config: &self.config, segments: &segments, options: *options, efforts };
         let found = search.run(query, exact)?;
         // A query that is hidden from its own search is a test.
-        if let Some(nearest) = found.nearest.filter(|_| options.left_out.is_none()) {
-            self.tuner.note_search(query, nearest < efforts.far_below);
+        if let Some(closeness) = found.closeness.filter(|_| options.left_out.is_none()) {
+            self.tuner.note_search(query, closeness < efforts.far_below);
         }
         Ok(found.hits)
     }

@@ -11,7 +11,7 @@ use std::collections::HashSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use self::effort::{Effort, Efforts};
+use self::effort::{Effort, Efforts, closeness};
 use self::source::{Candidate, Source, Target};
 use crate::IndexConfig;
 use crate::codec::Probe;
@@ -19,8 +19,6 @@ use crate::segment::Segment;
 
 /// Most candidates of codes that a search reads besides its hits; its accuracy multiplies this.
 const MAX_READS_OF_CODES: f32 = 2_000.0;
-/// A filter only makes a query far if a random filter of its share would have allowed more rows than this before the best hit.
-const MAX_PASSED_OVER: f32 = 4.0;
 
 /// The keys that a search may return.
 pub trait AllowList: Sync {
@@ -79,8 +77,8 @@ pub struct Hit {
 pub(crate) struct Found {
     /// The best first: `k`, and all further ones that it knows to be as good as the last one.
     pub(crate) hits: Vec<Hit>,
-    /// The best score that it knows besides copies of the query, whatever a filter allows; `None` if it has only compared what a filter allows.
-    pub(crate) nearest: Option<f32>,
+    /// The query's [`closeness`] without a filter; `None` if it has only compared what a filter allows.
+    pub(crate) closeness: Option<f32>,
     /// Its cost, in rows of a walk's width.
     pub(crate) work: usize,
 }
@@ -116,26 +114,38 @@ impl Search<'_> {
                 line.score -= state.surprise;
             }
             let nearest = sources.iter().map(|source| source.nearest).fold(f32::MIN, f32::max);
-            // Not by the nearest row, which a filter may forbid.
-            let unknown = if batch.is_empty() { nearest.min(self.options.least) } else { nearest };
-            let best = state.hits.get(effort.copies(&state.hits)).map_or(unknown, |(best, _)| best.score);
-            let passed_over = || sources.iter().map(|source| source.likely_allowed_above(best)).sum::<f32>();
-            let is_chance = self.options.allowed.is_some() && passed_over() <= MAX_PASSED_OVER;
-            effort.update(if is_chance { best.max(nearest) } else { best }, state.hits.len());
+            // Hits that it lacks are not as good as the nearest row, which a filter may forbid.
+            let unknown = if batch.is_empty() { nearest.min(self.options.least).max(-1.0) } else { nearest };
+            let scores = state.hits.iter().map(|(hit, _)| hit.score).chain((state.hits.len() < k).then_some(unknown));
+            let [filtered, unfiltered] = self.closeness(scores, &sources);
+            effort.update(filtered, state.hits.len());
             let known = state.unread.len();
             let is_spent = self.is_spent(&state);
             if !is_spent {
                 sources.iter_mut().for_each(|source| source.widen(self, &effort, Some(line), &mut state.unread));
             }
             if is_spent || (batch.is_empty() && state.unread.len() == known) {
-                let nearest = match self.options.allowed {
-                    None => Some(best),
-                    Some(_) => Some(best.max(nearest)).filter(|_| sources.iter().any(Source::is_walked)),
-                };
+                let is_known = self.options.allowed.is_none() || sources.iter().any(Source::is_walked);
+                let closeness = is_known.then_some(unfiltered);
                 let hits = state.hits.into_iter().map(|(hit, _)| hit).collect();
-                return Ok(Found { hits, nearest, work: sources.iter().map(Source::work).sum() });
+                return Ok(Found { hits, closeness, work: sources.iter().map(Source::work).sum() });
             }
         }
+    }
+
+    /// The [`closeness`] of a query whose hits have these `scores`, and what it would be without a filter. A filter only lowers it if
+    /// a random one of its share would have left far more good hits.
+    fn closeness(&self, scores: impl Iterator<Item = f32> + Clone, sources: &[Source]) -> [f32; 2] {
+        let (SearchOptions { allowed, share, .. }, far_below) = (self.options, self.efforts.far_below);
+        let of_hits = closeness(scores.clone(), share);
+        let poor = (1..).zip(scores).find(|(_, score)| *score < far_below);
+        let Some((rank, poor)) = poor.filter(|_| allowed.is_some() && of_hits < far_below) else { return [of_hits; 2] };
+        let mut all = Vec::from_iter(sources.iter().flat_map(Source::estimates));
+        let likely: f32 = all.iter().filter(|(score, _)| *score > poor).map(|(_, chance)| chance).sum();
+        all.sort_unstable_by(|a, b| b.0.total_cmp(&a.0));
+        let of_rows = closeness(all.iter().map(|(score, _)| *score), share);
+        // Three standard deviations.
+        [if likely <= rank as f32 + 3.0 * (rank as f32).sqrt() { of_rows } else { of_hits }, of_rows]
     }
 
     /// Whether it has its hits, and has read all that it may.

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use super::tuning::{Goal, MIN_QUERIES, QUERIES, Tuned};
 use super::{LiveIndex, Stored, sample};
 use crate::activity::ThrottleGuard;
-use crate::search::effort::{Efforts, K, STORED, weight};
+use crate::search::effort::{Efforts, K, STORED, closeness, weight};
 use crate::search::{Found, Search};
 use crate::{Hit, SearchOptions, dot};
 
@@ -27,6 +27,12 @@ struct Trial {
     /// The exact scores that were read.
     scores: HashMap<u64, Option<f32>>,
     best: Vec<Hit>,
+}
+
+impl Trial {
+    fn closeness(&self, goal: Goal) -> f32 {
+        closeness(self.best.iter().map(|hit| hit.score), goal.share)
+    }
 }
 
 /// One measurement. It changes what is `tuned`. Its functions return `None` if it may not continue.
@@ -53,13 +59,15 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         drop(segments);
         let (far, before) = (stand_ins(&near), self.tuned);
         let Some(mut near) = self.trials(near)? else { return Ok(None) };
-        let best = |one_in: usize| near.get(near.len() / one_in).map(|trial| trial.best[0].score);
-        if let [Some(lonely), Some(poor), Some(usual)] = [50, 3, 2].map(best) {
-            self.tuned.efforts.unrelated = unrelated(poor, usual);
+        let mut close = Vec::from_iter(near.iter().map(|trial| trial.closeness(self.goal)));
+        close.sort_by(f32::total_cmp);
+        if let [Some(lonely), Some(poor), Some(usual)] = [50, 3, 2].map(|one_in| close.get(close.len() / one_in)) {
+            let best = |one_in: usize| near[near.len() / one_in].best[0].score;
+            self.tuned.efforts.unrelated = unrelated(best(3), best(2));
             // The sample tells nothing of a query that is lonelier than nearly all of it, such as a new subject.
-            self.tuned.efforts.far_below = self.tuned.efforts.unrelated.max(lonely.min(poor - 0.02));
+            self.tuned.efforts.far_below = unrelated(*poor, *usual).max(lonely.min(poor - 0.02));
         }
-        near.retain(|trial| trial.best[0].score >= self.tuned.efforts.far_below);
+        near.retain(|trial| trial.closeness(self.goal) >= self.tuned.efforts.far_below);
         // A near walk that begins badly looks far, but must not rely on an effort that is yet to be chosen.
         self.tuned.efforts.far = 0.0;
         let Some(recall) = self.choose_near(&mut near)? else { return Ok(None) };
@@ -83,7 +91,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         };
         let Efforts { near, far, far_below, .. } = self.tuned.efforts;
         // A real query also counts as far if its walks have gone astray, and these are the worst misses.
-        trials.retain(|trial| (are_far && are_real) || (trial.best[0].score < far_below) == are_far);
+        trials.retain(|trial| (are_far && are_real) || (trial.closeness(self.goal) < far_below) == are_far);
         if trials.len() < if are_real { MIN_QUERIES / 2 } else { 1 } {
             return Ok(Some(()));
         }

@@ -16,8 +16,8 @@ pub(super) const QUERIES: usize = 400;
 pub(super) const MIN_QUERIES: usize = 50;
 /// It tries the queries that it gets after so many new ones at the latest: in a pause between them, and without one.
 const MAX_UNTRIED: [usize; 2] = [20_000, 100_000];
-/// With so many changes for each row, as after a load to four times its size, an index counts as unmeasured, and takes this effort.
-const OUTGROWN: f32 = 1.5;
+/// With so many changes for each row, as after a load to twice its size, an index counts as unmeasured, and takes this effort.
+const OUTGROWN: f32 = 1.0;
 const UNMEASURED: f32 = 200.0;
 
 /// What an index tunes itself for.

@@ -25,7 +25,7 @@ pub(crate) struct Efforts {
     pub(crate) near: f32,
     /// For others, such as words. Their hits are scattered over the graph.
     pub(crate) far: f32,
-    /// A query is far if no hit scores as much as this.
+    /// A query is far if its [`closeness`] is less than this.
     pub(crate) far_below: f32,
     /// The score of unrelated rows. A walk whose best row is nearer to that than to the hits may be in the wrong cluster.
     pub(crate) unrelated: f32,
@@ -55,17 +55,9 @@ impl<'a> Effort<'a> {
         Self { efforts, options, all_rows, is_far: false, hits: options.k }
     }
 
-    /// Notes the best score so far, and the number of hits.
-    pub(super) fn update(&mut self, best: f32, hits: usize) {
-        (self.is_far, self.hits) = (best < self.efforts.far_below, hits.min(self.options.k));
-    }
-
-    /// How many of the best `hits` are copies of the query, and so do not tell whether the others are far. Where most embeddings
-    /// have copies, the effort for near queries was measured with these, and only the query itself counts.
-    pub(super) fn copies(&self, hits: &[(Hit, f32)]) -> usize {
-        let (usual, own) = (1.0 - self.efforts.far_below, usize::from(self.options.left_out.is_none()));
-        let (above, most) = if usual > 0.1 { (1.0 - usual / 4.0, usize::MAX) } else { (STORED, own) };
-        hits.iter().take(most.min(self.options.k - 1)).take_while(|(hit, _)| hit.score >= above).count()
+    /// Notes the [`closeness`] so far, and the number of hits.
+    pub(super) fn update(&mut self, closeness: f32, hits: usize) {
+        (self.is_far, self.hits) = (closeness < self.efforts.far_below, hits.min(self.options.k));
     }
 
     pub(super) fn lacks_hits(&self) -> bool {
@@ -123,6 +115,17 @@ impl<'a> Effort<'a> {
         };
         Line { score, deviations: (0..8).fold((0.0, CERTAIN), halve).1 }
     }
+}
+
+/// The mean of the [`K`] best `scores`, the highest first, each by its [`weight`]. The last one stands for those that are missing.
+/// The best one alone would not tell how hard a query is: it may be a copy of a picture that has no other neighbours.
+pub(crate) fn closeness(mut scores: impl Iterator<Item = f32>, share: f32) -> f32 {
+    let (mut score, mut sum, mut all) = (-1.0, 0.0, 0.0);
+    for weight in (0..K).map(|rank| weight(rank, K, share)) {
+        score = scores.next().unwrap_or(score);
+        (sum, all) = (sum + weight * score, all + weight);
+    }
+    sum / all
 }
 
 /// How likely the hit of this `rank` (from 0) in a random `share` of all vectors is among the `k` best of all.

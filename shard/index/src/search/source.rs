@@ -112,10 +112,9 @@ impl<'a> Source<'a> {
         matches!(self.way, Way::Walk(_))
     }
 
-    /// How many of the rows that it has brought beat `score` and would be allowed, if the filter chose at random.
-    pub(super) fn likely_allowed_above(&self, score: f32) -> f32 {
-        let above = self.brought.iter().filter(|estimate| estimate.score > score).count();
-        above as f32 * self.allowed as f32 / self.rows() as f32
+    /// The score of each row that it has brought, and how likely a random filter of the search's share would allow it.
+    pub(super) fn estimates(&self) -> impl Iterator<Item = (f32, f32)> {
+        self.brought.iter().map(|estimate| (estimate.score, self.allowed as f32 / self.rows() as f32))
     }
 
     /// Appends further candidates to `out`, if the search needs them. At first there is no `line`.

@@ -76,14 +76,14 @@ fn only_walks_in_the_wrong_cluster_get_more_effort_and_only_if_each_segment_has_
 fn recall_does_not_fall_while_an_index_grows_between_two_measurements() {
     let mut vectors = far(&mut SmallRng::seed_from_u64(19), 8_400, 32);
     let queries = vectors.split_off(8_000);
-    for (measured, connectivity) in [(4_000, 4), (100, 8)] {
+    for (measured, connectivity) in [(4_100, 4), (3_000, 4), (100, 8)] {
         let config = IndexConfig { threads: 1, connectivity, ..sparse(IndexConfig::new(32)) };
         let all = Indexed { vectors: &vectors, ..Indexed::of(&vectors[..measured], config) };
         assert!(all.tune(GOAL));
         (measured..8_000).for_each(|i| all.insert(i));
         all.settle();
         let recall = all.recall(&queries, &SearchOptions::new(10));
-        assert!(recall >= GOAL.recall && all.index.recall().is_some() == (measured > 100), "{measured}: {recall}");
+        assert!(recall >= GOAL.recall && all.index.recall().is_some() == (measured > 4_000), "{measured}: {recall}");
     }
 }
 
@@ -126,12 +126,6 @@ fn queries_that_are_unlike_the_stored_embeddings_reach_the_goal_whatever_came_be
     let forbidden = Vec::from_iter(vectors[6_700..].iter().step_by(33).cloned());
     recalls.push(all.recall(&forbidden, &SearchOptions { allowed: Some(&allowed), ..SearchOptions::new(10) }));
     recalls.extend([recall(&noise), recall(&strangers)]);
-    (0..150).for_each(|i| all.index.insert(key(13_400 + i), &noise[i]));
-    let with_lone = [&vectors, &noise[..150]].concat();
-    let all = Indexed { vectors: &with_lone, ..all };
-    let recall = |queries: &[Vec<f32>]| all.recall(queries, &SearchOptions::new(10));
-    let copies = Vec::from_iter((0..150).map(|i| sum(&noise[i], &sum(&noise[i], &sum(&noise[i], &noise[i + 150])))));
-    recalls.extend([recall(&noise[..150]), recall(&copies)]);
     let first = recall(&pairs[..400]);
     assert!(all.tune(GOAL));
     // The stored embeddings and slightly other ones are easy.
@@ -140,6 +134,22 @@ fn queries_that_are_unlike_the_stored_embeddings_reach_the_goal_whatever_came_be
     assert!(all.tune(GOAL));
     recalls.push(recall(&pairs[400..]));
     assert!(recalls.iter().all(|recall| *recall >= 0.95), "{first}, {recalls:?}");
+}
+
+#[test]
+fn copies_of_a_picture_without_other_neighbours_do_not_make_it_look_easy() {
+    let rng = &mut SmallRng::seed_from_u64(25);
+    let (lone, noise) = (far(rng, 100, 64), far(rng, 100, 64));
+    let vectors = [&frames(rng, 9_000, 64, 300, 0.6)[..], &lone, &lone[..50]].concat();
+    let all = Indexed::of(&vectors, IndexConfig { threads: 1, connectivity: 8, ..IndexConfig::new(64) });
+    assert!(all.tune(GOAL));
+    let [most, half] = [50, 2].map(|n| Allowed((0..9_150).filter(|i| i % n > 0 || *i >= 9_000).map(key).collect()));
+    for (by, allowed) in [(0.0, None), (0.1, None), (0.5, None), (0.1, Some(&most as _)), (0.1, Some(&half as _))] {
+        let copy = |i: usize| of_unit_length(lone[i].iter().zip(&noise[i]).map(|(a, b)| a + by * b).collect());
+        let options = SearchOptions { allowed, ..SearchOptions::new(10) };
+        let recall = all.recall(&Vec::from_iter((0..100).map(copy)), &options);
+        assert!(recall >= 0.96, "{by}, filtered: {}: {recall}", allowed.is_some());
+    }
 }
 
 /// In embeddings of some models one number is most of the length. Others have many numbers near zero and few large
