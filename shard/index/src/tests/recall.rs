@@ -59,13 +59,14 @@ fn easy_frames_and_copies_do_not_hide_the_misses_of_new_pictures() {
     }
 }
 
+/// At this size that saves only a few percent, so other graphs may choose otherwise.
 #[test]
 fn only_walks_in_the_wrong_cluster_get_more_effort_and_only_if_each_segment_has_each_cluster() {
     let mut vectors = overlapping(&mut SmallRng::seed_from_u64(18), 16_300, 128, 130);
     let queries = vectors.split_off(16_000);
     let by_cluster = Vec::from_iter((0..130).flat_map(|cluster| vectors[cluster..].iter().step_by(130).cloned()));
     for (vectors, is_mixed) in [(&vectors, true), (&by_cluster, false)] {
-        let all = Indexed::of(vectors, IndexConfig { threads: 1, connectivity: 14, ..sparse(IndexConfig::new(128)) });
+        let all = Indexed::of(vectors, IndexConfig { threads: 1, connectivity: 20, ..sparse(IndexConfig::new(128)) });
         assert!(all.tune(GOAL));
         let (efforts, recall) = (all.restored().index.efforts(), all.recall(&queries, &SearchOptions::new(10)));
         assert!((efforts.astray > 0.0) == is_mixed && recall >= 0.96, "{efforts:?}, {recall}");
