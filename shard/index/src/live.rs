@@ -157,8 +157,8 @@ impl LiveIndex {
             return Ok(Vec::new());
         }
         activity::note_search();
-        let (segments, efforts) = (self.segments(), self.efforts());
-        let search = Search { config: &self.config, segments: &segments, options: *options, efforts };
+        let (segments, efforts, familiar) = (&self.segments(), self.efforts(), &self.familiar());
+        let search = Search { config: &self.config, segments, options: *options, efforts, familiar };
         let found = search.run(query, exact)?;
         // A query that is hidden from its own search is a test.
         if let Some(closeness) = found.closeness.filter(|_| options.left_out.is_none()) {

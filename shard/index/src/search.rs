@@ -7,11 +7,12 @@
 pub(crate) mod effort;
 mod source;
 
+use std::cell::LazyCell;
 use std::collections::HashSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use self::effort::{Effort, Efforts, closeness};
+use self::effort::{Effort, Efforts, Familiar, closeness, likeness};
 use self::source::{Candidate, Source, Target};
 use crate::IndexConfig;
 use crate::codec::Probe;
@@ -89,6 +90,7 @@ pub(crate) struct Search<'a> {
     pub(crate) segments: &'a [Arc<Segment>],
     pub(crate) options: SearchOptions<'a>,
     pub(crate) efforts: Efforts,
+    pub(crate) familiar: &'a Familiar,
 }
 
 impl Search<'_> {
@@ -104,7 +106,7 @@ impl Search<'_> {
         let (all_rows, mut state) = (sources.iter().map(Source::rows).sum::<usize>(), State::default());
         let mut effort = Effort::new(&self.efforts, &self.options, all_rows);
         sources.iter_mut().for_each(|source| source.widen(self, &effort, None, &mut state.unread));
-        let mut line = effort.line(&[]);
+        let (mut line, likeness) = (effort.line(&[]), LazyCell::new(|| likeness(&self.familiar.queries, embedding)));
         loop {
             let batch = state.next_batch(&self.options, line);
             if !batch.is_empty() {
@@ -118,7 +120,8 @@ impl Search<'_> {
             let unknown = if batch.is_empty() { nearest.min(self.options.least).max(-1.0) } else { nearest };
             let scores = state.hits.iter().map(|(hit, _)| hit.score).chain((state.hits.len() < k).then_some(unknown));
             let [filtered, unfiltered] = self.closeness(scores, &sources);
-            effort.update(filtered, state.hits.len());
+            let is_familiar = filtered < self.efforts.far_below && unfiltered < *likeness;
+            effort.update(filtered, state.hits.len(), if is_familiar { self.familiar.share } else { 1.0 });
             let known = state.unread.len();
             let is_spent = self.is_spent(&state);
             if !is_spent {

@@ -97,6 +97,15 @@ impl<'a> Indexed<'a> {
         self.search_with(query, &SearchOptions::new(k)).0
     }
 
+    /// That of a usual search; see [`search::Found::work`].
+    fn work(&self, query: &[f32]) -> usize {
+        let (index, options) = (&self.index, SearchOptions::new(10));
+        let (segments, efforts, familiar) = (&index.segments(), index.efforts(), &index.familiar());
+        let exact = |keys: &[u64]| Ok(keys.iter().map(|key| Some(dot(query, &self.vectors[number(*key)]))).collect());
+        let search = search::Search { config: index.config(), segments, options, efforts, familiar };
+        search.run::<IndexError>(query, exact).unwrap().work
+    }
+
     /// Whether a vector is the best hit for itself.
     fn finds(&self, i: usize) -> bool {
         self.search(&self.vectors[i], 1).contains(&key(i / self.per_key))

@@ -40,7 +40,7 @@ pub(crate) enum CollectionCommand {
     },
     /// Measure how many of the nearest images its searches find
     ///
-    /// The command searches twice with each query: as usual, and exactly. An exact search takes about 20 ms for each million images.
+    /// The command searches twice with each query: as usual, and exactly. An exact search takes 0.1 to 0.3 s for each million images.
     /// Stored images are easier queries than new pictures, whose recall `omma collection show` tells.
     Recall(recall::RecallArgs),
     /// Add a model to a collection, which answers all the while

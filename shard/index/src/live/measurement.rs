@@ -2,20 +2,24 @@
 //! together, because a search draws one line for all.
 //!
 //! It begins with queries of its own: stored embeddings, each hidden from its own search, are *near* ones, and random directions
-//! through the data are *far* ones. The queries that the index has lately got may raise these efforts, but never lower them: easy
-//! traffic must not spoil the next hard query.
+//! through the data are *far* ones. The queries that the index has lately got may raise these efforts, but lower them only for queries
+//! that are like themselves: easy traffic must not spoil the next hard query.
 
 use std::collections::HashMap;
 
 use super::tuning::{Goal, MIN_QUERIES, QUERIES, Tuned};
 use super::{LiveIndex, Stored, sample};
 use crate::activity::ThrottleGuard;
-use crate::search::effort::{Efforts, K, STORED, closeness, weight};
+use crate::search::effort::{Efforts, Familiar, K, STORED, closeness, likeness, weight};
 use crate::search::{Found, Search};
 use crate::{Hit, SearchOptions, dot};
 
-/// A measurement makes do with the fewest queries once it has read so many keys. Only nearly equal embeddings need that.
+/// A measurement makes do with the fewest queries once it has read so many keys. An exact search for words reads thousands.
 const MAX_READS: usize = 200_000;
+const MAX_READS_FOR_FAR: usize = 2_000_000;
+/// The fewest [`Familiar`] queries that may lower an effort, and the share of it that they get at least.
+const MIN_FAMILIAR: usize = 150;
+const MIN_SHARE: f32 = 1.0 / 8.0;
 /// The range of efforts. Less would save little of a whole call, and more is a scan.
 const MIN_EFFORT: f32 = 40.0;
 const MAX_EFFORT: f32 = 20_000.0;
@@ -42,6 +46,8 @@ pub(super) struct Measurement<'a, E, F> {
     pub(super) stored: Stored<'a, E>,
     pub(super) may_continue: F,
     pub(super) tuned: Tuned,
+    /// Set once it has tried real far queries.
+    pub(super) familiar: Option<Familiar>,
 }
 
 impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
@@ -58,7 +64,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         }
         drop(segments);
         let (far, before) = (stand_ins(&near), self.tuned);
-        let Some(mut near) = self.trials(near)? else { return Ok(None) };
+        let Some(mut near) = self.trials(near, MAX_READS)? else { return Ok(None) };
         let mut close = Vec::from_iter(near.iter().map(|trial| trial.closeness(self.goal)));
         close.sort_by(f32::total_cmp);
         if let [Some(lonely), Some(poor), Some(usual)] = [50, 3, 2].map(|one_in| close.get(close.len() / one_in)) {
@@ -86,21 +92,40 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         are_far: bool,
         are_real: bool,
     ) -> Result<Option<()>, E> {
-        let Some(mut trials) = self.trials(queries.into_iter().map(|query| (query, None)).collect())? else {
-            return Ok(None);
-        };
+        let queries = queries.into_iter().map(|query| (query, None)).collect();
+        let max_reads = if are_far && are_real { MAX_READS_FOR_FAR } else { MAX_READS };
+        let Some(mut trials) = self.trials(queries, max_reads)? else { return Ok(None) };
         let Efforts { near, far, far_below, .. } = self.tuned.efforts;
         // A real query also counts as far if its walks have gone astray, and these are the worst misses.
         trials.retain(|trial| (are_far && are_real) || (trial.closeness(self.goal) < far_below) == are_far);
         if trials.len() < if are_real { MIN_QUERIES / 2 } else { 1 } {
             return Ok(Some(()));
         }
-        let recall = self.choose(&mut trials, if are_far { far.max(near) } else { near }, are_far)?;
-        Ok(recall.map(|recall| self.tuned.recalls[usize::from(are_far)] = recall.mean))
+        let least = if are_far { far.max(near) } else { near };
+        let Some(recall) = self.choose(&mut trials, least, are_far)? else { return Ok(None) };
+        self.tuned.recalls[usize::from(are_far)] = recall.mean;
+        if are_far && are_real { self.try_familiar(trials) } else { Ok(Some(())) }
+    }
+
+    /// Finds out what share of the far effort those `trials` need that are nearer to another one than to their hits.
+    fn try_familiar(&mut self, mut trials: Vec<Trial>) -> Result<Option<()>, E> {
+        let (all, efforts) = (Vec::from_iter(trials.iter().map(|trial| trial.query.clone())), self.tuned.efforts);
+        trials.retain(|own| {
+            likeness(all.iter().filter(|query| **query != own.query), &own.query) > own.closeness(self.goal)
+        });
+        self.familiar = Some(Familiar::default());
+        if trials.len() >= MIN_FAMILIAR {
+            let least = efforts.near.max(MIN_SHARE * efforts.far);
+            let Some(recall) = self.choose(&mut trials, least, true)? else { return Ok(None) };
+            let share = self.tuned.efforts.far / efforts.far;
+            self.familiar = Some(Familiar { queries: trials.into_iter().map(|trial| trial.query).collect(), share });
+            (self.tuned.efforts, self.tuned.recalls[1]) = (efforts, self.tuned.recalls[1].min(recall.mean));
+        }
+        Ok(Some(()))
     }
 
     /// Those that have hits, sorted by the best one, the lowest first.
-    fn trials(&mut self, queries: Vec<(Vec<f32>, Option<u64>)>) -> Result<Option<Vec<Trial>>, E> {
+    fn trials(&mut self, queries: Vec<(Vec<f32>, Option<u64>)>, max_reads: usize) -> Result<Option<Vec<Trial>>, E> {
         let (mut trials, mut reads) = (Vec::new(), 0);
         for (query, hidden) in queries {
             if !(self.may_continue)() {
@@ -114,8 +139,10 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
                 trial.best = self.search(&mut trial, SearchOptions::EXACT)?.hits;
             }
             reads += trial.scores.len();
+            // Usual searches read far fewer.
+            trial.scores = HashMap::from_iter(trial.hidden.map(|key| (key, None)));
             trials.extend(Some(trial).filter(|trial| !trial.best.is_empty()));
-            if reads > MAX_READS && trials.len() >= MIN_QUERIES {
+            if reads > max_reads && trials.len() >= MIN_QUERIES {
                 break;
             }
         }
@@ -135,7 +162,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             }
             Ok(scores[key])
         };
-        let search = Search { config, segments, options, efforts: self.tuned.efforts };
+        let search = Search { config, segments, options, efforts: self.tuned.efforts, familiar: &Familiar::default() };
         let mut found = search.run(query, |keys| keys.iter().map(&mut score).collect())?;
         found.hits.truncate(K);
         Ok(found)

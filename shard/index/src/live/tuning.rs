@@ -1,6 +1,7 @@
 //! What an index knows of its recall, and when it has that [measured](super::measurement) again.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
@@ -9,7 +10,7 @@ use parking_lot::Mutex;
 use super::measurement::{Measurement, unit};
 use super::{LiveIndex, QUIET, Stored, rows_of};
 use crate::IndexError;
-use crate::search::effort::Efforts;
+use crate::search::effort::{Efforts, Familiar};
 
 /// Queries of each kind for a measurement, which then has a standard error of about 0.004; and the fewest that are worth one.
 pub(super) const QUERIES: usize = 400;
@@ -51,6 +52,7 @@ impl Default for Tuned {
 #[derive(Default)]
 pub(super) struct Tuner {
     tuned: Mutex<Tuned>,
+    familiar: Mutex<Arc<Familiar>>,
     /// Rows that were inserted, removed or rebuilt, or that have entered a graph.
     pub(super) changes: AtomicUsize,
     /// Of near queries, and of far ones.
@@ -91,7 +93,8 @@ impl Tuner {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.traffic.lock().iter().flat_map(|own| &own.queries).map(|(_, bytes)| bytes.len()).sum()
+        let familiar: usize = self.familiar.lock().queries.iter().map(|query| size_of_val(&query[..])).sum();
+        familiar + self.traffic.lock().iter().flat_map(|own| &own.queries).map(|(_, bytes)| bytes.len()).sum::<usize>()
     }
 
     pub(super) fn note_changes(&self, rows: usize) {
@@ -137,6 +140,10 @@ impl LiveIndex {
         Efforts { near: if changed < OUTGROWN { near } else { near.max(UNMEASURED) }, far, astray, ..efforts }
     }
 
+    pub(crate) fn familiar(&self) -> Arc<Familiar> {
+        self.tuner.familiar.lock().clone()
+    }
+
     /// The changes since its last measurement, for each row.
     fn changed(&self) -> f32 {
         self.tuner.changes.load(Ordering::Relaxed) as f32 / rows_of(&self.segments()).max(1) as f32
@@ -169,7 +176,7 @@ impl LiveIndex {
             let traffic = &self.tuner.traffic.lock()[usize::from(are_far)];
             (are_far, traffic.noted, traffic.due(is_stale, are_far))
         });
-        let mut measurement = Measurement { index: self, goal, stored, may_continue, tuned };
+        let mut measurement = Measurement { index: self, goal, stored, may_continue, tuned, familiar: None };
         (measurement.tuned.efforts.target, measurement.tuned.share) = (goal.recall, goal.share);
         let mut tried = Vec::new();
         if is_stale && measurement.try_own(changes, asked[1].2.is_empty())?.is_none() {
@@ -192,6 +199,7 @@ impl LiveIndex {
             );
         }
         *self.tuner.tuned.lock() = tuned;
+        measurement.familiar.into_iter().for_each(|familiar| *self.tuner.familiar.lock() = familiar.into());
         tried.into_iter().for_each(|(kind, noted)| self.tuner.traffic.lock()[kind].measured = noted);
         self.tuner.changes.fetch_sub(usize::from(is_stale) * changes, Ordering::Relaxed);
         Ok(true)

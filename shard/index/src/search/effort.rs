@@ -5,6 +5,7 @@
 //! [measures](crate::LiveIndex::tune) what effort it needs.
 
 use super::{Hit, SearchOptions};
+use crate::dot;
 use crate::graph::walk::MIN_WIDTH;
 
 /// No estimate is further off than so many of its deviations.
@@ -34,6 +35,19 @@ pub(crate) struct Efforts {
     pub(crate) astray: f32,
 }
 
+/// Far queries that were measured, and are like each other, such as words. These often need much less effort than random directions.
+#[derive(Default)]
+pub(crate) struct Familiar {
+    pub(crate) queries: Vec<Vec<f32>>,
+    /// The share of [`Efforts::far`] that they need. So does a query whose [`likeness`] to them exceeds its [`closeness`].
+    pub(crate) share: f32,
+}
+
+/// The score of the `known` query that is nearest to this one, less two standard deviations of the score of a random direction.
+pub(crate) fn likeness<'a>(known: impl IntoIterator<Item = &'a Vec<f32>>, query: &[f32]) -> f32 {
+    known.into_iter().map(|known| dot(known, query)).fold(-1.0, f32::max) - 2.0 / (query.len() as f32).sqrt()
+}
+
 /// A row is worth reading if its estimate and so many `deviations` reach the `score`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Line {
@@ -46,18 +60,22 @@ pub(super) struct Effort<'a> {
     efforts: &'a Efforts,
     options: &'a SearchOptions<'a>,
     all_rows: usize,
-    is_far: bool,
+    /// From the effort for near queries to that for far ones.
+    chosen: f32,
     hits: usize,
 }
 
 impl<'a> Effort<'a> {
     pub(super) fn new(efforts: &'a Efforts, options: &'a SearchOptions<'a>, all_rows: usize) -> Self {
-        Self { efforts, options, all_rows, is_far: false, hits: options.k }
+        Self { efforts, options, all_rows, chosen: efforts.near, hits: options.k }
     }
 
-    /// Notes the [`closeness`] so far, and the number of hits.
-    pub(super) fn update(&mut self, closeness: f32, hits: usize) {
-        (self.is_far, self.hits) = (closeness < self.efforts.far_below, hits.min(self.options.k));
+    /// Notes the [`closeness`] so far, the number of hits, and the `share` of the far effort that the query needs.
+    pub(super) fn update(&mut self, closeness: f32, hits: usize, share: f32) {
+        let Efforts { near, far, far_below, unrelated, .. } = *self.efforts;
+        // No cliff: a few usual queries lie just below the limit, and the far effort may be a scan of millions.
+        let farness = (2.0 * (far_below - closeness) / (far_below - unrelated).max(1e-6)).clamp(0.0, 1.0);
+        (self.chosen, self.hits) = (near * (share * far / near).max(1.0).powf(farness), hits.min(self.options.k));
     }
 
     pub(super) fn lacks_hits(&self) -> bool {
@@ -81,18 +99,17 @@ impl<'a> Effort<'a> {
         let that_matter = depth as f32 * (k as f32 * share / self.hits.max(1) as f32).min(1.0);
         // A single hit is not much easier to find than ten.
         let depth = that_matter.max(K as f32 * share * rows as f32 / self.all_rows as f32);
-        let effort = accuracy * self.efforts.near.max(if self.is_far { self.efforts.far } else { 0.0 });
         // The rows that a filter passes over lead to those that it allows, so they do not count fully.
         let thinning = (allowed as f32 / rows as f32).clamp(0.1, 1.0).cbrt();
-        ((1.5 * depth + effort * (thinning * depth / K as f32).sqrt()) as usize).max(MIN_WIDTH)
+        ((1.5 * depth + accuracy * self.chosen * (thinning * depth / K as f32).sqrt()) as usize).max(MIN_WIDTH)
     }
 
     /// The next width of a walk that `has` one, would usually get this `width`, and whose best estimate is `nearest`.
     pub(super) fn next_width(&self, has: usize, width: usize, nearest: f32, line: Line) -> usize {
         let is_astray = nearest < self.efforts.unrelated.midpoint(line.score.max(self.efforts.unrelated));
         let most = (self.options.accuracy * self.efforts.astray) as usize;
-        // In steps, because the first row of the right cluster ends it.
-        if most > 0 && is_astray { width.max(most).min(2 * has) } else { width }
+        // In steps, because the first row of the right cluster ends it. Further steps would waste a wide walk before a scan.
+        if has < most && is_astray { width.max(most).min(2 * has) } else { width }
     }
 
     /// The line for these hits, each of which has the deviation of its estimate.
@@ -153,6 +170,20 @@ mod tests {
         };
         // One in a hundred may be missed: of all ten alike, or one in ten of the last one.
         assert!((deviations(0.0) - 2.33).abs() < 0.03 && (deviations(0.05) - 1.28).abs() < 0.03);
+    }
+
+    /// The far effort may be a scan of millions.
+    #[test]
+    fn only_a_clearly_far_query_gets_the_whole_far_effort_and_not_in_steps() {
+        let efforts = Efforts { target: 0.97, near: 100.0, far: 1e4, far_below: 0.6, unrelated: 0.4, astray: 800.0 };
+        let options = SearchOptions::new(10);
+        let mut effort = Effort::new(&efforts, &options, 100);
+        for (closeness, width) in [(0.7, 115), (0.6, 115), (0.55, 1_015), (0.5, 10_015), (0.1, 10_015)] {
+            effort.update(closeness, 10, 1.0);
+            assert!(effort.width(100, 100, 10).abs_diff(width) < 2, "{closeness}");
+        }
+        let next = |has| effort.next_width(has, 10_000, 0.1, Line { score: 0.1, deviations: 0.0 });
+        assert_eq!([100, 400, 800].map(next), [200, 800, 10_000]);
     }
 
     #[test]

@@ -141,7 +141,8 @@ impl<'a> Source<'a> {
         }
         let width = 2 * depth + 8;
         if !matches!(&self.way, Way::Scan { rest, is_cut } if !is_cut || self.width + rest.len() >= width) {
-            (self.way, self.width, self.brought) = (self.scan(search, (8 * width).max(MIN_KEPT)), 0, Vec::new());
+            let keeps = (8 * width).max(MIN_KEPT).max(self.allowed / 128);
+            (self.way, self.width, self.brought) = (self.scan(search, keeps), 0, Vec::new());
         }
         let Way::Scan { rest, .. } = &mut self.way else { return };
         let best = split_best(rest, width - self.width);

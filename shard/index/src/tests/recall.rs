@@ -110,6 +110,22 @@ fn an_index_learns_the_effort_for_far_queries_from_those_that_it_gets() {
 }
 
 #[test]
+fn far_queries_that_are_like_each_other_get_less_effort_once_they_are_measured_and_others_keep_theirs() {
+    let rng = &mut SmallRng::seed_from_u64(26);
+    let (vectors, noise) = (overlapping(rng, 8_000, 256, 60), frames(rng, 600, 256, 10, 0.8));
+    let word = |i: usize| of_unit_length(vectors[i].iter().zip(&noise[i]).map(|(a, b)| a + 1.7 * b).collect());
+    let (words, others) = (Vec::from_iter((0..600).map(word)), far(rng, 60, 256));
+    let all = Indexed::of(&vectors, IndexConfig { threads: 1, connectivity: 6, ..IndexConfig::new(256) });
+    assert!(all.tune(GOAL));
+    let work = |queries: &[Vec<f32>]| queries.iter().map(|query| all.work(query)).sum::<usize>();
+    let before = [work(&words[300..]), work(&others)];
+    words[..300].iter().for_each(|query| drop(all.search(query, 10)));
+    assert!(all.tune(GOAL));
+    let (after, recall) = ([work(&words[300..]), work(&others)], all.recall(&words[300..], &SearchOptions::new(10)));
+    assert!(3 * after[0] < 2 * before[0] && after[1] == before[1] && recall >= 0.96, "{before:?}, {after:?}, {recall}");
+}
+
+#[test]
 fn queries_that_are_unlike_the_stored_embeddings_reach_the_goal_whatever_came_before() {
     let rng = &mut SmallRng::seed_from_u64(20);
     let mut vectors = subjects(rng, 300, 67, 64);
