@@ -97,8 +97,9 @@ impl<'a> Effort<'a> {
     pub(super) fn width(&self, rows: usize, allowed: usize, depth: usize) -> usize {
         let SearchOptions { k, accuracy, share, .. } = *self.options;
         let that_matter = depth as f32 * (k as f32 * share / self.hits.max(1) as f32).min(1.0);
-        // A single hit is not much easier to find than ten.
-        let depth = that_matter.max(K as f32 * share * rows as f32 / self.all_rows as f32);
+        // A single hit is not much easier to find than ten, although fewer rows reach its line.
+        let as_for_ten = that_matter * (K as f32 / k as f32).max(1.0).sqrt();
+        let depth = as_for_ten.max(K as f32 * share * rows as f32 / self.all_rows as f32);
         // The rows that a filter passes over lead to those that it allows, so they do not count fully.
         let thinning = (allowed as f32 / rows as f32).clamp(0.1, 1.0).cbrt();
         ((1.5 * depth + accuracy * self.chosen * (thinning * depth / K as f32).sqrt()) as usize).max(MIN_WIDTH)
