@@ -38,9 +38,10 @@ pub(crate) fn write(
     out: &mut dyn Write,
 ) -> std::io::Result<()> {
     let mut out = Output(BufWriter::with_capacity(1 << 20, out));
-    let Tuned { efforts: Efforts { target, near, far, far_below, unrelated, astray }, share, recalls } = tuned;
+    let Tuned { efforts: Efforts { target, near, far, fringe, far_below, unrelated, astray, .. }, share, recalls } =
+        tuned;
     out.0.write_all(head(config).as_flattened())?;
-    let numbers = [target, near, far, far_below, unrelated, astray, share, recalls[0], recalls[1]];
+    let numbers = [target, near, far, far_below, unrelated, astray, share, recalls[0], recalls[1], fringe];
     out.list(&numbers, f32::to_le_bytes)?;
     out.large(changes)?;
     out.large(segments.len())?;
@@ -74,10 +75,14 @@ pub(crate) fn read(export: impl Read, config: &IndexConfig) -> Result<(Vec<Arc<S
         return Err(damaged("another version, dimension or quantization"));
     }
     let numbers = Some(input.list(f32::from_le_bytes)?).filter(|all| all.iter().all(|number| number.abs() < 1e6));
-    let Some(&[target, near, far, far_below, unrelated, astray, share, of_near, of_far]) = numbers.as_deref() else {
+    let Some(&[target, near, far, far_below, unrelated, astray, share, of_near, of_far, ref later @ ..]) =
+        numbers.as_deref()
+    else {
         return Err(damaged("an invalid measurement"));
     };
-    let efforts = Efforts { target, near, far, far_below, unrelated, astray };
+    // Queries never go to disk, so that none is familiar after a restart.
+    let (fringe, familiar) = (later.first().copied().unwrap_or(far), 0.0);
+    let efforts = Efforts { target, near, far, fringe, familiar, far_below, unrelated, astray };
     let tuned = Tuned { efforts, share, recalls: [of_near, of_far] };
     let changes = input.large()?;
     let segments = (0..input.large()?).map(|_| read_segment(&mut input, config).map(Arc::new));

@@ -5,6 +5,7 @@
 //! So a query whose scores lie close together gets more effort, and a segment that is far from the query gets little.
 
 pub(crate) mod effort;
+pub(crate) mod familiar;
 mod source;
 
 use std::cell::LazyCell;
@@ -12,7 +13,8 @@ use std::collections::HashSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use self::effort::{Effort, Efforts, Familiar, closeness, likeness};
+use self::effort::{Effort, Efforts, closeness};
+use self::familiar::{Familiar, likeness};
 use self::source::{Candidate, Source, Target};
 use crate::IndexConfig;
 use crate::codec::Probe;
@@ -120,8 +122,9 @@ impl Search<'_> {
             let unknown = if batch.is_empty() { nearest.min(self.options.least).max(-1.0) } else { nearest };
             let scores = state.hits.iter().map(|(hit, _)| hit.score).chain((state.hits.len() < k).then_some(unknown));
             let [filtered, unfiltered] = self.closeness(scores, &sources);
-            let is_familiar = filtered < self.efforts.far_below && unfiltered < *likeness;
-            effort.update(filtered, state.hits.len(), if is_familiar { self.familiar.share } else { 1.0 });
+            // Nobody has measured a kind under a filter that forbids its hits.
+            let is_usual = (unfiltered..self.efforts.far_below).contains(&filtered);
+            effort.update(filtered, state.hits.len(), is_usual && self.familiar.admits(*likeness, filtered));
             let known = state.unread.len();
             let is_spent = self.is_spent(&state);
             if !is_spent {

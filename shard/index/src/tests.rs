@@ -2,6 +2,7 @@
 
 mod changes;
 pub(crate) mod data;
+mod far;
 mod recall;
 mod stress;
 

@@ -6,23 +6,27 @@
 //! that are like themselves: easy traffic must not spoil the next hard query.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use super::tuning::{Goal, MIN_QUERIES, QUERIES, Tuned};
 use super::{LiveIndex, Stored, sample};
 use crate::activity::ThrottleGuard;
-use crate::search::effort::{Efforts, Familiar, K, STORED, closeness, likeness, weight};
+use crate::search::effort::{Efforts, K, STORED, closeness, weight};
+use crate::search::familiar::Familiar;
 use crate::search::{Found, Search};
 use crate::{Hit, SearchOptions, dot};
 
 /// A measurement makes do with the fewest queries once it has read so many keys. An exact search for words reads thousands.
 const MAX_READS: usize = 200_000;
 const MAX_READS_FOR_FAR: usize = 2_000_000;
-/// The fewest [`Familiar`] queries that may lower an effort, and the share of it that they get at least.
-const MIN_FAMILIAR: usize = 150;
-const MIN_SHARE: f32 = 1.0 / 8.0;
+/// Until real queries need more, the fringe gets so many times the near effort, and the far effort is so many times the familiar one.
+const STEP: f32 = 8.0;
 /// The range of efforts. Less would save little of a whole call, and more is a scan.
 const MIN_EFFORT: f32 = 40.0;
 const MAX_EFFORT: f32 = 20_000.0;
+
+/// Picks one of the efforts.
+type Which = fn(&mut Efforts) -> &mut f32;
 
 /// A query with its exact answer.
 struct Trial {
@@ -37,6 +41,10 @@ impl Trial {
     fn closeness(&self, goal: Goal) -> f32 {
         closeness(self.best.iter().map(|hit| hit.score), goal.share)
     }
+
+    fn score(&self) -> f32 {
+        self.best.first().map_or(-1.0, |best| best.score)
+    }
 }
 
 /// One measurement. It changes what is `tuned`. Its functions return `None` if it may not continue.
@@ -46,8 +54,7 @@ pub(super) struct Measurement<'a, E, F> {
     pub(super) stored: Stored<'a, E>,
     pub(super) may_continue: F,
     pub(super) tuned: Tuned,
-    /// Set once it has tried real far queries.
-    pub(super) familiar: Option<Familiar>,
+    pub(super) familiar: Arc<Familiar>,
 }
 
 impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
@@ -68,60 +75,67 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         let mut close = Vec::from_iter(near.iter().map(|trial| trial.closeness(self.goal)));
         close.sort_by(f32::total_cmp);
         if let [Some(lonely), Some(poor), Some(usual)] = [50, 3, 2].map(|one_in| close.get(close.len() / one_in)) {
-            let best = |one_in: usize| near[near.len() / one_in].best[0].score;
+            let best = |one_in: usize| near[near.len() / one_in].score();
             self.tuned.efforts.unrelated = unrelated(best(3), best(2));
             // The sample tells nothing of a query that is lonelier than nearly all of it, such as a new subject.
             self.tuned.efforts.far_below = unrelated(*poor, *usual).max(lonely.min(poor - 0.02));
         }
         near.retain(|trial| trial.closeness(self.goal) >= self.tuned.efforts.far_below);
         // A near walk that begins badly looks far, but must not rely on an effort that is yet to be chosen.
-        self.tuned.efforts.far = 0.0;
+        (self.tuned.efforts.far, self.tuned.efforts.fringe) = (0.0, 0.0);
         let Some(recall) = self.choose_near(&mut near)? else { return Ok(None) };
-        let Some(()) = self.try_queries(far, true, false)? else { return Ok(None) };
-        self.tuned.recalls = [recall.mean, before.recalls[1]];
+        let Some(mut far) = self.trials(far, MAX_READS)? else { return Ok(None) };
+        far.retain(|trial| trial.closeness(self.goal) < self.tuned.efforts.far_below);
+        let near = self.tuned.efforts.near;
+        // Stand-ins all get the same effort, however far they are.
+        let Some(_) = self.choose(&mut far, near, |efforts| &mut efforts.fringe)? else { return Ok(None) };
+        let efforts = &mut self.tuned.efforts;
+        (efforts.far, efforts.fringe) = (efforts.fringe, efforts.fringe.min(STEP * near));
         if keeps_far && before.recalls[1] > 0.0 {
-            self.tuned.efforts.far = self.tuned.efforts.far.max(before.efforts.far);
+            (efforts.far, efforts.fringe) =
+                (efforts.far.max(before.efforts.far), efforts.fringe.max(before.efforts.fringe));
         }
+        self.tuned.recalls = [recall.mean, before.recalls[1]];
         Ok(Some(()))
     }
 
-    /// Raises the effort for near or far `queries` if they need more, and notes their recall, if enough are of that kind.
-    pub(super) fn try_queries(
-        &mut self,
-        queries: Vec<Vec<f32>>,
-        are_far: bool,
-        are_real: bool,
-    ) -> Result<Option<()>, E> {
+    /// Raises the efforts for near or far `queries` if they need more, and notes their recall, if enough are of that kind.
+    pub(super) fn try_real(&mut self, queries: Vec<Vec<f32>>, are_far: bool) -> Result<Option<()>, E> {
         let queries = queries.into_iter().map(|query| (query, None)).collect();
-        let max_reads = if are_far && are_real { MAX_READS_FOR_FAR } else { MAX_READS };
+        let max_reads = if are_far { MAX_READS_FOR_FAR } else { MAX_READS };
         let Some(mut trials) = self.trials(queries, max_reads)? else { return Ok(None) };
-        let Efforts { near, far, far_below, .. } = self.tuned.efforts;
-        // A real query also counts as far if its walks have gone astray, and these are the worst misses.
-        trials.retain(|trial| (are_far && are_real) || (trial.closeness(self.goal) < far_below) == are_far);
-        if trials.len() < if are_real { MIN_QUERIES / 2 } else { 1 } {
+        let Efforts { near, far_below, .. } = self.tuned.efforts;
+        // A query also counts as far if its walks have gone astray, and these are the worst misses.
+        trials.retain(|trial| are_far || trial.closeness(self.goal) >= far_below);
+        if trials.len() < MIN_QUERIES / 2 {
             return Ok(Some(()));
         }
-        let least = if are_far { far.max(near) } else { near };
-        let Some(recall) = self.choose(&mut trials, least, are_far)? else { return Ok(None) };
-        self.tuned.recalls[usize::from(are_far)] = recall.mean;
-        if are_far && are_real { self.try_familiar(trials) } else { Ok(Some(())) }
+        let recall =
+            if are_far { self.choose_far(trials) } else { self.choose(&mut trials, near, |efforts| &mut efforts.near) };
+        Ok(recall?.map(|recall| self.tuned.recalls[usize::from(are_far)] = recall.mean))
     }
 
-    /// Finds out what share of the far effort those `trials` need that are nearer to another one than to their hits.
-    fn try_familiar(&mut self, mut trials: Vec<Trial>) -> Result<Option<()>, E> {
-        let (all, efforts) = (Vec::from_iter(trials.iter().map(|trial| trial.query.clone())), self.tuned.efforts);
-        trials.retain(|own| {
-            likeness(all.iter().filter(|query| **query != own.query), &own.query) > own.closeness(self.goal)
-        });
-        self.familiar = Some(Familiar::default());
-        if trials.len() >= MIN_FAMILIAR {
-            let least = efforts.near.max(MIN_SHARE * efforts.far);
-            let Some(recall) = self.choose(&mut trials, least, true)? else { return Ok(None) };
-            let share = self.tuned.efforts.far / efforts.far;
-            self.familiar = Some(Familiar { queries: trials.into_iter().map(|trial| trial.query).collect(), share });
-            (self.tuned.efforts, self.tuned.recalls[1]) = (efforts, self.tuned.recalls[1].min(recall.mean));
+    /// Sets the efforts for the familiar ones of these `trials`, for the fringe, and then for all. The recall is thus what searches get.
+    fn choose_far(&mut self, trials: Vec<Trial>) -> Result<Option<Recall>, E> {
+        let (goal, before @ Efforts { near, fringe, far, .. }) = (self.goal, self.tuned.efforts);
+        let kind = Familiar::among(trials.iter().map(|trial| (trial.query.clone(), trial.closeness(goal))).collect());
+        let (mut familiar, rest): (Vec<_>, Vec<_>) =
+            trials.into_iter().partition(|trial| kind.queries.contains(&trial.query));
+        self.familiar = kind.into();
+        let least = near.max(far / STEP);
+        let Some(_) = self.choose(&mut familiar, least, |efforts| &mut efforts.familiar)? else { return Ok(None) };
+        // Through the far effort, the fringe would only get more by making all other far queries many times dearer.
+        let (mut just_far, mut all): (Vec<_>, Vec<_>) =
+            rest.into_iter().partition(|trial| before.farness(trial.closeness(goal)) < 1.0);
+        if just_far.len() >= MIN_QUERIES / 5
+            && self.choose(&mut just_far, fringe.max(near), |efforts| &mut efforts.fringe)?.is_none()
+        {
+            return Ok(None);
         }
-        Ok(Some(()))
+        all.extend(familiar.into_iter().chain(just_far));
+        all.sort_by(|a, b| a.score().total_cmp(&b.score()));
+        let least = far.max(self.tuned.efforts.fringe).max(self.tuned.efforts.familiar);
+        self.choose(&mut all, least, |efforts| &mut efforts.far)
     }
 
     /// Those that have hits, sorted by the best one, the lowest first.
@@ -146,7 +160,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
                 break;
             }
         }
-        trials.sort_by(|a, b| a.best[0].score.total_cmp(&b.best[0].score));
+        trials.sort_by(|a, b| a.score().total_cmp(&b.score()));
         Ok(Some(trials))
     }
 
@@ -162,7 +176,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             }
             Ok(scores[key])
         };
-        let search = Search { config, segments, options, efforts: self.tuned.efforts, familiar: &Familiar::default() };
+        let search = Search { config, segments, options, efforts: self.tuned.efforts, familiar: &self.familiar };
         let mut found = search.run(query, |keys| keys.iter().map(&mut score).collect())?;
         found.hits.truncate(K);
         Ok(found)
@@ -171,11 +185,11 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
     /// Sets the effort for near queries: the same for all walks, or more for those that are astray if that is less work.
     fn choose_near(&mut self, trials: &mut [Trial]) -> Result<Option<Recall>, E> {
         self.tuned.efforts.astray = 0.0;
-        let Some(even) = self.choose(trials, MIN_EFFORT, false)? else { return Ok(None) };
+        let Some(even) = self.choose(trials, MIN_EFFORT, |efforts| &mut efforts.near)? else { return Ok(None) };
         let efforts = self.tuned.efforts;
         if efforts.near > 2.0 * MIN_EFFORT {
             self.tuned.efforts.astray = 2.0 * efforts.near;
-            match self.choose(trials, MIN_EFFORT, false)? {
+            match self.choose(trials, MIN_EFFORT, |efforts| &mut efforts.near)? {
                 Some(uneven) if uneven.sure < self.goal.recall || uneven.work >= even.work => {
                     self.tuned.efforts = efforts;
                 }
@@ -185,13 +199,12 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         Ok(Some(even))
     }
 
-    /// Sets the effort for near or far queries to the least that reaches the goal, to within a tenth, and returns its recall. If more
-    /// effort stops helping before that, it is the least that does as well.
-    fn choose(&mut self, trials: &mut [Trial], least: f32, are_far: bool) -> Result<Option<Recall>, E> {
-        let set = |efforts: &mut Efforts, to| if are_far { efforts.far = to } else { efforts.near = to };
+    /// Sets one effort to the least that reaches the goal, to within a tenth, and returns its recall. If more effort stops helping before
+    /// that, it is the least that does as well.
+    fn choose(&mut self, trials: &mut [Trial], least: f32, which: Which) -> Result<Option<Recall>, E> {
         let goal = self.goal.recall;
         let mut measure = |tried: f32| {
-            set(&mut self.tuned.efforts, tried);
+            *which(&mut self.tuned.efforts) = tried;
             self.recall(trials)
         };
         let (mut low, mut tried, mut chosen) = (least, least, (least, Recall { mean: 0.0, sure: -1.0, work: 0 }));
@@ -207,7 +220,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             let Some(recall) = measure(tried)? else { return Ok(None) };
             if recall.sure >= goal { chosen = (tried, recall) } else { low = tried }
         }
-        set(&mut self.tuned.efforts, chosen.0);
+        *which(&mut self.tuned.efforts) = chosen.0;
         Ok(Some(chosen.1))
     }
 
@@ -280,7 +293,7 @@ fn recall(best: &[Hit], found: &[Hit], share: f32) -> f32 {
 }
 
 /// Queries that are like words: far from all embeddings, and along directions in which these differ.
-fn stand_ins(embeddings: &[(Vec<f32>, Option<u64>)]) -> Vec<Vec<f32>> {
+fn stand_ins(embeddings: &[(Vec<f32>, Option<u64>)]) -> Vec<(Vec<f32>, Option<u64>)> {
     let of = |six: &[(Vec<f32>, Option<u64>)]| {
         let sum =
             |at: usize| six.iter().zip([1.0, -1.0].iter().cycle()).map(|((own, _), sign)| own[at] * sign).sum::<f32>();
@@ -288,7 +301,7 @@ fn stand_ins(embeddings: &[(Vec<f32>, Option<u64>)]) -> Vec<Vec<f32>> {
         let dimension = six[0].0.len();
         unit((0..dimension).map(|at| sum(at) + 2.0 * sum(dimension - 1 - at)).collect())
     };
-    embeddings.chunks_exact(6).map(of).collect()
+    embeddings.chunks_exact(6).map(|six| (of(six), None)).collect()
 }
 
 pub(super) fn unit(mut numbers: Vec<f32>) -> Vec<f32> {

@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 use super::measurement::{Measurement, unit};
 use super::{LiveIndex, QUIET, Stored, rows_of};
 use crate::IndexError;
-use crate::search::effort::{Efforts, Familiar};
+use crate::search::effort::Efforts;
+use crate::search::familiar::Familiar;
 
 /// Queries of each kind for a measurement, which then has a standard error of about 0.004; and the fewest that are worth one.
 pub(super) const QUERIES: usize = 400;
@@ -42,8 +43,8 @@ pub(crate) struct Tuned {
 
 impl Default for Tuned {
     fn default() -> Self {
-        let efforts =
-            Efforts { target: 0.97, near: UNMEASURED, far: 0.0, far_below: -1.0, unrelated: -1.0, astray: 0.0 };
+        let ([far, fringe, familiar, astray], [far_below, unrelated]) = ([0.0; 4], [-1.0; 2]);
+        let efforts = Efforts { target: 0.97, near: UNMEASURED, far, fringe, familiar, far_below, unrelated, astray };
         Self { efforts, share: 0.0, recalls: [0.0; 2] }
     }
 }
@@ -136,8 +137,11 @@ impl LiveIndex {
     pub(crate) fn efforts(&self) -> Efforts {
         let Tuned { efforts, share, .. } = self.tuner.tuned();
         let changed = if share > 0.0 { self.changed() } else { 0.0 };
-        let [near, far, astray] = [efforts.near, efforts.far, efforts.astray].map(|own| own * (1.0 + changed.min(1.0)));
-        Efforts { near: if changed < OUTGROWN { near } else { near.max(UNMEASURED) }, far, astray, ..efforts }
+        let Efforts { near, far, fringe, familiar, astray, .. } = efforts;
+        let [near, far, fringe, familiar, astray] =
+            [near, far, fringe, familiar, astray].map(|own| own * (1.0 + changed.min(1.0)));
+        let near = if changed < OUTGROWN { near } else { near.max(UNMEASURED) };
+        Efforts { near, far, fringe, familiar, astray, ..efforts }
     }
 
     pub(crate) fn familiar(&self) -> Arc<Familiar> {
@@ -176,14 +180,16 @@ impl LiveIndex {
             let traffic = &self.tuner.traffic.lock()[usize::from(are_far)];
             (are_far, traffic.noted, traffic.due(is_stale, are_far))
         });
-        let mut measurement = Measurement { index: self, goal, stored, may_continue, tuned, familiar: None };
+        // What was measured on other rows is forgotten.
+        let familiar = if is_stale { Arc::default() } else { self.familiar() };
+        let mut measurement = Measurement { index: self, goal, stored, may_continue, tuned, familiar };
         (measurement.tuned.efforts.target, measurement.tuned.share) = (goal.recall, goal.share);
         let mut tried = Vec::new();
         if is_stale && measurement.try_own(changes, asked[1].2.is_empty())?.is_none() {
             return Ok(false);
         }
         for (are_far, noted, queries) in asked.into_iter().filter(|(_, _, queries)| !queries.is_empty()) {
-            let Some(()) = measurement.try_queries(queries, are_far, true)? else { return Ok(false) };
+            let Some(()) = measurement.try_real(queries, are_far)? else { return Ok(false) };
             tried.push((usize::from(are_far), noted));
         }
         if !is_stale && tried.is_empty() {
@@ -199,7 +205,7 @@ impl LiveIndex {
             );
         }
         *self.tuner.tuned.lock() = tuned;
-        measurement.familiar.into_iter().for_each(|familiar| *self.tuner.familiar.lock() = familiar.into());
+        *self.tuner.familiar.lock() = measurement.familiar;
         tried.into_iter().for_each(|(kind, noted)| self.tuner.traffic.lock()[kind].measured = noted);
         self.tuner.changes.fetch_sub(usize::from(is_stale) * changes, Ordering::Relaxed);
         Ok(true)

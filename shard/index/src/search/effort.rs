@@ -5,7 +5,6 @@
 //! [measures](crate::LiveIndex::tune) what effort it needs.
 
 use super::{Hit, SearchOptions};
-use crate::dot;
 use crate::graph::walk::MIN_WIDTH;
 
 /// No estimate is further off than so many of its deviations.
@@ -26,6 +25,10 @@ pub(crate) struct Efforts {
     pub(crate) near: f32,
     /// For others, such as words. Their hits are scattered over the graph.
     pub(crate) far: f32,
+    /// For those that are only just far, as a few usual queries are. The far effort may be a scan of millions.
+    pub(crate) fringe: f32,
+    /// For [familiar](super::familiar) ones.
+    pub(crate) familiar: f32,
     /// A query is far if its [`closeness`] is less than this.
     pub(crate) far_below: f32,
     /// The score of unrelated rows. A walk whose best row is nearer to that than to the hits may be in the wrong cluster.
@@ -35,17 +38,22 @@ pub(crate) struct Efforts {
     pub(crate) astray: f32,
 }
 
-/// Far queries that were measured, and are like each other, such as words. These often need much less effort than random directions.
-#[derive(Default)]
-pub(crate) struct Familiar {
-    pub(crate) queries: Vec<Vec<f32>>,
-    /// The share of [`Efforts::far`] that they need. So does a query whose [`likeness`] to them exceeds its [`closeness`].
-    pub(crate) share: f32,
-}
+impl Efforts {
+    /// How far a query of this [`closeness`] is: from 0 at the limit to 1 halfway to unrelated rows.
+    pub(crate) fn farness(&self, closeness: f32) -> f32 {
+        (2.0 * (self.far_below - closeness) / (self.far_below - self.unrelated).max(1e-6)).clamp(0.0, 1.0)
+    }
 
-/// The score of the `known` query that is nearest to this one, less two standard deviations of the score of a random direction.
-pub(crate) fn likeness<'a>(known: impl IntoIterator<Item = &'a Vec<f32>>, query: &[f32]) -> f32 {
-    known.into_iter().map(|known| dot(known, query)).fold(-1.0, f32::max) - 2.0 / (query.len() as f32).sqrt()
+    /// The effort for a query of this [`closeness`].
+    fn of(&self, closeness: f32, is_familiar: bool) -> f32 {
+        let Self { near, fringe, far, familiar, far_below, .. } = *self;
+        let fringe = fringe.max(near);
+        match is_familiar {
+            _ if closeness >= far_below => near,
+            true => familiar.max(near),
+            false => fringe * (far / fringe).max(1.0).powf(self.farness(closeness)),
+        }
+    }
 }
 
 /// A row is worth reading if its estimate and so many `deviations` reach the `score`.
@@ -70,12 +78,9 @@ impl<'a> Effort<'a> {
         Self { efforts, options, all_rows, chosen: efforts.near, hits: options.k }
     }
 
-    /// Notes the [`closeness`] so far, the number of hits, and the `share` of the far effort that the query needs.
-    pub(super) fn update(&mut self, closeness: f32, hits: usize, share: f32) {
-        let Efforts { near, far, far_below, unrelated, .. } = *self.efforts;
-        // No cliff: a few usual queries lie just below the limit, and the far effort may be a scan of millions.
-        let farness = (2.0 * (far_below - closeness) / (far_below - unrelated).max(1e-6)).clamp(0.0, 1.0);
-        (self.chosen, self.hits) = (near * (share * far / near).max(1.0).powf(farness), hits.min(self.options.k));
+    /// Notes the [`closeness`] so far, and the number of hits.
+    pub(super) fn update(&mut self, closeness: f32, hits: usize, is_familiar: bool) {
+        (self.chosen, self.hits) = (self.efforts.of(closeness, is_familiar), hits.min(self.options.k));
     }
 
     pub(super) fn lacks_hits(&self) -> bool {
@@ -160,10 +165,11 @@ fn tail(deviations: f32) -> f32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::live::tuning::Tuned;
 
     #[test]
     fn hits_that_lie_close_together_make_a_search_read_deeper() {
-        let efforts = Efforts { target: 0.96, near: 1.0, far: 1.0, far_below: 0.0, unrelated: 0.0, astray: 0.0 };
+        let efforts = Efforts { target: 0.96, ..Tuned::default().efforts };
         let options = SearchOptions::new(10);
         let deviations = |gap: f32| {
             let hits = Vec::from_iter((0..10u8).map(|i| (Hit { key: 1, score: 0.9 - gap * f32::from(i) }, 0.01)));
@@ -176,11 +182,12 @@ mod tests {
     /// The far effort may be a scan of millions.
     #[test]
     fn only_a_clearly_far_query_gets_the_whole_far_effort_and_not_in_steps() {
-        let efforts = Efforts { target: 0.97, near: 100.0, far: 1e4, far_below: 0.6, unrelated: 0.4, astray: 800.0 };
+        let efforts = Efforts { near: 100.0, fringe: 400.0, far: 1e4, ..Tuned::default().efforts };
+        let efforts = Efforts { far_below: 0.6, unrelated: 0.4, astray: 800.0, ..efforts };
         let options = SearchOptions::new(10);
         let mut effort = Effort::new(&efforts, &options, 100);
-        for (closeness, width) in [(0.7, 115), (0.6, 115), (0.55, 1_015), (0.5, 10_015), (0.1, 10_015)] {
-            effort.update(closeness, 10, 1.0);
+        for (closeness, width) in [(0.6, 115), (0.599_99, 415), (0.55, 2_015), (0.5, 10_015), (0.1, 10_015)] {
+            effort.update(closeness, 10, false);
             assert!(effort.width(100, 100, 10).abs_diff(width) < 2, "{closeness}");
         }
         let next = |has| effort.next_width(has, 10_000, 0.1, Line { score: 0.1, deviations: 0.0 });

@@ -3,11 +3,11 @@
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use super::data::{clustered, far, frames, of_unit_length, overlapping, subjects};
+use super::data::{clustered, far, frames, of_unit_length, overlapping};
 use super::*;
 
 /// Few links, so that even a small graph needs effort.
-fn sparse(config: IndexConfig) -> IndexConfig {
+pub(super) fn sparse(config: IndexConfig) -> IndexConfig {
     IndexConfig { connectivity: 4, expansion_add: [24; 2], segment_rows: 4_000, ..config }
 }
 
@@ -95,78 +95,6 @@ fn what_is_removed_during_a_measurement_is_not_missed() {
     let remove = || calls.next().inspect(|call| all.index.remove(key(*call))).is_some();
     assert!(all.index.tune(GOAL, true, &all.stored(), remove).unwrap());
     assert!(all.index.recall() > Some(GOAL.recall), "{:?}", all.index.recall());
-}
-
-#[test]
-fn an_index_learns_the_effort_for_far_queries_from_those_that_it_gets() {
-    let rng = &mut SmallRng::seed_from_u64(13);
-    let (vectors, words) = (overlapping(rng, 6_000, 256, 100), far(rng, 800, 256));
-    let all = Indexed::of(&vectors, sparse(of_codes(256)));
-    assert!(all.tune(GOAL));
-    let (before, first) = (all.index.efforts(), all.recall(&words[..400], &SearchOptions::new(10)));
-    assert!(all.tune(GOAL) && !all.tune(GOAL) && all.index.efforts().near == before.near);
-    let (recall, reported) = (all.recall(&words[400..], &SearchOptions::new(10)), all.index.recall().unwrap());
-    assert!(first >= 0.94 && recall >= 0.96 && (recall - reported).abs() < 0.015, "{first}, {recall}, {reported}");
-}
-
-#[test]
-fn far_queries_that_are_like_each_other_get_less_effort_once_they_are_measured_and_others_keep_theirs() {
-    let rng = &mut SmallRng::seed_from_u64(26);
-    let (vectors, noise) = (overlapping(rng, 8_000, 256, 60), frames(rng, 600, 256, 10, 0.8));
-    let word = |i: usize| of_unit_length(vectors[i].iter().zip(&noise[i]).map(|(a, b)| a + 1.7 * b).collect());
-    let (words, others) = (Vec::from_iter((0..600).map(word)), far(rng, 60, 256));
-    let all = Indexed::of(&vectors, IndexConfig { threads: 1, connectivity: 6, ..IndexConfig::new(256) });
-    assert!(all.tune(GOAL));
-    let work = |queries: &[Vec<f32>]| queries.iter().map(|query| all.work(query)).sum::<usize>();
-    let before = [work(&words[300..]), work(&others)];
-    words[..300].iter().for_each(|query| drop(all.search(query, 10)));
-    assert!(all.tune(GOAL));
-    let (after, recall) = ([work(&words[300..]), work(&others)], all.recall(&words[300..], &SearchOptions::new(10)));
-    assert!(3 * after[0] < 2 * before[0] && after[1] == before[1] && recall >= 0.96, "{before:?}, {after:?}, {recall}");
-}
-
-#[test]
-fn queries_that_are_unlike_the_stored_embeddings_reach_the_goal_whatever_came_before() {
-    let rng = &mut SmallRng::seed_from_u64(20);
-    let mut vectors = subjects(rng, 300, 67, 64);
-    let strangers = Vec::from_iter(vectors.drain(13_400..).step_by(22));
-    let all = Indexed::of(&vectors, IndexConfig { threads: 1, connectivity: 8, ..IndexConfig::new(64) });
-    assert!(all.tune(GOAL));
-    let sum = |a: &[f32], b: &[f32]| of_unit_length(a.iter().zip(b).map(|(a, b)| a + b).collect());
-    let noise = far(rng, 300, 64);
-    let noisy = Vec::from_iter(noise.iter().zip(vectors.iter().step_by(43)).map(|(a, b)| sum(a, b)));
-    let pairs = Vec::from_iter((0..800).map(|i| sum(&vectors[i * 16], &vectors[i * 7_919 % 13_400])));
-    let recall = |queries: &[Vec<f32>]| all.recall(queries, &SearchOptions::new(10));
-    let mut recalls = vec![recall(&noisy)];
-    assert!(all.tune(GOAL));
-    let allowed = Allowed((0..6_700).map(key).collect());
-    let forbidden = Vec::from_iter(vectors[6_700..].iter().step_by(33).cloned());
-    recalls.push(all.recall(&forbidden, &SearchOptions { allowed: Some(&allowed), ..SearchOptions::new(10) }));
-    recalls.extend([recall(&noise), recall(&strangers)]);
-    let first = recall(&pairs[..400]);
-    assert!(all.tune(GOAL));
-    // The stored embeddings and slightly other ones are easy.
-    let easy = Vec::from_iter((0..3_000).map(|i| sum(&vectors[3 * i], &vectors[3 * i + i % 2])));
-    easy.iter().for_each(|query| drop(all.search(query, 10)));
-    assert!(all.tune(GOAL));
-    recalls.push(recall(&pairs[400..]));
-    assert!(recalls.iter().all(|recall| *recall >= 0.95), "{first}, {recalls:?}");
-}
-
-#[test]
-fn copies_of_a_picture_without_other_neighbours_do_not_make_it_look_easy() {
-    let rng = &mut SmallRng::seed_from_u64(25);
-    let (lone, noise) = (far(rng, 100, 64), far(rng, 100, 64));
-    let vectors = [&frames(rng, 9_000, 64, 300, 0.6)[..], &lone, &lone[..50]].concat();
-    let all = Indexed::of(&vectors, IndexConfig { threads: 1, connectivity: 8, ..IndexConfig::new(64) });
-    assert!(all.tune(GOAL));
-    let [most, half] = [50, 2].map(|n| Allowed((0..9_150).filter(|i| i % n > 0 || *i >= 9_000).map(key).collect()));
-    for (by, allowed) in [(0.0, None), (0.1, None), (0.5, None), (0.1, Some(&most as _)), (0.1, Some(&half as _))] {
-        let copy = |i: usize| of_unit_length(lone[i].iter().zip(&noise[i]).map(|(a, b)| a + by * b).collect());
-        let options = SearchOptions { allowed, ..SearchOptions::new(10) };
-        let recall = all.recall(&Vec::from_iter((0..100).map(copy)), &options);
-        assert!(recall >= 0.96, "{by}, filtered: {}: {recall}", allowed.is_some());
-    }
 }
 
 /// In embeddings of some models one number is most of the length. Others have many numbers near zero and few large
