@@ -31,6 +31,8 @@ const MAX_MEMORY_BYTES: usize = 160 << 20;
 const CACHE_BYTES: usize = 8 << 20;
 /// zstd's level. Embeddings hardly compress, and higher levels take longer.
 const COMPRESSION_LEVEL: i32 = -7;
+/// While a store is written, a flush compacts each file of which less than this share is used.
+const MIN_FILL: f32 = 0.9;
 /// sled's folder of large files, which opening a store does not change.
 const LARGE: &str = "slabs";
 
@@ -46,7 +48,7 @@ pub(in crate::images) fn write(
     parts: u8,
     mut fill: impl FnMut(u8, &mut dyn Write) -> Result<()>,
 ) -> Result<CheckpointFiles> {
-    let mut writer = PartWriter { folder, db: Some(open(folder)?), part: 0, chunks: 0, all_chunks: 0 };
+    let mut writer = PartWriter { folder, db: Some(open(folder, MIN_FILL)?), part: 0, chunks: 0, all_chunks: 0 };
     let written = (0..parts).rev().try_for_each(|part| {
         (writer.part, writer.chunks) = (part, 0);
         fill(part, &mut writer)
@@ -86,7 +88,7 @@ impl Write for PartWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
         let db = match &mut self.db {
             Some(db) => db,
-            closed => closed.insert(open(self.folder)?),
+            closed => closed.insert(open(self.folder, MIN_FILL)?),
         };
         let chunk = &bytes[..bytes.len().min(CHUNK)];
         db.insert(key(self.part, self.chunks), chunk)?;
@@ -169,18 +171,20 @@ pub(in crate::images) fn read(folder: &Path, written: &CheckpointFiles) -> Resul
     for SmallFile { name, content } in &written.small {
         fs::write(folder.join(name), content)?;
     }
-    let db = open(folder)?;
+    // Closing a store flushes it. If that compacted a file, the next start would take the checkpoint for damaged.
+    let db = open(folder, 0.0)?;
     (0..written.parts as u8).map(|part| PartReader::new(&db, part)).collect()
 }
 
 /// Waits a little for the store's lock: a child process that is just starting may still have a copy of one that was closed.
-fn open(folder: &Path) -> Result<Db> {
+fn open(folder: &Path, min_fill: f32) -> Result<Db> {
     const PATIENCE: Duration = Duration::from_secs(2);
     let config = sled::Config {
         path: folder.to_owned(),
         cache_capacity_bytes: CACHE_BYTES,
         flush_every_ms: None,
         zstd_compression_level: COMPRESSION_LEVEL,
+        target_heap_file_fill_ratio: min_fill,
         ..sled::Config::default()
     };
     let begun = Instant::now();
@@ -229,4 +233,29 @@ pub(super) fn files(folder: &Path) -> Result<Vec<PathBuf>> {
     }
     found.sort_unstable();
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use xxhash_rust::xxh3::xxh3_64;
+
+    use super::*;
+
+    /// Leaves that compress differently lie in different files, some of which then have holes.
+    #[test]
+    fn reading_a_store_never_spoils_it_for_the_next_start() {
+        for chunks in [20, 70, 150, 200, 290, 420] {
+            let byte = |i: usize| if i % CHUNK < i / chunks { xxh3_64(&i.to_le_bytes()) as u8 } else { 0 };
+            let (bytes, root) = (Vec::from_iter((0..chunks * CHUNK).map(byte)), tempfile::tempdir().unwrap());
+            let folder = root.path().join("store");
+            let written = write(&folder, 2, |_, out| out.write_all(&bytes)).unwrap();
+            for start in 0..2 {
+                for mut part in read(&folder, &written).unwrap() {
+                    let mut found = Vec::new();
+                    part.read_to_end(&mut found).unwrap();
+                    assert!(found == bytes, "{chunks} chunks, start {start}");
+                }
+            }
+        }
+    }
 }
