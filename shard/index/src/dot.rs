@@ -80,6 +80,13 @@ mod arm {
     }
 }
 
+/// Scales `numbers` to length 1, unless all are 0.
+pub(crate) fn unit(mut numbers: Vec<f32>) -> Vec<f32> {
+    let length = dot(&numbers, &numbers).sqrt().max(f32::MIN_POSITIVE);
+    numbers.iter_mut().for_each(|number| *number /= length);
+    numbers
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

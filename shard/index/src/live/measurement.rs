@@ -11,6 +11,7 @@ use std::sync::Arc;
 use super::tuning::{Goal, MIN_QUERIES, QUERIES, Tuned};
 use super::{LiveIndex, Stored, sample};
 use crate::activity::ThrottleGuard;
+use crate::dot::unit;
 use crate::search::effort::{Efforts, K, STORED, closeness, weight};
 use crate::search::familiar::Familiar;
 use crate::search::{Found, Search};
@@ -84,19 +85,27 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         // A near walk that begins badly looks far, but must not rely on an effort that is yet to be chosen.
         (self.tuned.efforts.far, self.tuned.efforts.fringe) = (0.0, 0.0);
         let Some(recall) = self.choose_near(&mut near)? else { return Ok(None) };
-        let Some(mut far) = self.trials(far, MAX_READS)? else { return Ok(None) };
-        far.retain(|trial| trial.closeness(self.goal) < self.tuned.efforts.far_below);
         let near = self.tuned.efforts.near;
-        // Stand-ins all get the same effort, however far they are.
-        let Some(_) = self.choose(&mut far, near, |efforts| &mut efforts.fringe)? else { return Ok(None) };
+        let Some(far) = self.effort_for(far, near)? else { return Ok(None) };
         let efforts = &mut self.tuned.efforts;
-        (efforts.far, efforts.fringe) = (efforts.fringe, efforts.fringe.min(STEP * near));
+        (efforts.far, efforts.fringe) = (far, far.min(STEP * near));
         if keeps_far && before.recalls[1] > 0.0 {
             (efforts.far, efforts.fringe) =
                 (efforts.far.max(before.efforts.far), efforts.fringe.max(before.efforts.fringe));
         }
         self.tuned.recalls = [recall.mean, before.recalls[1]];
         Ok(Some(()))
+    }
+
+    /// What the far ones among these `stand_ins` need, however far they are, but the `least`.
+    fn effort_for(&mut self, stand_ins: Vec<Vec<f32>>, least: f32) -> Result<Option<f32>, E> {
+        let (before, queries) = (self.tuned.efforts, stand_ins.into_iter().map(|query| (query, None)).collect());
+        let Some(mut trials) = self.trials(queries, MAX_READS)? else { return Ok(None) };
+        trials.retain(|trial| trial.closeness(self.goal) < before.far_below);
+        (self.tuned.efforts.far, self.familiar) = (0.0, Arc::default());
+        let recall = self.choose(&mut trials, least, |efforts| &mut efforts.fringe)?;
+        let effort = std::mem::replace(&mut self.tuned.efforts, before).fringe;
+        Ok(recall.map(|_| effort))
     }
 
     /// Raises the efforts for near or far `queries` if they need more, and notes their recall, if enough are of that kind.
@@ -121,8 +130,9 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         let kind = Familiar::among(trials.iter().map(|trial| (trial.query.clone(), trial.closeness(goal))).collect());
         let (mut familiar, rest): (Vec<_>, Vec<_>) =
             trials.into_iter().partition(|trial| kind.queries.contains(&trial.query));
+        let Some(least) = self.effort_for(kind.sums(QUERIES / 4), near.max(far / STEP))? else { return Ok(None) };
+        let least = least.min(far.max(near));
         self.familiar = kind.into();
-        let least = near.max(far / STEP);
         let Some(_) = self.choose(&mut familiar, least, |efforts| &mut efforts.familiar)? else { return Ok(None) };
         // Through the far effort, the fringe would only get more by making all other far queries many times dearer.
         let (mut just_far, mut all): (Vec<_>, Vec<_>) =
@@ -293,7 +303,7 @@ fn recall(best: &[Hit], found: &[Hit], share: f32) -> f32 {
 }
 
 /// Queries that are like words: far from all embeddings, and along directions in which these differ.
-fn stand_ins(embeddings: &[(Vec<f32>, Option<u64>)]) -> Vec<(Vec<f32>, Option<u64>)> {
+fn stand_ins(embeddings: &[(Vec<f32>, Option<u64>)]) -> Vec<Vec<f32>> {
     let of = |six: &[(Vec<f32>, Option<u64>)]| {
         let sum =
             |at: usize| six.iter().zip([1.0, -1.0].iter().cycle()).map(|((own, _), sign)| own[at] * sign).sum::<f32>();
@@ -301,11 +311,5 @@ fn stand_ins(embeddings: &[(Vec<f32>, Option<u64>)]) -> Vec<(Vec<f32>, Option<u6
         let dimension = six[0].0.len();
         unit((0..dimension).map(|at| sum(at) + 2.0 * sum(dimension - 1 - at)).collect())
     };
-    embeddings.chunks_exact(6).map(|six| (of(six), None)).collect()
-}
-
-pub(super) fn unit(mut numbers: Vec<f32>) -> Vec<f32> {
-    let length = dot(&numbers, &numbers).sqrt().max(f32::MIN_POSITIVE);
-    numbers.iter_mut().for_each(|number| *number /= length);
-    numbers
+    embeddings.chunks_exact(6).map(of).collect()
 }

@@ -7,9 +7,10 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use super::measurement::{Measurement, unit};
+use super::measurement::Measurement;
 use super::{LiveIndex, QUIET, Stored, rows_of};
 use crate::IndexError;
+use crate::dot::unit;
 use crate::search::effort::Efforts;
 use crate::search::familiar::Familiar;
 

@@ -1,6 +1,6 @@
 //! Recognises far queries of a kind that was measured, such as words. These often need much less effort than random directions.
 
-use crate::dot;
+use crate::dot::{dot, unit};
 
 /// The fewest queries that make a kind.
 const MIN_QUERIES: usize = 150;
@@ -26,6 +26,20 @@ impl Familiar {
         kind.queries =
             alike.into_iter().filter(|(_, like, close)| kind.admits(*like, *close)).map(|own| own.0).collect();
         if kind.queries.len() >= MIN_QUERIES { kind } else { Self::default() }
+    }
+
+    /// At most `count` queries of this kind that are about three things at once. Such ones would be admitted, but their hits are
+    /// scattered, so that they need more effort.
+    pub(crate) fn sums(&self, count: usize) -> Vec<Vec<f32>> {
+        let (all, dimension) = (&self.queries, self.queries.first().map_or(0, Vec::len));
+        let mean_of = |at: usize| all.iter().map(|query| query[at]).sum::<f32>() / all.len() as f32;
+        let mean = Vec::from_iter((0..dimension).map(mean_of));
+        // What all have in common keeps its weight.
+        let sum = |first: usize| {
+            let own = |at: usize| (0..3).map(|third| all[first + third * (all.len() / 3)][at] - mean[at]).sum::<f32>();
+            unit((0..dimension).map(|at| mean[at] + own(at) / 3f32.sqrt()).collect())
+        };
+        (0..count.min(all.len() / 3)).map(sum).collect()
     }
 
     /// Whether a query with this [`likeness`] and closeness is of the kind. Likeness alone would admit the hardest queries: words

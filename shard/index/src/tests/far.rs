@@ -39,7 +39,7 @@ fn far_queries_that_are_like_each_other_get_less_effort_once_they_are_measured_a
     words[..300].iter().for_each(|query| drop(all.search(query, 10)));
     assert!(all.tune(GOAL));
     let (after, recall) = ([work(&words[300..]), work(&others)], all.recall(&words[300..], &SearchOptions::new(10)));
-    assert!(3 * after[0] < 2 * before[0] && after[1] == before[1] && recall >= 0.96, "{before:?}, {after:?}, {recall}");
+    assert!(4 * after[0] < 3 * before[0] && after[1] == before[1] && recall >= 0.96, "{before:?}, {after:?}, {recall}");
 }
 
 #[test]
@@ -108,6 +108,22 @@ fn easy_words_lower_the_effort_neither_for_words_without_a_match_nor_under_a_fil
     assert!(all.tune(GOAL));
     let (recall, reported) = (all.recall(&mixed(100), &SearchOptions::new(10)), all.index.recall().unwrap());
     assert!(recall >= 0.96 && (recall - reported).abs() < 0.015, "{recall}, {reported}");
+}
+
+#[test]
+fn words_for_one_subject_do_not_lower_the_effort_for_words_for_two() {
+    let rng = &mut SmallRng::seed_from_u64(29);
+    let mut vectors = Vec::from_iter(overlapping(rng, 8_600, 255, 40).into_iter().map(|own| [own, vec![0.0]].concat()));
+    let (contents, gap) = (vectors.split_off(8_000), [vec![0.0; 255], vec![1.0]].concat());
+    // With less of the gap, those for two are as close to their hits.
+    let one = Vec::from_iter((0..300).map(|i| sum(&contents[i], 1.5 + i as f32 / 200.0, &gap)));
+    let two = Vec::from_iter((300..450).map(|i| sum(&sum(&contents[i], 1.0, &contents[i + 150 - i % 3]), 1.7, &gap)));
+    let all = Indexed::of(&vectors, IndexConfig { threads: 1, connectivity: 8, ..IndexConfig::new(256) });
+    assert!(all.tune(GOAL));
+    one.iter().for_each(|query| drop(all.search(query, 10)));
+    assert!(all.tune(GOAL) && !all.index.familiar().queries.is_empty());
+    let recall = all.recall(&two, &SearchOptions::new(10));
+    assert!(recall >= 0.96, "{recall}");
 }
 
 #[test]
