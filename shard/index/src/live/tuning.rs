@@ -74,14 +74,15 @@ struct Traffic {
 }
 
 impl Traffic {
-    /// Its queries, if enough are new or the index `is_stale`. Near ones seldom need more effort, and wait for a pause.
+    /// Its queries, if enough are new or the index `is_stale`. Near ones seldom need more effort, and wait for a pause. The latest comes
+    /// first, because a measurement may not try all.
     fn due(&self, is_stale: bool, are_far: bool) -> Vec<Vec<f32>> {
         let is_pause = self.last.is_none_or(|last| last.elapsed() >= QUIET);
         let most = MAX_UNTRIED[usize::from(!is_pause)];
         let enough = if is_pause || are_far { (3 * self.measured).clamp(MIN_QUERIES, most) } else { most };
         let is_due = self.queries.len() >= MIN_QUERIES && (is_stale || self.noted - self.measured >= enough);
         let numbers = |(_, bytes): &(i32, Vec<i8>)| unit(bytes.iter().map(|x| f32::from(*x)).collect());
-        self.queries.iter().filter(|_| is_due).map(numbers).collect()
+        self.queries.iter().rev().filter(|_| is_due).map(numbers).collect()
     }
 }
 
