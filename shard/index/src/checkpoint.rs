@@ -80,7 +80,7 @@ pub(crate) fn read(export: impl Read, config: &IndexConfig) -> Result<(Vec<Arc<S
     else {
         return Err(damaged("an invalid measurement"));
     };
-    // Queries never go to disk, so that none is familiar after a restart.
+    // Earlier checkpoints lack the fringe. None has the queries, so that no query is familiar after a restart.
     let (fringe, familiar) = (later.first().copied().unwrap_or(far), 0.0);
     let efforts = Efforts { target, near, far, fringe, familiar, far_below, unrelated, astray };
     let tuned = Tuned { efforts, share, recalls: [of_near, of_far] };

@@ -122,7 +122,7 @@ impl Search<'_> {
             let unknown = if batch.is_empty() { nearest.min(self.options.least).max(-1.0) } else { nearest };
             let scores = state.hits.iter().map(|(hit, _)| hit.score).chain((state.hits.len() < k).then_some(unknown));
             let [filtered, unfiltered] = self.closeness(scores, &sources);
-            // Nobody has measured a kind under a filter that forbids its hits.
+            // Familiar queries were measured without filters, so their effort does not hold if a filter forbids the hits.
             let is_usual = (unfiltered..self.efforts.far_below).contains(&filtered);
             effort.update(filtered, state.hits.len(), is_usual && self.familiar.admits(*likeness, filtered));
             let known = state.unread.len();

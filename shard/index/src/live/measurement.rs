@@ -97,11 +97,12 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         Ok(Some(()))
     }
 
-    /// What the far ones among these `stand_ins` need, however far they are, but the `least`.
+    /// The one effort with which the far ones among these `stand_ins` reach the goal; no less than `least`.
     fn effort_for(&mut self, stand_ins: Vec<Vec<f32>>, least: f32) -> Result<Option<f32>, E> {
         let (before, queries) = (self.tuned.efforts, stand_ins.into_iter().map(|query| (query, None)).collect());
         let Some(mut trials) = self.trials(queries, MAX_READS)? else { return Ok(None) };
         trials.retain(|trial| trial.closeness(self.goal) < before.far_below);
+        // Then each far query gets the effort of the fringe.
         (self.tuned.efforts.far, self.familiar) = (0.0, Arc::default());
         let recall = self.choose(&mut trials, least, |efforts| &mut efforts.fringe)?;
         let effort = std::mem::replace(&mut self.tuned.efforts, before).fringe;
@@ -163,7 +164,7 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
                 trial.best = self.search(&mut trial, SearchOptions::EXACT)?.hits;
             }
             reads += trial.scores.len();
-            // Usual searches read far fewer.
+            // This frees the thousands of scores of the exact search: usual searches read far fewer.
             trial.scores = HashMap::from_iter(trial.hidden.map(|key| (key, None)));
             trials.extend(Some(trial).filter(|trial| !trial.best.is_empty()));
             if reads > max_reads && trials.len() >= MIN_QUERIES {
