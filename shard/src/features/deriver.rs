@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
@@ -71,8 +72,11 @@ pub(crate) enum Input {
     Neighbours,
 }
 
+/// What [`Deriver::derive`] returns. Under the bounds of `async_trait`, the compiler would prove for each deriver again that the whole
+/// [`Node`] is `Sync`, which takes seconds.
+pub(crate) type ValueFuture<'a> = BoxFuture<'a, Result<Bytes, ApiError>>;
+
 /// Computes the values of a field: on the leader before it proposes a write, and in the job that backfills the field.
-#[tonic::async_trait]
 pub(crate) trait Deriver: Sync {
     fn input(&self) -> Input;
 
@@ -90,21 +94,22 @@ pub(crate) trait Deriver: Sync {
     ///
     /// # Errors
     /// With the code `INVALID_ARGUMENT` if the image is unusable. After others it is tried again.
-    async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError>;
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a>;
 }
 
 /// Computes a finite number from the [`Draft::pixels`], on a thread that may block.
 pub(crate) struct OfPixels(pub(crate) fn(&RgbImage) -> f64);
 
-#[tonic::async_trait]
 impl Deriver for OfPixels {
     fn input(&self) -> Input {
         Input::Thumbnail
     }
 
-    async fn derive(&self, _: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
-        let (number, pixels) = (self.0, image.pixels().await?);
-        Ok(values::of_scalar(&float(image.node.compute(image.flow.client, move || number(&pixels)).await)))
+    fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+        Box::pin(async move {
+            let (number, pixels) = (self.0, image.pixels().await?);
+            Ok(values::of_scalar(&float(image.node.compute(image.flow.client, move || number(&pixels)).await)))
+        })
     }
 }
 

@@ -1,27 +1,24 @@
 //! The names of the colours in the middle of a picture. Words that name colours prefer images that have them.
 
-use bytes::Bytes;
-use omma_common::error::ApiError;
 use omma_common::filter::{all_of, any_of, exists, is_in, not};
 use omma_common::schema::built_in::COLOURS_NAME;
 use omma_common::schema::{FieldView, values};
 use omma_proto::attributes::{string, strings};
 use omma_proto::v1::Filter;
 
-use super::deriver::{Deriver, Draft, Input, Source};
+use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
 
 pub(super) const SOURCE: Source = Source::new("colours", &Colours);
 
 struct Colours;
 
-#[tonic::async_trait]
 impl Deriver for Colours {
     fn input(&self) -> Input {
         Input::Decoded
     }
 
-    async fn derive(&self, _: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
-        Ok(values::of_scalar(&strings(image.decoded.colours.iter().copied())))
+    fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+        Box::pin(async move { Ok(values::of_scalar(&strings(image.decoded.colours.iter().copied()))) })
     }
 }
 

@@ -1,6 +1,5 @@
 //! The place of an image on the map. The coordinator has laid out a sample, the *landmarks*; each image goes beside the nearest of them.
 
-use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAP_ROWS;
 use omma_common::schema::{FieldView, source};
@@ -8,7 +7,7 @@ use omma_index::dot;
 use omma_proto::attributes::{float, string};
 use omma_proto::v1::FieldKind;
 
-use super::deriver::{Deriver, Draft, Input, Source, attributes_of};
+use super::deriver::{Deriver, Draft, Input, Source, ValueFuture, attributes_of};
 use super::projection::products;
 
 pub(super) const SOURCE: Source = Source {
@@ -24,20 +23,21 @@ const STEPS: usize = 8;
 
 struct Placer;
 
-#[tonic::async_trait]
 impl Deriver for Placer {
     fn input(&self) -> Input {
         Input::Field
     }
 
-    async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
-        let embedding = image.input_embedding(field)?;
-        let weights = image.node.models.projections.get(&field.projection.clone().unwrap_or_default()).await?;
-        let placed = image.node.compute(image.flow.client, move || place(&weights, &embedding)).await;
-        let ([x, y], cluster) =
-            placed.ok_or_else(|| ApiError::new(Reason::Internal, "an embedding does not fit its map"))?;
-        let cluster = field.words.get(cluster).map(string);
-        Ok(attributes_of(field, [Some(float(x.into())), Some(float(y.into())), cluster]))
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+        Box::pin(async move {
+            let embedding = image.input_embedding(field)?;
+            let weights = image.node.models.projections.get(&field.projection.clone().unwrap_or_default()).await?;
+            let placed = image.node.compute(image.flow.client, move || place(&weights, &embedding)).await;
+            let ([x, y], cluster) =
+                placed.ok_or_else(|| ApiError::new(Reason::Internal, "an embedding does not fit its map"))?;
+            let cluster = field.words.get(cluster).map(string);
+            Ok(attributes_of(field, [Some(float(x.into())), Some(float(y.into())), cluster]))
+        })
     }
 }
 

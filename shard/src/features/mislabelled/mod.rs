@@ -2,8 +2,6 @@
 
 use std::collections::HashMap;
 
-use bytes::Bytes;
-use omma_common::error::ApiError;
 use omma_common::filter::exists;
 use omma_common::limits::MAX_ID_BYTES;
 use omma_common::schema::{FieldView, stored, values};
@@ -11,7 +9,7 @@ use omma_proto::attributes::{float, integer, string};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, FieldKind};
 
-use super::deriver::{Deriver, Draft, Input, Source, attributes_of};
+use super::deriver::{Deriver, Draft, Input, Source, ValueFuture, attributes_of};
 
 pub(super) const SOURCE: Source = Source {
     attributes: &["score", "label"],
@@ -25,25 +23,26 @@ const PRIOR: f32 = 0.02;
 
 struct Vote;
 
-#[tonic::async_trait]
 impl Deriver for Vote {
     fn input(&self) -> Input {
         Input::Neighbours
     }
 
-    async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
-        let near = image.neighbours(field, NEIGHBOURS, Some(&exists(&field.label_attribute))).await?;
-        let (collection, id) = image.stored()?;
-        let (ids, schema) =
-            (near.iter().map(|hit| hit.id.clone()).chain([id.to_owned()]), stored::of(&collection.header));
-        let mut labels = HashMap::new();
-        for one in collection.get(ids.collect(), &Vec::from_iter(stored::filterable(&schema))).await? {
-            let value = values::filterable(&schema, &one.values).remove(&field.label_attribute);
-            labels.extend(value.and_then(label).map(|label| (one.id, label)));
-        }
-        let votes = Vec::from_iter(near.iter().filter_map(|hit| Some((labels.get(&hit.id)?, hit.score))));
-        let (score, likeliest) = judge(labels.get(id), &votes);
-        Ok(attributes_of(field, [Some(float(score.into())), likeliest.cloned()]))
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+        Box::pin(async move {
+            let near = image.neighbours(field, NEIGHBOURS, Some(&exists(&field.label_attribute))).await?;
+            let (collection, id) = image.stored()?;
+            let (ids, schema) =
+                (near.iter().map(|hit| hit.id.clone()).chain([id.to_owned()]), stored::of(&collection.header));
+            let mut labels = HashMap::new();
+            for one in collection.get(ids.collect(), &Vec::from_iter(stored::filterable(&schema))).await? {
+                let value = values::filterable(&schema, &one.values).remove(&field.label_attribute);
+                labels.extend(value.and_then(label).map(|label| (one.id, label)));
+            }
+            let votes = Vec::from_iter(near.iter().filter_map(|hit| Some((labels.get(&hit.id)?, hit.score))));
+            let (score, likeliest) = judge(labels.get(id), &votes);
+            Ok(attributes_of(field, [Some(float(score.into())), likeliest.cloned()]))
+        })
     }
 }
 

@@ -1,11 +1,9 @@
 //! How odd an image is: its mean cosine distance to its nearest neighbours (Angiulli and Pizzuti, 2002).
 
-use bytes::Bytes;
-use omma_common::error::ApiError;
 use omma_common::schema::{FieldView, values};
 use omma_proto::attributes::float;
 
-use super::deriver::{Deriver, Draft, Input, Source};
+use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
 
 pub(super) const SOURCE: Source =
     Source::number("outlier", "the distance to the nearest images, from 0 to 2", &Outlier);
@@ -15,15 +13,16 @@ const NEIGHBOURS: usize = 64;
 
 struct Outlier;
 
-#[tonic::async_trait]
 impl Deriver for Outlier {
     fn input(&self) -> Input {
         Input::Neighbours
     }
 
-    async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
-        let near = image.neighbours(field, NEIGHBOURS, None).await?;
-        let distances = near.iter().fold(0.0, |sum, hit| sum + f64::from(1.0 - hit.score).clamp(0.0, 2.0));
-        Ok(values::of_scalar(&float(distances / near.len().max(1) as f64)))
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+        Box::pin(async move {
+            let near = image.neighbours(field, NEIGHBOURS, None).await?;
+            let distances = near.iter().fold(0.0, |sum, hit| sum + f64::from(1.0 - hit.score).clamp(0.0, 2.0));
+            Ok(values::of_scalar(&float(distances / near.len().max(1) as f64)))
+        })
     }
 }

@@ -1,6 +1,5 @@
 //! A linear map of the embeddings of another field, which was learned from labels.
 
-use bytes::Bytes;
 use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::schema::{FieldView, source};
@@ -8,26 +7,27 @@ use omma_common::vector;
 use omma_index::dot;
 use omma_proto::v1::Projection;
 
-use super::deriver::{Deriver, Draft, Input, Source};
+use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
 use crate::node::Node;
 
 pub(super) const SOURCE: Source = Source::new(source::PROJECTION, &Projector);
 
 struct Projector;
 
-#[tonic::async_trait]
 impl Deriver for Projector {
     fn input(&self) -> Input {
         Input::Field
     }
 
-    async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
-        let unfit = |problem| ApiError::new(Reason::Internal, format!("the input of a projection {problem}"));
-        let input =
-            Embeddings::from_value(&image.values.get(&field.base().id).cloned().unwrap_or_default()).map_err(unfit)?;
-        Ok(project(image.node, image.flow.client, &field.projection.clone().unwrap_or_default(), input)
-            .await?
-            .to_value())
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+        Box::pin(async move {
+            let unfit = |problem| ApiError::new(Reason::Internal, format!("the input of a projection {problem}"));
+            let input = Embeddings::from_value(&image.values.get(&field.base().id).cloned().unwrap_or_default())
+                .map_err(unfit)?;
+            Ok(project(image.node, image.flow.client, &field.projection.clone().unwrap_or_default(), input)
+                .await?
+                .to_value())
+        })
     }
 }
 

@@ -1,17 +1,14 @@
 //! A model's embeddings of parts of the picture: of a grid, or of the boxes that its sender has named.
 
-use bytes::Bytes;
-use omma_common::error::ApiError;
 use omma_common::schema::{FieldView, source};
 use omma_proto::internal::v1::PictureParts;
 
-use super::deriver::{Deriver, Draft, Input, Source};
+use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
 
 pub(super) const SOURCE: Source = Source::new(source::REGIONS, &Regions);
 
 struct Regions;
 
-#[tonic::async_trait]
 impl Deriver for Regions {
     fn input(&self) -> Input {
         Input::Picture
@@ -25,7 +22,7 @@ impl Deriver for Regions {
         image.boxes() != image.stored_boxes()
     }
 
-    async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
-        image.embed(field, PictureParts::Regions).await
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+        Box::pin(image.embed(field, PictureParts::Regions))
     }
 }

@@ -1,12 +1,10 @@
 //! Zero-shot classification: the word whose embedding is nearest to that of the image (Radford et al., 2021).
 
-use bytes::Bytes;
-use omma_common::error::ApiError;
 use omma_common::schema::{FieldView, source, values};
 use omma_proto::attributes::strings;
 use omma_proto::v1::FieldKind;
 
-use super::deriver::{Deriver, Draft, Input, Source};
+use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
 use super::projection::products;
 
 pub(super) const SOURCE: Source =
@@ -14,18 +12,19 @@ pub(super) const SOURCE: Source =
 
 struct Tagger;
 
-#[tonic::async_trait]
 impl Deriver for Tagger {
     fn input(&self) -> Input {
         Input::Field
     }
 
-    async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
-        let (projection, embedding) = (field.projection.clone().unwrap_or_default(), image.input_embedding(field)?);
-        let weights = image.node.models.projections.get(&projection).await?;
-        let scores = image.node.compute(image.flow.client, move || products(&weights, &embedding)).await;
-        let word = best(&scores.unwrap_or_default(), projection.match_threshold).and_then(|at| field.words.get(at));
-        Ok(values::of_scalar(&strings(word.map(String::as_str))))
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+        Box::pin(async move {
+            let (projection, embedding) = (field.projection.clone().unwrap_or_default(), image.input_embedding(field)?);
+            let weights = image.node.models.projections.get(&projection).await?;
+            let scores = image.node.compute(image.flow.client, move || products(&weights, &embedding)).await;
+            let word = best(&scores.unwrap_or_default(), projection.match_threshold).and_then(|at| field.words.get(at));
+            Ok(values::of_scalar(&strings(word.map(String::as_str))))
+        })
     }
 }
 
