@@ -1,5 +1,6 @@
 //! Limits of concurrent requests and of request memory. Clients share both, and no client can take all of them.
 
+use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -61,14 +62,24 @@ impl ClientLimits {
         client: ClientId,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
+        let done = self.compute_any(client, Box::new(move || Box::new(work()))).await;
+        done.and_then(|done| Some(*done.downcast().ok()?))
+            .ok_or_else(|| ApiError::new(Reason::Internal, "a computation has failed"))
+    }
+
+    /// It is not generic, because tokio's tasks would be compiled for each of two hundred callers. `None` if `work` panics.
+    async fn compute_any(
+        &self,
+        client: ClientId,
+        work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>,
+    ) -> Option<Box<dyn Any + Send>> {
         // In a task of its own, which ends with this future: a stream that is not polled for a while must not keep the turn.
         let (turns, mut task) = (self.computations.clone(), JoinSet::new());
         task.spawn(async move {
             let turn = turns.acquire(client.0, 1).await;
             tokio::task::spawn_blocking(move || (work(), turn).0).await
         });
-        let done = task.join_next().await.and_then(|done| done.flatten().ok());
-        done.ok_or_else(|| ApiError::new(Reason::Internal, "a computation has failed"))
+        task.join_next().await?.flatten().ok()
     }
 
     /// Waits until a client may have so many more `fields` under way.

@@ -107,18 +107,14 @@ impl Gateway {
         Ok(self.limits.turns.run(client.0, Work::Parsing, || async { parse() }).await)
     }
 
-    /// Reads a whole body into the request, and lets `make` build the message.
-    async fn read<Req: Send + 'static>(
+    /// A whole body, inflated, and the memory for so many `copies` of it.
+    async fn receive(
         &self,
-        mut request: RestRequest,
+        client: ClientId,
+        headers: &HeaderMap,
         mut body: Body,
-        connection: Option<&ConnectInfo>,
-        make: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
-    ) -> Result<Req, ApiError> {
-        let client = self.client(&request.headers, connection);
-        let boundary = form::boundary(&request.headers)?;
-        // A form is copied once while it is taken apart.
-        let copies = if boundary.is_some() { 2 } else { 1 };
+        copies: usize,
+    ) -> Result<(Bytes, QuotaGuard), ApiError> {
         let (mut memory, mut whole) = (self.limits.memory.guard(client.0), BytesMut::new());
         let mut admit = |before: usize, more: usize| match before + more <= self.max_bytes {
             true if memory.grow(more * copies) => Ok(()),
@@ -130,10 +126,26 @@ impl Gateway {
             whole.extend_from_slice(&data);
         }
         let mut whole = whole.freeze();
-        if is_gzip(&request.headers)? && !whole.is_empty() {
+        if is_gzip(headers)? && !whole.is_empty() {
             admit(0, gzip::declared_size(&whole))?;
             whole = self.limits.compute(client, move || gzip::inflate(&whole, Vec::new())).await??.into();
         }
+        Ok((whole, memory))
+    }
+
+    /// Reads a whole body into the request, and lets `make` build the message.
+    async fn read<Req: Send + 'static>(
+        &self,
+        mut request: RestRequest,
+        body: Body,
+        connection: Option<&ConnectInfo>,
+        make: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
+    ) -> Result<Req, ApiError> {
+        let client = self.client(&request.headers, connection);
+        let boundary = form::boundary(&request.headers)?;
+        // A form is copied once while it is taken apart.
+        let copies = if boundary.is_some() { 2 } else { 1 };
+        let (whole, memory) = self.receive(client, &request.headers, body, copies).await?;
         let bytes = whole.len();
         let parse = move || {
             let _memory = memory;
