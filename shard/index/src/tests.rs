@@ -115,8 +115,11 @@ impl<'a> Indexed<'a> {
     /// The `k` best keys that `allow` accepts, by exact search.
     fn exact(&self, query: &[f32], k: usize, allow: impl Fn(u64) -> bool) -> Vec<u64> {
         let mut best = TopK::new(k);
-        let all = self.vectors.iter().enumerate().filter(|(i, _)| allow(key(*i)));
-        all.for_each(|(i, vector)| best.push((key(i), dot(query, vector))));
+        for (i, score) in self.vectors.iter().map(|vector| dot(query, vector)).enumerate() {
+            if best.floor().is_none_or(|least| score >= least) && allow(key(i)) {
+                best.push((key(i), score));
+            }
+        }
         best.into_sorted().into_iter().map(|(key, _)| key).collect()
     }
 
