@@ -30,7 +30,7 @@ pub(crate) struct Row<'a> {
 
 /// The embedding of a query, whose numbers are finite, with the form of it that all segments share.
 pub(crate) struct Probe<'a> {
-    embedding: &'a [f32],
+    pub(crate) embedding: &'a [f32],
     stored: OnceCell<Vec<f32>>,
 }
 

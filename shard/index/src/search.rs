@@ -6,6 +6,7 @@
 
 pub(crate) mod effort;
 pub(crate) mod familiar;
+mod pursuit;
 mod source;
 
 use std::cell::LazyCell;

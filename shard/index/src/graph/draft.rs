@@ -41,7 +41,7 @@ impl Draft {
             return Vec::new();
         }
         let query = rows.codec.query_of_row(&rows.row(row));
-        let mut walk = Walk::new(&self.graph, rows, &query);
+        let mut walk = Walk::new(&self.graph, rows, &query, 0..0);
         // Most rows are found long before the narrowest search ends.
         for width in [1, MIN_WIDTH / 2] {
             walk.widen(width);
@@ -50,9 +50,7 @@ impl Draft {
             }
         }
         walk.widen(2 * MIN_WIDTH);
-        let mut found = walk.found().to_vec();
-        found.sort_unstable_by(|a, b| b.cmp(a));
-        let nearest = found.iter().map(|near| near.row() as u32).filter(|near| *near != row as u32).take(REPAIRS);
+        let nearest = walk.best(REPAIRS + 1).into_iter().filter(|near| *near != row as u32).take(REPAIRS);
         nearest.flat_map(|near| [(near, row as u32), (row as u32, near)]).collect()
     }
 

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::ops::Range;
 
 use super::{Graph, Level};
 use crate::codec::Query;
@@ -69,30 +70,41 @@ pub(crate) struct Walk<'a> {
     graph: &'a Graph,
     rows: &'a Rows,
     query: &'a Query,
+    /// It goes as if the graph lacked these rows, unless they stand for copies.
+    hidden: Range<usize>,
     /// A set bit for each row that it has not compared yet. Inverted, because jemalloc zeroes a large block with slow page faults.
     fresh: Vec<u64>,
     levels: Vec<Known>,
 }
 
 impl<'a> Walk<'a> {
-    pub(crate) fn new(graph: &'a Graph, rows: &'a Rows, query: &'a Query) -> Self {
+    pub(crate) fn new(graph: &'a Graph, rows: &'a Rows, query: &'a Query, hidden: Range<usize>) -> Self {
         let entry = graph.entry.map(|row| Scored::new(row as usize, query.rough(&rows.row(row as usize))));
         let levels = vec![Known { done: Vec::new(), open: Vec::from_iter(entry) }; graph.levels.len()];
-        let mut walk = Self { graph, rows, query, fresh: vec![u64::MAX; graph.rows().div_ceil(64)], levels };
-        entry.into_iter().for_each(|entry| walk.pass_over(entry.row()));
-        walk
+        let mut fresh = vec![u64::MAX; graph.rows().div_ceil(64)];
+        let lacking = hidden.clone().filter(|row| *row < graph.rows() && graph.next_copy(*row).is_none());
+        lacking.chain(entry.map(Scored::row)).for_each(|row| fresh[row / 64] &= !(1 << (row % 64)));
+        Self { graph, rows, query, hidden, fresh, levels }
     }
 
-    /// It goes on as if the graph lacked this row.
-    pub(crate) fn pass_over(&mut self, row: usize) {
-        self.fresh[row / 64] &= !(1 << (row % 64));
+    /// The [`Walk::best`] rows of a new walk for another `query`.
+    pub(crate) fn nearest_to(&self, query: &Query, width: usize) -> Vec<u32> {
+        let mut other = Walk::new(self.graph, self.rows, query, self.hidden.clone());
+        other.widen(width);
+        other.best(width)
     }
 
     /// It also begins at the rows whose bytes are sorted next to these.
     pub(crate) fn begin_near(&mut self, high: &[i8]) {
-        let (sorted, mut near) = (&self.graph.sorted, Vec::new());
+        let sorted = &self.graph.sorted;
         let at = sorted.partition_point(|row| unsigned(self.rows.row(*row as usize).high) < unsigned(high));
-        push_new(&sorted[at.saturating_sub(2)..sorted.len().min(at + 2)], &mut self.fresh, &mut near);
+        self.begin_at(&sorted[at.saturating_sub(2)..sorted.len().min(at + 2)]);
+    }
+
+    /// It also begins at these nodes.
+    pub(crate) fn begin_at(&mut self, nodes: &[u32]) {
+        let mut near = Vec::new();
+        push_new(nodes, &mut self.fresh, &mut near);
         let scored =
             near.into_iter().map(|row| Scored::new(row as usize, self.query.rough(&self.rows.row(row as usize))));
         self.levels[0].open.extend(scored);
@@ -105,6 +117,12 @@ impl<'a> Walk<'a> {
     /// The rows whose links on the ground level it has followed, in that order. The best ones are among them.
     pub(crate) fn found(&self) -> &[Scored] {
         self.levels.first().map_or(&[], |ground| &ground.done)
+    }
+
+    /// At most `count` of the rows that it has found, the best first.
+    pub(crate) fn best(&self, count: usize) -> Vec<u32> {
+        let mut found = BinaryHeap::from(self.found().to_vec());
+        std::iter::from_fn(|| found.pop()).take(count).map(|best| best.row() as u32).collect()
     }
 
     /// Goes on until it has followed the links of the `width` best rows that it knows (HNSW's ef).

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::effort::{CERTAIN, Effort, Line, STORED};
+use super::pursuit::pursue;
 use super::{AllowList, Search, SearchOptions};
 use crate::codec::{Estimate, Probe, Query, Row};
 use crate::graph::Graph;
@@ -161,18 +162,19 @@ impl<'a> Source<'a> {
     fn walk(&mut self, search: &Search, width: usize, out: &mut Vec<Candidate<'a>>) -> bool {
         let Target { rows, graph, query, probe } = self.target;
         let mut walk = match std::mem::replace(&mut self.way, Way::Undecided) {
-            Way::Walk(begun) => begun,
+            Way::Walk(mut begun) => {
+                begun.widen(width);
+                begun
+            }
             _ => {
-                let mut walk = Walk::new(graph, rows, query);
-                let hidden = search.options.left_out.into_iter().flat_map(|key| rows.find(key));
-                hidden
-                    .filter(|row| *row < graph.rows() && graph.next_copy(*row).is_none())
-                    .for_each(|row| walk.pass_over(row));
+                let hidden = search.options.left_out.map_or(0..0, |key| rows.find(key));
+                let mut walk = Walk::new(graph, rows, query, hidden);
                 walk.begin_near(&query.as_row(probe));
+                walk.widen(width);
+                pursue(&mut walk, width, rows, (probe, query));
                 walk
             }
         };
-        walk.widen(width);
         if walk.found().len() < width {
             return false;
         }

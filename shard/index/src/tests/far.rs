@@ -61,13 +61,14 @@ fn queries_that_are_unlike_the_stored_embeddings_reach_the_goal_whatever_came_be
     recalls.push(all.recall(&forbidden, &SearchOptions { allowed: Some(&allowed), ..SearchOptions::new(10) }));
     recalls.extend([recall(&noise), recall(&strangers)]);
     let first = recall(&pairs[..400]);
+    assert!(first >= 0.97, "sums have hits near each of their pictures, and get {first}");
     assert!(all.tune(GOAL));
     // The stored embeddings and slightly other ones are easy.
     let easy = Vec::from_iter((0..3_000).map(|i| sum(&vectors[3 * i], &vectors[3 * i + i % 2])));
     easy.iter().for_each(|query| drop(all.search(query, 10)));
     assert!(all.tune(GOAL));
     recalls.push(recall(&pairs[400..]));
-    assert!(recalls.iter().all(|recall| *recall >= 0.95), "{first}, {recalls:?}");
+    assert!(recalls.iter().all(|recall| *recall >= 0.95), "{recalls:?}");
 }
 
 #[test]
@@ -131,7 +132,7 @@ fn queries_that_are_only_just_far_reach_the_goal_without_making_the_other_far_on
     let rng = &mut SmallRng::seed_from_u64(28);
     let (vectors, noise) = (subjects(rng, 100, 50, 64), far(rng, 400, 64));
     let queries =
-        Vec::from_iter((0..400).map(|i| sum(&sum(&vectors[i * 12], 1.0, &vectors[i * 7_919 % 5_000]), 0.6, &noise[i])));
+        Vec::from_iter((0..400).map(|i| sum(&sum(&vectors[i * 12], 1.0, &vectors[i * 7_919 % 5_000]), 0.9, &noise[i])));
     let all = Indexed::of(&vectors, IndexConfig { threads: 1, connectivity: 6, ..IndexConfig::new(64) });
     // As among millions with many copies: the efforts are wide apart, and so are the scores.
     let efforts =
