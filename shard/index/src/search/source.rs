@@ -161,7 +161,7 @@ impl<'a> Source<'a> {
     /// Returns `false` if the graph leads to too few rows.
     fn walk(&mut self, search: &Search, width: usize, out: &mut Vec<Candidate<'a>>) -> bool {
         let Target { rows, graph, query, probe } = self.target;
-        let mut walk = match std::mem::replace(&mut self.way, Way::Undecided) {
+        let walk = match std::mem::replace(&mut self.way, Way::Undecided) {
             Way::Walk(mut begun) => {
                 begun.widen(width);
                 begun
