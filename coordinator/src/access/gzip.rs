@@ -4,9 +4,13 @@ use std::io::Read;
 
 use omma_common::error::{ApiError, Reason};
 
-/// The number of bytes that `compressed` claims to hold.
+/// Deflate takes at least two bits for 258 bytes (RFC 1951).
+const MAX_RATIO: usize = 1032;
+
+/// The number of bytes that `compressed` claims to hold; 0 if it cannot hold so many, so that it is refused as damaged, not as too large.
 pub(crate) fn declared_size(compressed: &[u8]) -> usize {
-    compressed.last_chunk().map_or(0, |size| u32::from_le_bytes(*size) as usize)
+    let size = compressed.last_chunk().map_or(0, |size| u32::from_le_bytes(*size) as usize);
+    if size / MAX_RATIO <= compressed.len() { size } else { 0 }
 }
 
 /// Appends the content to `into`, and never more than its [`declared_size`]. Fails unless it is one whole member of that size.

@@ -191,7 +191,9 @@ mod tests {
         let compressed = |bytes| framed(gzip::tests::gzip(&vec![7; bytes]));
         assert_eq!(passed_on(compressed(99_999)).await.unwrap(), message(99_999));
         assert_eq!(passed_on(compressed(2 << 20)).await, Err(Some(Reason::Overloaded)));
-        assert_eq!(passed_on(framed(vec![255; 20])).await.unwrap(), [0, 255, 255, 255, 255][..]);
+        // The last four bytes declare 135 MB, which only the longer one could hold.
+        assert_eq!(passed_on(framed(vec![8; 140_000])).await.unwrap(), [0, 8, 8, 8, 8][..]);
+        assert_eq!(passed_on(framed(vec![8; 20])).await, Err(Some(Reason::InvalidArgument)));
     }
 
     #[tokio::test]
