@@ -14,9 +14,10 @@ const WIDTH: usize = 4;
 /// Leads a `walk` of this `width` to further parts of its `query`, as long as these have hits.
 pub(super) fn pursue(walk: &mut Walk, width: usize, rows: &Rows, (probe, query): (&Probe, &Query)) {
     let [mut best, ref others @ ..] = walk.best(K)[..] else { return };
-    let score = |query: &Query| others.iter().map(|row| query.rough(&rows.row(*row as usize))).sum::<f32>();
-    // A query for one thing lies among its hits, so that these are nearer to it than to each other.
-    if score(query) > score(&rows.codec.query_of_row(&rows.row(best as usize))) {
+    let (of_best, others) =
+        (rows.codec.query_of_row(&rows.row(best as usize)), others.iter().map(|row| rows.row(*row as usize)));
+    // A query for one thing lies among its hits, so that hardly any of these is nearer to the best one than to the query.
+    if others.filter(|row| of_best.rough(row) > query.rough(row)).count() <= 1 {
         return;
     }
     let mut residual = probe.embedding.to_vec();

@@ -72,6 +72,19 @@ fn queries_that_are_unlike_the_stored_embeddings_reach_the_goal_whatever_came_be
 }
 
 #[test]
+fn a_walk_that_has_found_two_pictures_of_a_sum_still_looks_for_the_third() {
+    let rng = &mut SmallRng::seed_from_u64(30);
+    let mean = far(rng, 1, 128).remove(0);
+    let vectors = Vec::from_iter(frames(rng, 9_000, 128, 150, 0.9).iter().map(|own| sum(own, 1.3, &mean)));
+    let three =
+        |i: usize| sum(&vectors[i * 31], 1.8, &sum(&vectors[i * 7_919 % 8_999], 1.0, &vectors[i * 5_003 % 8_971]));
+    let all = Indexed::of(&vectors, IndexConfig { threads: 1, connectivity: 8, ..IndexConfig::new(128) });
+    assert!(all.tune(GOAL));
+    let recall = all.recall(&Vec::from_iter((0..290).map(three)), &SearchOptions::new(10));
+    assert!(recall >= 0.95, "{recall}");
+}
+
+#[test]
 fn copies_of_a_picture_without_other_neighbours_do_not_make_it_look_easy() {
     let rng = &mut SmallRng::seed_from_u64(25);
     let (lone, noise) = (far(rng, 100, 64), far(rng, 100, 64));
