@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use omma_common::duplicates::relation::inverse;
 use omma_decode::{Decode, catch_panic};
-use omma_likeness::{Kind, Likeness, Picture, compare, locate};
 use omma_proto::v1::{BoundingBox, Difference, DuplicateKind, Relation};
 use omma_sandbox::Work;
+use omma_verify::{Kind, Likeness, Picture, compare, locate};
 use quick_cache::unsync::Cache;
 use serde::{Deserialize, Serialize};
 
@@ -56,7 +56,7 @@ pub(super) struct Reply {
 
 impl From<Likeness> for Reply {
     fn from(Likeness { kind, transform, differences, is_edited, agreement }: Likeness) -> Self {
-        use omma_likeness::Difference as Found;
+        use omma_verify::Difference as Found;
         let differences = differences.into_iter().map(|difference| match difference {
             Found::Turned => Difference::Turned,
             Found::Mirrored => Difference::Mirrored,
