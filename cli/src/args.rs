@@ -11,13 +11,25 @@ pub(crate) use omma_cli_common::flags::{InCollection, parse_timeout};
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
     /// URL of the coordinator.
-    #[arg(long, global = true, value_name = "URL", env = "OMMA_ENDPOINT", default_value = "http://127.0.0.1:7700")]
+    #[arg(
+        long,
+        global = true,
+        value_name = "URL",
+        env = "OMMA_ENDPOINT",
+        default_value = "http://127.0.0.1:7700"
+    )]
     pub(crate) endpoint: String,
     /// Certificate authorities to trust for an https endpoint, as a PEM file; those of the system if left out.
     #[arg(long, global = true, value_name = "FILE", env = "OMMA_CA")]
     pub(crate) ca: Option<PathBuf>,
     /// API key or token. Better set the environment variable: other users of this machine can see command lines.
-    #[arg(long, global = true, value_name = "KEY", env = "OMMA_API_KEY", hide_env_values = true)]
+    #[arg(
+        long,
+        global = true,
+        value_name = "KEY",
+        env = "OMMA_API_KEY",
+        hide_env_values = true
+    )]
     pub(crate) api_key: Option<String>,
     /// Print results as JSON on standard output.
     ///

@@ -37,8 +37,11 @@ impl Cli {
     pub(crate) fn read<T: Into<OsString> + Clone>(arguments: impl IntoIterator<Item = T>) -> Result<Self, clap::Error> {
         let matches = Self::command().try_get_matches_from(arguments)?;
         if let Some((name, own)) = matches.subcommand().filter(|(name, _)| SERVER_COMMANDS.contains(name)) {
-            let is_given =
-                |id: &&str| [&matches, own].iter().any(|at| at.value_source(id) == Some(ValueSource::CommandLine));
+            let is_given = |id: &&str| {
+                [&matches, own]
+                    .iter()
+                    .any(|at| at.value_source(id) == Some(ValueSource::CommandLine))
+            };
             if let Some(flag) = CLIENT_FLAGS.into_iter().find(is_given).map(|id| id.replace('_', "-")) {
                 let text = format!("--{flag} is for commands that call a running Omma: see `omma {name} --help`\n");
                 return Err(clap::Error::raw(ErrorKind::ArgumentConflict, text));
@@ -50,9 +53,16 @@ impl Cli {
 
 /// Keeps the flags of clients out of the help of servers.
 fn hide_client_flags(command: clap::Command) -> clap::Command {
-    let hidden =
-        CLIENT_FLAGS.map(|id| clap::Arg::new(id).long(if id == "api_key" { "api-key" } else { id }).hide(true));
-    if SERVER_COMMANDS.contains(&command.get_name()) { command.args(hidden) } else { command }
+    let hidden = CLIENT_FLAGS.map(|id| {
+        clap::Arg::new(id)
+            .long(if id == "api_key" { "api-key" } else { id })
+            .hide(true)
+    });
+    if SERVER_COMMANDS.contains(&command.get_name()) {
+        command.args(hidden)
+    } else {
+        command
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -161,7 +171,10 @@ pub(crate) struct Forwarded {
 }
 
 pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
-    let context = Context { output: Output { json: cli.global.json }, global: cli.global };
+    let context = Context {
+        output: Output { json: cli.global.json },
+        global: cli.global,
+    };
     match cli.command {
         Command::Serve(args) => serve::run(&context, *args).await,
         Command::Demo(args) => demo::run(&context, args).await,
@@ -200,7 +213,9 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
 fn completions(shell: Shell) -> String {
     let mut script = Vec::new();
     let mut command = Cli::command()
-        .mut_subcommand("shard", |_| hide_client_flags(processes::ShardCommand::command().name("shard")))
+        .mut_subcommand("shard", |_| {
+            hide_client_flags(processes::ShardCommand::command().name("shard"))
+        })
         .mut_subcommand("coordinator", |_| {
             hide_client_flags(processes::CoordinatorCommand::command().name("coordinator"))
         });
@@ -224,21 +239,43 @@ mod tests {
     #[test]
     fn servers_refuse_the_flags_of_clients() {
         assert!(Cli::read(["omma", "serve"]).is_ok() && Cli::read(["omma", "--api-key", "k", "status"]).is_ok());
-        for line in
-            ["serve --api-key k", "--api-key k serve", "--ca a.pem demo", "demo --ca a.pem", "--endpoint x serve"]
-        {
-            let error = Cli::read(["omma"].into_iter().chain(line.split(' '))).unwrap_err().to_string();
-            assert!(error.contains("for commands that call a running Omma"), "{line}: {error}");
+        for line in [
+            "serve --api-key k",
+            "--api-key k serve",
+            "--ca a.pem demo",
+            "demo --ca a.pem",
+            "--endpoint x serve",
+        ] {
+            let error = Cli::read(["omma"].into_iter().chain(line.split(' ')))
+                .unwrap_err()
+                .to_string();
+            assert!(
+                error.contains("for commands that call a running Omma"),
+                "{line}: {error}"
+            );
         }
-        let help = Cli::try_parse_from(["omma", "serve", "--help"]).unwrap_err().to_string();
+        let help = Cli::try_parse_from(["omma", "serve", "--help"])
+            .unwrap_err()
+            .to_string();
         assert!(help.contains("--api-keys") && !help.contains("--api-key "), "{help}");
     }
 
     #[test]
     fn global_flags_stand_anywhere() {
-        let cli = Cli::parse_from(["omma", "status", "--json", "--endpoint", "http://x:1", "--timeout", "2s"]);
+        let cli = Cli::parse_from([
+            "omma",
+            "status",
+            "--json",
+            "--endpoint",
+            "http://x:1",
+            "--timeout",
+            "2s",
+        ]);
         assert!(cli.global.json && matches!(cli.command, Command::Status));
-        assert_eq!((cli.global.endpoint.as_str(), cli.global.timeout), ("http://x:1", Duration::from_secs(2)));
+        assert_eq!(
+            (cli.global.endpoint.as_str(), cli.global.timeout),
+            ("http://x:1", Duration::from_secs(2))
+        );
         assert!(Cli::try_parse_from(["omma", "--timeout", "0s", "status"]).is_err());
     }
 
@@ -252,11 +289,18 @@ mod tests {
             for option in command.get_arguments().filter(|option| !option.is_hide_set()) {
                 let section = if option.is_global_set() { global } else { own };
                 assert!(
-                    option.get_long().is_none_or(|long| section.contains(&format!(" --{long}"))),
+                    option
+                        .get_long()
+                        .is_none_or(|long| section.contains(&format!(" --{long}"))),
                     "{option}: {help}"
                 );
             }
-            commands.extend(command.get_subcommands().filter(|command| command.get_name() != "help").cloned());
+            commands.extend(
+                command
+                    .get_subcommands()
+                    .filter(|command| command.get_name() != "help")
+                    .cloned(),
+            );
         }
     }
 
@@ -271,7 +315,12 @@ mod tests {
         ] {
             let press_tab = r#". "$0"; COMP_WORDS=(omma $1 $2) COMP_CWORD=2; _omma omma $2 $1; echo "${COMPREPLY[@]}""#;
             let mut bash = std::process::Command::new("bash");
-            let output = bash.args(["-c", press_tab]).arg(script.path()).args([command, begun]).output().unwrap();
+            let output = bash
+                .args(["-c", press_tab])
+                .arg(script.path())
+                .args([command, begun])
+                .output()
+                .unwrap();
             assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), whole, "{output:?}");
         }
     }
@@ -281,9 +330,37 @@ mod tests {
         for ok in [
             &["omma", "search", "a.jpg"][..],
             &["omma", "search", "--id", "a"],
-            &["omma", "search", "--text", "a red bicycle", "--less-id", "a", "--group-by", "product"],
-            &["omma", "search", "a.jpg", "b.jpg", "--id", "a", "--less", "c.jpg", "--less-weight", "2"],
-            &["omma", "search", "--text", "a vase", "--text", "flowers", "--only-alike"],
+            &[
+                "omma",
+                "search",
+                "--text",
+                "a red bicycle",
+                "--less-id",
+                "a",
+                "--group-by",
+                "product",
+            ],
+            &[
+                "omma",
+                "search",
+                "a.jpg",
+                "b.jpg",
+                "--id",
+                "a",
+                "--less",
+                "c.jpg",
+                "--less-weight",
+                "2",
+            ],
+            &[
+                "omma",
+                "search",
+                "--text",
+                "a vase",
+                "--text",
+                "flowers",
+                "--only-alike",
+            ],
             &["omma", "search", "--model", "a,b:0.5", "--model", "c", "a.jpg"],
         ] {
             assert!(Cli::try_parse_from(ok).is_ok(), "{ok:?}");
@@ -305,7 +382,9 @@ mod tests {
     #[test]
     fn servers_read_their_own_flags() {
         let cli = Cli::parse_from(["omma", "shard", "--data", "x", "--help"]);
-        let Command::Shard(forwarded) = cli.command else { panic!("not a shard") };
+        let Command::Shard(forwarded) = cli.command else {
+            panic!("not a shard")
+        };
         assert_eq!(forwarded.flags, ["--data", "x", "--help"]);
     }
 }

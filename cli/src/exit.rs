@@ -93,7 +93,9 @@ impl From<SyncError> for CliError {
             SyncError::Failed(text) => Self::Failed(text),
             SyncError::Incomplete(failed) => Self::Some(failed),
             SyncError::Interrupted => Self::Interrupted,
-            SyncError::Observer(error) => error.downcast().map_or_else(|e| Self::Failed(e.to_string()), |own| *own),
+            SyncError::Observer(error) => error
+                .downcast()
+                .map_or_else(|e| Self::Failed(e.to_string()), |own| *own),
         }
     }
 }
@@ -103,7 +105,9 @@ pub(crate) async fn blocking<T: Send + 'static>(
     what: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, CliError> {
-    tokio::task::spawn_blocking(work).await.map_err(|_| CliError::Failed(format!("{what} was interrupted")))
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(|_| CliError::Failed(format!("{what} was interrupted")))
 }
 
 pub(crate) fn report(error: &CliError) -> ExitCode {
@@ -124,8 +128,14 @@ mod tests {
         assert_eq!(CliError::Usage("x".into()).code(), 2);
         assert_eq!(CliError::Client(tonic::Status::unavailable("x").into()).code(), 3);
         assert_eq!(CliError::Client(tonic::Status::not_found("x").into()).code(), 1);
-        assert_eq!((io(ErrorKind::BrokenPipe).code(), io(ErrorKind::StorageFull).code()), (0, 1));
+        assert_eq!(
+            (io(ErrorKind::BrokenPipe).code(), io(ErrorKind::StorageFull).code()),
+            (0, 1)
+        );
         assert_eq!((CliError::Some(3).code(), CliError::Interrupted.code()), (1, 130));
-        assert_eq!(CliError::from(SyncError::Observer(io(ErrorKind::BrokenPipe).into())).code(), 0);
+        assert_eq!(
+            CliError::from(SyncError::Observer(io(ErrorKind::BrokenPipe).into())).code(),
+            0
+        );
     }
 }

@@ -43,7 +43,14 @@ pub(crate) async fn model(omma: &Omma, named: &str, spare_name: Option<&str>) ->
     if named.starts_with(['.', '/']) || path.parent().is_some_and(Path::is_dir) {
         return Err(CliError::Usage(format!("there is no folder {named}")));
     }
-    from_folder(omma, &known, &name_in_cluster(named), fetch_named(named).await?, spare_name).await
+    from_folder(
+        omma,
+        &known,
+        &name_in_cluster(named),
+        fetch_named(named).await?,
+        spare_name,
+    )
+    .await
 }
 
 /// Hands over the model that a cluster would call `name`, if it is built in or was fetched to this machine.
@@ -52,14 +59,24 @@ pub(crate) async fn if_at_hand(omma: &Omma, name: &str, spare_name: &str) -> Res
         return load(omma, name, &[]).await.map(Some);
     }
     let Some(folder) = fetched(name) else { return Ok(None) };
-    from_folder(omma, &omma.list_models().await?.models, name, folder, Some(spare_name)).await.map(Some)
+    from_folder(omma, &omma.list_models().await?.models, name, folder, Some(spare_name))
+        .await
+        .map(Some)
 }
 
 /// The folder of a model that was fetched to this machine, and that a cluster would call `name`.
 fn fetched(name: &str) -> Option<PathBuf> {
-    let inside = |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    let inside = |folder: PathBuf| {
+        std::fs::read_dir(folder)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+    };
     let cache = omma_common::cache::folder()?.join("models");
-    inside(cache).flat_map(inside).find(|folder| name_of_folder(folder) == name && is_whole(folder))
+    inside(cache)
+        .flat_map(inside)
+        .find(|folder| name_of_folder(folder) == name && is_whole(folder))
 }
 
 /// A model of two repositories may have been fetched in part.
@@ -74,7 +91,11 @@ fn is_built_in(name: &str) -> bool {
 /// The model's name by its folder. A snapshot in the hub's cache has that of its repository, `models--OWNER--NAME`.
 fn name_of_folder(folder: &Path) -> String {
     let repository = hub_repository(folder).unwrap_or(folder).to_string_lossy();
-    name_in_cluster(&if hub_repository(folder).is_some() { repository.replace("--", "/") } else { repository.into() })
+    name_in_cluster(&if hub_repository(folder).is_some() {
+        repository.replace("--", "/")
+    } else {
+        repository.into()
+    })
 }
 
 /// The repository's folder in the cache of the hub's tools, if `folder` is one of its snapshots.
@@ -101,7 +122,10 @@ async fn from_folder(
         let text = format!("the cluster has a model {name} with other files: give this one another name with --as");
         return Err(CliError::Failed(text));
     }
-    note(format!("Handing {name} to the cluster ({}) …", DecimalBytes(local.size_bytes())));
+    note(format!(
+        "Handing {name} to the cluster ({}) …",
+        DecimalBytes(local.size_bytes())
+    ));
     let bar = progress::bytes(local.size_bytes());
     let uploaded = omma.upload_model(&local, |bytes| bar.set_position(bytes)).await;
     bar.finish_and_clear();
@@ -110,7 +134,10 @@ async fn from_folder(
 }
 
 async fn read(folder: PathBuf) -> Result<ModelFolder, CliError> {
-    blocking("reading the model", move || Ok(ModelFolder::read(&folder, own_files(&folder)?)?)).await?
+    blocking("reading the model", move || {
+        Ok(ModelFolder::read(&folder, own_files(&folder)?)?)
+    })
+    .await?
 }
 
 /// Sends those files of a model of the cluster that it has lost, which are usually none. Using a model needs no right to that.
@@ -132,10 +159,17 @@ async fn load(omma: &Omma, name: &str, files: &[ModelFile]) -> Result<Model, Cli
     bar.finish_and_clear();
     let Err(error) = model else { return Ok(model?) };
     // The cluster may turn out to have this vector space under another name, and then says which.
-    let same = error.metadata("model").filter(|same| error.reason() == Some(Reason::ModelExists) && *same != name);
+    let same = error
+        .metadata("model")
+        .filter(|same| error.reason() == Some(Reason::ModelExists) && *same != name);
     let Some(same) = same else { return Err(error.into()) };
     note(format!("The cluster has this model already, as {same}."));
-    omma.list_models().await?.models.into_iter().find(|model| model.name == same).ok_or_else(|| error.clone().into())
+    omma.list_models()
+        .await?
+        .models
+        .into_iter()
+        .find(|model| model.name == same)
+        .ok_or_else(|| error.clone().into())
 }
 
 /// The paths of the model's files within `folder`. Links that lead elsewhere are refused, since a stranger's folder could
@@ -153,7 +187,10 @@ fn own_files(folder: &Path) -> Result<Vec<String>, CliError> {
             )));
         }
         let parts = path.strip_prefix(folder).into_iter().flat_map(Path::components);
-        Ok(parts.map(|part| part.as_os_str().to_string_lossy()).collect::<Vec<_>>().join("/"))
+        Ok(parts
+            .map(|part| part.as_os_str().to_string_lossy())
+            .collect::<Vec<_>>()
+            .join("/"))
     };
     if let Some(files) = omma_ocr::Files::find(folder) {
         return files.all().map(Path::to_owned).map(within).collect();
@@ -174,7 +211,9 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let repository = home.path().join("models--someone--Tiny.CLIP");
         let (folder, blobs) = (repository.join("snapshots/c0"), repository.join("blobs"));
-        std::fs::create_dir_all(&folder).and_then(|()| std::fs::create_dir(&blobs)).unwrap();
+        std::fs::create_dir_all(&folder)
+            .and_then(|()| std::fs::create_dir(&blobs))
+            .unwrap();
         let mut names = Vec::new();
         for entry in std::fs::read_dir(fixture).unwrap().flatten() {
             std::fs::copy(entry.path(), blobs.join(entry.file_name())).unwrap();
@@ -185,11 +224,24 @@ mod tests {
         for stray in ["notes.json", "old.safetensors", ".token"] {
             std::fs::write(folder.join(stray), "").unwrap();
         }
-        assert_eq!((own_files(&folder).unwrap(), name_of_folder(&folder).as_str()), (names, "tiny-clip"));
+        assert_eq!(
+            (own_files(&folder).unwrap(), name_of_folder(&folder).as_str()),
+            (names, "tiny-clip")
+        );
 
         std::fs::write(home.path().join("secret"), "").unwrap();
         symlink(home.path().join("secret"), folder.join("calibration.json")).unwrap();
-        assert!(own_files(&folder).unwrap_err().to_string().contains("calibration.json is a link to"));
-        assert!(own_files(home.path()).unwrap_err().to_string().contains("has no model.onnx"));
+        assert!(
+            own_files(&folder)
+                .unwrap_err()
+                .to_string()
+                .contains("calibration.json is a link to")
+        );
+        assert!(
+            own_files(home.path())
+                .unwrap_err()
+                .to_string()
+                .contains("has no model.onnx")
+        );
     }
 }

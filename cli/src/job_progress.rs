@@ -66,7 +66,9 @@ async fn wait(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<Job, Client
 /// Whether a waiting job has noticed the latest writes: only the images that it has skipped lack its field.
 fn is_up_to_date(job: &Job, collection: &Collection) -> bool {
     Schema::from(collection).named(&job.field).is_none_or(|field| {
-        let possible = field.computed_from().map_or(collection.image_count(), |input| input.image_count());
+        let possible = field
+            .computed_from()
+            .map_or(collection.image_count(), |input| input.image_count());
         let lacking = possible.saturating_sub(field.image_count());
         lacking == job.skipped_count && (lacking > 0 || field.state() == FieldState::Ready)
     })
@@ -74,16 +76,25 @@ fn is_up_to_date(job: &Job, collection: &Collection) -> bool {
 
 /// Why a job makes no progress.
 fn obstacle(job: &Job) -> Option<String> {
-    let Job { job_id, last_error: problem, .. } = job;
+    let Job {
+        job_id,
+        last_error: problem,
+        ..
+    } = job;
     match job.state() {
-        JobState::Paused => Some(format!("Job {job_id} is paused: `omma jobs resume {job_id}` resumes it.")),
+        JobState::Paused => Some(format!(
+            "Job {job_id} is paused: `omma jobs resume {job_id}` resumes it."
+        )),
         _ => (!problem.is_empty()).then(|| format!("Job {job_id} has a problem, and tries again: {problem}")),
     }
 }
 
 /// "7 has failed: …", and how to go on.
 pub(crate) fn failure(Job { job_id, last_error, .. }: &Job) -> String {
-    format!("{job_id} has failed: {}. `omma jobs resume {job_id}` starts it again.", printable(last_error))
+    format!(
+        "{job_id} has failed: {}. `omma jobs resume {job_id}` starts it again.",
+        printable(last_error)
+    )
 }
 
 /// "1,200 of 5,000 images, 35/s, 2 min left"
@@ -93,7 +104,12 @@ fn progress_line(job: &Job) -> String {
     }
     let all = count(job.done_count + job.remaining_count, "image", "images");
     let parts = [Some(format!("{} of {all}", thousands(job.done_count))), rate(job)];
-    parts.into_iter().chain([time_left(job).map(|time| time + " left")]).flatten().collect::<Vec<_>>().join(", ")
+    parts
+        .into_iter()
+        .chain([time_left(job).map(|time| time + " left")])
+        .flatten()
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// Images per second, if the job is running.
@@ -117,11 +133,16 @@ pub(crate) fn time_left(job: &Job) -> Option<String> {
 pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> {
     let done = count(job.done_count, "image", "images");
     match (job.state(), job.kind()) {
-        (JobState::Cancelled, _) => Err(CliError::Failed(format!("job {} was cancelled after {done}", job.job_id))),
+        (JobState::Cancelled, _) => Err(CliError::Failed(format!(
+            "job {} was cancelled after {done}",
+            job.job_id
+        ))),
         (JobState::Failed, _) => Err(CliError::Failed(format!("job {}", failure(job)))),
         (_, JobKind::Backfill) => {
             // Only an answer tells which model takes words. There is none if no model does, or if the key may not search.
-            let answer = omma.search(&job.collection, query::text("dog", 1), &SearchOptions::default()).await;
+            let answer = omma
+                .search(&job.collection, query::text("dog", 1), &SearchOptions::default())
+                .await;
             let for_words = answer.ok().and_then(|answer| answer.fields.into_iter().next());
             Ok(filled(job, &omma.get_collection(&job.collection).await?, for_words))
         }
@@ -136,7 +157,9 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
         }),
         (_, JobKind::UpdateMatching) if job.skipped_count > 0 => {
             let skipped = count(job.skipped_count, "image", "images");
-            Err(CliError::Failed(format!("updated {done}, but not {skipped} whose attributes would exceed a limit")))
+            Err(CliError::Failed(format!(
+                "updated {done}, but not {skipped} whose attributes would exceed a limit"
+            )))
         }
         (_, JobKind::UpdateMatching) => Ok(format!("Updated {done}.")),
         _ => Ok(format!("Deleted {done}.")),
@@ -152,25 +175,45 @@ fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> Stri
     };
     let all = count(collection.image_count(), "image", "images");
     let mut lines = vec![match collection.image_count().saturating_sub(field.image_count()) {
-        0 => format!("{model} has seen every image in {name} ({}).", thousands(field.image_count())),
-        _ => format!("{model} has seen {} of {all} in {name}.", thousands(field.image_count())),
+        0 => format!(
+            "{model} has seen every image in {name} ({}).",
+            thousands(field.image_count())
+        ),
+        _ => format!(
+            "{model} has seen {} of {all} in {name}.",
+            thousands(field.image_count())
+        ),
     }];
     if job.skipped_count > 0 && field.is_text() {
-        let skipped = count(job.skipped_count, "image needs its picture", "images need their pictures");
-        lines
-            .push(format!("{skipped}: text is too small in thumbnails. The next `omma index` sends just those again."));
+        let skipped = count(
+            job.skipped_count,
+            "image needs its picture",
+            "images need their pictures",
+        );
+        lines.push(format!(
+            "{skipped}: text is too small in thumbnails. The next `omma index` sends just those again."
+        ));
     } else if job.skipped_count > 0 {
         let skipped = count(job.skipped_count, "image has", "images have");
-        lines.push(format!("{skipped} no thumbnail. The next `omma index` sends just those pictures again."));
-        lines.push(format!("`omma jobs skipped {}` lists them, also those whose thumbnail is unusable.", job.job_id));
+        lines.push(format!(
+            "{skipped} no thumbnail. The next `omma index` sends just those pictures again."
+        ));
+        lines.push(format!(
+            "`omma jobs skipped {}` lists them, also those whose thumbnail is unusable.",
+            job.job_id
+        ));
     }
     if field.background && job.state() == JobState::Waiting {
         lines.push(format!("Job {} follows new pictures in the background.", job.job_id));
     }
-    let others: Vec<_> =
-        schema.added().filter(|other| other.name != *model && other.is_vector() && other.has_model()).collect();
+    let others: Vec<_> = schema
+        .added()
+        .filter(|other| other.name != *model && other.is_vector() && other.has_model())
+        .collect();
     if default == model && field.base().regions_field().is_none() && schema.added().any(FieldView::is_regions) {
-        lines.push(format!("It has no regions yet: `omma collection update {name} --regions on` adds them."));
+        lines.push(format!(
+            "It has no regions yet: `omma collection update {name} --regions on` adds them."
+        ));
     }
     lines.push(match others.as_slice() {
         _ if field.is_text() => format!("Searches find the words that it reads, and filters know them by the name {model}."),
@@ -202,7 +245,11 @@ mod tests {
 
     #[test]
     fn progress_has_what_is_known() {
-        let mut job = Job { done_count: 1200, remaining_count: 3800, ..Job::default() };
+        let mut job = Job {
+            done_count: 1200,
+            remaining_count: 3800,
+            ..Job::default()
+        };
         assert_eq!(progress_line(&job), "1,200 of 5,000 images");
         (job.images_per_second, job.time_left) = (35.2, Duration::from_secs(108).try_into().ok());
         assert_eq!(progress_line(&job), "1,200 of 5,000 images, 35/s, 2 min left");
@@ -211,9 +258,25 @@ mod tests {
     #[test]
     fn a_waiting_job_that_has_not_seen_the_latest_writes_is_waited_for() {
         let is_up_to_date = |seen, skipped_count, state: FieldState| {
-            let field = Field { name: "a".into(), image_count: Some(seen), state: state.into(), ..Field::default() };
-            let collection = Collection { image_count: Some(10), fields: vec![field], ..Collection::default() };
-            is_up_to_date(&Job { field: "a".into(), skipped_count, ..Job::default() }, &collection)
+            let field = Field {
+                name: "a".into(),
+                image_count: Some(seen),
+                state: state.into(),
+                ..Field::default()
+            };
+            let collection = Collection {
+                image_count: Some(10),
+                fields: vec![field],
+                ..Collection::default()
+            };
+            is_up_to_date(
+                &Job {
+                    field: "a".into(),
+                    skipped_count,
+                    ..Job::default()
+                },
+                &collection,
+            )
         };
         assert!(is_up_to_date(7, 3, FieldState::Backfilling) && is_up_to_date(10, 0, FieldState::Ready));
         assert!(!is_up_to_date(10, 3, FieldState::Backfilling) && !is_up_to_date(10, 0, FieldState::Backfilling));

@@ -26,10 +26,14 @@ impl omma_coordinator::Originals for NamedFolders {
 
 /// Reads `COLLECTION=FOLDER`.
 pub(crate) fn named_folder(text: &str) -> Result<(String, PathBuf), String> {
-    let (name, folder) = text.split_once('=').ok_or("it must be COLLECTION=FOLDER, such as photos=~/Pictures")?;
+    let (name, folder) = text
+        .split_once('=')
+        .ok_or("it must be COLLECTION=FOLDER, such as photos=~/Pictures")?;
     check_collection_name(name).map_err(|problem| format!("the collection's name {problem}"))?;
     // Shells leave a tilde after a flag's `=` alone.
-    let at_home = folder.strip_prefix("~/").and_then(|rest| Some(std::env::home_dir()?.join(rest)));
+    let at_home = folder
+        .strip_prefix("~/")
+        .and_then(|rest| Some(std::env::home_dir()?.join(rest)));
     match at_home.unwrap_or_else(|| folder.into()).canonicalize() {
         Ok(real) if real.is_dir() => Ok((name.to_owned(), real)),
         Ok(_) => Err(format!("{folder} is no folder")),
@@ -41,11 +45,17 @@ pub(crate) fn named_folder(text: &str) -> Result<(String, PathBuf), String> {
 pub(crate) async fn print_paths(omma: &Omma, collection: &str, ids: Vec<String>) -> Result<(), CliError> {
     let (described, mut images) = (omma.get_collection(collection).await?, Vec::new());
     for some in ids.chunks(MAX_IDS) {
-        images.extend(omma.batch_get_images(collection, some.to_vec(), &ReadOptions::default()).await?);
+        images.extend(
+            omma.batch_get_images(collection, some.to_vec(), &ReadOptions::default())
+                .await?,
+        );
     }
     let mut paths = blocking("reading files", move || originals::paths(&described, &images)).await??;
     // Another program would take a name with a line break for two.
-    paths.retain(|path| path.as_ref().is_some_and(|path| !path.as_os_str().as_encoded_bytes().contains(&b'\n')));
+    paths.retain(|path| {
+        path.as_ref()
+            .is_some_and(|path| !path.as_os_str().as_encoded_bytes().contains(&b'\n'))
+    });
     if paths.len() < ids.len() {
         note(format!(
             "omma: left out {} whose file is not here, or has changed",
@@ -54,7 +64,8 @@ pub(crate) async fn print_paths(omma: &Omma, collection: &str, ids: Vec<String>)
     }
     let (mut printed, mut out) = (std::collections::HashSet::new(), std::io::stdout().lock());
     for path in paths.iter().flatten().filter(|path| printed.insert(*path)) {
-        out.write_all(&[path.as_os_str().as_encoded_bytes(), b"\n"].concat()).map_err(CliError::output)?;
+        out.write_all(&[path.as_os_str().as_encoded_bytes(), b"\n"].concat())
+            .map_err(CliError::output)?;
     }
     Ok(())
 }

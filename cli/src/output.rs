@@ -17,7 +17,11 @@ pub(crate) struct Output {
 impl Output {
     /// Prints the result of a command, in one of its two forms.
     pub(crate) fn result(self, json: impl FnOnce() -> Value, human: impl FnOnce() -> String) -> Result<(), CliError> {
-        let text = if self.json { format!("{:#}", json()) } else { printable(&human()) };
+        let text = if self.json {
+            format!("{:#}", json())
+        } else {
+            printable(&human())
+        };
         print(&text)
     }
 
@@ -34,8 +38,14 @@ impl Output {
 /// Prints a line on standard output at once.
 pub(crate) fn print(text: &str) -> Result<(), CliError> {
     let mut out = std::io::stdout().lock();
-    let end = if text.ends_with('\n') || text.is_empty() { "" } else { "\n" };
-    write!(out, "{text}{end}").and_then(|()| out.flush()).map_err(CliError::output)
+    let end = if text.ends_with('\n') || text.is_empty() {
+        ""
+    } else {
+        "\n"
+    };
+    write!(out, "{text}{end}")
+        .and_then(|()| out.flush())
+        .map_err(CliError::output)
 }
 
 /// Prints a message on standard error.

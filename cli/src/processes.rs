@@ -23,8 +23,11 @@ pub(crate) fn shard_flags(
     encoder: &EncoderArgs,
     log: &str,
 ) -> Vec<OsString> {
-    let files =
-        [("--data", &Some(data.to_owned())), ("--onnxruntime", &encoder.onnxruntime), ("--model", &encoder.model)];
+    let files = [
+        ("--data", &Some(data.to_owned())),
+        ("--onnxruntime", &encoder.onnxruntime),
+        ("--model", &encoder.model),
+    ];
     let others = [
         format!("--listen={address}"),
         format!("--advertise={address}"),
@@ -51,7 +54,9 @@ pub(crate) fn coordinator_flags(listen: &str, shard_nodes: &[String], log: &str)
 /// Turns flags that have a value into arguments.
 pub(crate) fn given<T: AsRef<OsStr>>(flags: &[(&str, &Option<T>)]) -> Vec<OsString> {
     let given = flags.iter().filter_map(|(name, value)| Some((*name, value.as_ref()?)));
-    given.flat_map(|(name, value)| [OsString::from(name), value.as_ref().to_owned()]).collect()
+    given
+        .flat_map(|(name, value)| [OsString::from(name), value.as_ref().to_owned()])
+        .collect()
 }
 
 /// Runs a shard node: stores and replicates images, searches them, and turns pictures into embeddings.
@@ -61,7 +66,12 @@ pub(crate) struct ShardCommand {
     #[command(flatten)]
     shard: omma_shard::ShardArgs,
     /// Address for metrics and probes over HTTP; off for none. Port 0 takes a free port.
-    #[arg(long, env = "OMMA_ADMIN_LISTEN", value_name = "HOST:PORT", default_value = "127.0.0.1:7711")]
+    #[arg(
+        long,
+        env = "OMMA_ADMIN_LISTEN",
+        value_name = "HOST:PORT",
+        default_value = "127.0.0.1:7711"
+    )]
     admin_listen: String,
     #[command(flatten)]
     telemetry: TelemetryArgs,
@@ -74,7 +84,12 @@ pub(crate) struct CoordinatorCommand {
     #[command(flatten)]
     args: omma_coordinator::Args,
     /// Address for metrics and probes over HTTP; off for none. Port 0 takes a free port.
-    #[arg(long, env = "OMMA_ADMIN_LISTEN", value_name = "HOST:PORT", default_value = "127.0.0.1:7710")]
+    #[arg(
+        long,
+        env = "OMMA_ADMIN_LISTEN",
+        value_name = "HOST:PORT",
+        default_value = "127.0.0.1:7710"
+    )]
     admin_listen: String,
     #[command(flatten)]
     telemetry: TelemetryArgs,
@@ -93,7 +108,11 @@ pub(crate) struct EncoderCommand {
 
 /// `omma encoder`: runs an encoder node until a signal ends it.
 pub(crate) async fn encoder_command(
-    EncoderCommand { mut node, admin_listen, telemetry: logs }: EncoderCommand,
+    EncoderCommand {
+        mut node,
+        admin_listen,
+        telemetry: logs,
+    }: EncoderCommand,
 ) -> Result<(), CliError> {
     let _telemetry = telemetry("omma-encoder", &logs)?;
     node.onnxruntime = Some(crate::runtime_library::locate(node.onnxruntime).await?);
@@ -142,7 +161,11 @@ pub(crate) async fn run_shard(
 ) -> Result<(), CliError> {
     let args = read::<ShardCommand>("omma shard", flags).shard;
     let listener = bind(&args.listen).await?;
-    let config = omma_shard::ShardConfig { probes, in_process, ..args.config() };
+    let config = omma_shard::ShardConfig {
+        probes,
+        in_process,
+        ..args.config()
+    };
     omma_shard::run(listener, config, shutdown)
         .await
         .map_err(|e| CliError::Failed(format!("the shard node ended: {e}")))
@@ -160,15 +183,29 @@ pub(crate) async fn run_coordinator(
 ) -> Result<(), CliError> {
     let args = read::<CoordinatorCommand>("omma coordinator", flags).args;
     let grpc = bind(&args.listen).await?;
-    omma_coordinator::run(grpc, http, omma_coordinator::Args { probes, in_process, originals, ..args }, shutdown)
-        .await
-        .map_err(|e| CliError::Failed(format!("the coordinator ended: {e}")))
+    omma_coordinator::run(
+        grpc,
+        http,
+        omma_coordinator::Args {
+            probes,
+            in_process,
+            originals,
+            ..args
+        },
+        shutdown,
+    )
+    .await
+    .map_err(|e| CliError::Failed(format!("the coordinator ended: {e}")))
 }
 
 pub(crate) async fn bind(address: &str) -> Result<TcpListener, CliError> {
     let binding = |source: io::Error| {
         let taken = "another program does; --listen, --shard-listen and --http of `omma serve` choose other ports";
-        let source = if source.kind() == ErrorKind::AddrInUse { io::Error::new(source.kind(), taken) } else { source };
+        let source = if source.kind() == ErrorKind::AddrInUse {
+            io::Error::new(source.kind(), taken)
+        } else {
+            source
+        };
         CliError::io(format!("listen on {address}"))(source)
     };
     TcpListener::bind(address).await.map_err(binding)
@@ -195,12 +232,28 @@ mod tests {
 
         ShardCommand::command().debug_assert();
         CoordinatorCommand::command().debug_assert();
-        let encoder = EncoderArgs { model: Some("m".into()), device: "cpu".into(), onnxruntime: Some("lib.so".into()) };
+        let encoder = EncoderArgs {
+            model: Some("m".into()),
+            device: "cpu".into(),
+            onnxruntime: Some("lib.so".into()),
+        };
         let peers = ["127.0.0.1:1".to_owned(), "127.0.0.1:2".to_owned()];
-        let shard: ShardCommand =
-            read("omma shard", shard_flags(Path::new("d"), &peers[0], &peers, 3, &encoder, "warn"));
-        assert_eq!((shard.shard.groups, shard.shard.replication, shard.telemetry.log.as_str()), (3, 2, "warn"));
-        assert_eq!((shard.shard.listen.as_str(), shard.shard.data_dir.as_path()), ("127.0.0.1:1", Path::new("d")));
+        let shard: ShardCommand = read(
+            "omma shard",
+            shard_flags(Path::new("d"), &peers[0], &peers, 3, &encoder, "warn"),
+        );
+        assert_eq!(
+            (
+                shard.shard.groups,
+                shard.shard.replication,
+                shard.telemetry.log.as_str()
+            ),
+            (3, 2, "warn")
+        );
+        assert_eq!(
+            (shard.shard.listen.as_str(), shard.shard.data_dir.as_path()),
+            ("127.0.0.1:1", Path::new("d"))
+        );
         let flags = coordinator_flags("127.0.0.1:0", &["a:1".into(), "b:2".into()], "warn");
         assert_eq!(shard.admin_listen, "off", "many on one machine must not collide");
         let coordinator: CoordinatorCommand = read("omma coordinator", flags);

@@ -9,7 +9,10 @@ pub(crate) fn bar(total: u64, what: &'static str) -> ProgressBar {
 
 /// A progress bar for `total` bytes.
 pub(crate) fn bytes(total: u64) -> ProgressBar {
-    styled(total, "[{bar:32}] {decimal_bytes}/{decimal_total_bytes} ({decimal_bytes_per_sec}, {eta} left) {msg}")
+    styled(
+        total,
+        "[{bar:32}] {decimal_bytes}/{decimal_total_bytes} ({decimal_bytes_per_sec}, {eta} left) {msg}",
+    )
 }
 
 /// A progress bar with a template of indicatif.

@@ -16,11 +16,18 @@ pub(crate) async fn run(output: Output) -> Result<(), CliError> {
 /// The library's path: the given one, that of the environment variable, the one that was installed with this
 /// program, or the cached one, which is downloaded if missing.
 pub(crate) async fn locate(given: Option<PathBuf>) -> Result<PathBuf, CliError> {
-    let by_hand = given.or_else(|| std::env::var_os("OMMA_ONNXRUNTIME").filter(|v| !v.is_empty()).map(PathBuf::from));
+    let by_hand = given.or_else(|| {
+        std::env::var_os("OMMA_ONNXRUNTIME")
+            .filter(|v| !v.is_empty())
+            .map(PathBuf::from)
+    });
     if let Some(path) = by_hand {
         return match path.is_file() {
             true => Ok(path),
-            false => Err(CliError::Usage(format!("there is no ONNX Runtime library at {}", path.display()))),
+            false => Err(CliError::Usage(format!(
+                "there is no ONNX Runtime library at {}",
+                path.display()
+            ))),
         };
     }
     // On macOS the program's path may be that of a link.
@@ -38,15 +45,30 @@ pub(crate) async fn locate(given: Option<PathBuf>) -> Result<PathBuf, CliError> 
 
 /// Finds the library in `lib` of an unpacked release. `program` is its `bin/omma`.
 fn in_archive(program: &Path) -> Option<PathBuf> {
-    Some(program.parent()?.parent()?.join("lib").join(cache::onnxruntime_file_name())).filter(|path| path.is_file())
+    Some(
+        program
+            .parent()?
+            .parent()?
+            .join("lib")
+            .join(cache::onnxruntime_file_name()),
+    )
+    .filter(|path| path.is_file())
 }
 
 /// Finds the library of the Python package `onnxruntime`, which pip installs together with `omma`. `program` is
 /// `bin/omma` of the environment; its packages are in `lib/python3.13/site-packages`.
 fn in_python_environment(program: &Path) -> Option<PathBuf> {
-    let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    let begins =
-        |path: &PathBuf, with: &str| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(with));
+    let entries = |folder: &Path| {
+        std::fs::read_dir(folder)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+    };
+    let begins = |path: &PathBuf, with: &str| {
+        path.file_name()
+            .is_some_and(|name| name.to_string_lossy().starts_with(with))
+    };
     let pythons = entries(&program.parent()?.parent()?.join("lib")).filter(|path| begins(path, "python3"));
     let libraries = pythons.flat_map(|python| entries(&python.join("site-packages/onnxruntime/capi")));
     libraries.filter(|path| begins(path, "libonnxruntime.")).max()

@@ -21,7 +21,10 @@ pub(crate) struct Tile {
 /// What was searched for.
 #[derive(Debug, Clone)]
 pub(crate) enum Query {
-    Picture { caption: String, thumbnail: Option<Vec<u8>> },
+    Picture {
+        caption: String,
+        thumbnail: Option<Vec<u8>>,
+    },
     Text(String),
 }
 
@@ -85,7 +88,11 @@ impl Sheet {
 
 fn render(sheet: &Sheet) -> String {
     let rows: String = sheet.rows.iter().map(row).collect();
-    let facts: String = sheet.facts.iter().map(|fact| format!("<li>{}</li>\n", escape(fact))).collect();
+    let facts: String = sheet
+        .facts
+        .iter()
+        .map(|fact| format!("<li>{}</li>\n", escape(fact)))
+        .collect();
     let facts = match facts.as_str() {
         "" => facts,
         facts => format!("<section><h2>What was seen</h2>\n<ul>\n{facts}</ul></section>\n"),
@@ -103,7 +110,11 @@ fn row(row: &Row) -> String {
     let hits: String = row.hits.iter().map(tile).collect();
     let query = match &row.query {
         Query::Picture { caption, thumbnail } => {
-            format!("{}<figcaption>{}</figcaption>", picture(thumbnail.as_deref(), &row.title), escape(caption))
+            format!(
+                "{}<figcaption>{}</figcaption>",
+                picture(thumbnail.as_deref(), &row.title),
+                escape(caption)
+            )
         }
         Query::Text(text) => format!("<q>{}</q>", escape(text)),
     };
@@ -128,7 +139,11 @@ fn tile(tile: &Tile) -> String {
 fn picture(jpeg: Option<&[u8]>, text: &str) -> String {
     match jpeg {
         Some(jpeg) => {
-            format!("<img alt=\"{}\" src=\"data:image/jpeg;base64,{}\">", escape(text), STANDARD.encode(jpeg))
+            format!(
+                "<img alt=\"{}\" src=\"data:image/jpeg;base64,{}\">",
+                escape(text),
+                STANDARD.encode(jpeg)
+            )
         }
         None => "<div class=\"none\"></div>".into(),
     }
@@ -155,15 +170,38 @@ mod tests {
     use super::*;
 
     fn sheet(id: &str) -> Sheet {
-        let tile = |is_framed| Tile { caption: id.into(), score: 0.98765, thumbnail: Some(vec![1, 2, 3]), is_framed };
+        let tile = |is_framed| Tile {
+            caption: id.into(),
+            score: 0.98765,
+            thumbnail: Some(vec![1, 2, 3]),
+            is_framed,
+        };
         let row = Row {
             title: "mirrored".into(),
             note: "Took 3 ms.".into(),
-            query: Query::Picture { caption: id.into(), thumbnail: Some(vec![9]) },
-            hits: vec![tile(true), Tile { thumbnail: None, ..tile(false) }],
+            query: Query::Picture {
+                caption: id.into(),
+                thumbnail: Some(vec![9]),
+            },
+            hits: vec![
+                tile(true),
+                Tile {
+                    thumbnail: None,
+                    ..tile(false)
+                },
+            ],
         };
-        let sentence = Row { query: Query::Text(id.into()), hits: Vec::new(), ..row.clone() };
-        Sheet { title: id.into(), lead: id.into(), rows: vec![row, sentence], facts: vec![format!("saw {id}")] }
+        let sentence = Row {
+            query: Query::Text(id.into()),
+            hits: Vec::new(),
+            ..row.clone()
+        };
+        Sheet {
+            title: id.into(),
+            lead: id.into(),
+            rows: vec![row, sentence],
+            facts: vec![format!("saw {id}")],
+        }
     }
 
     #[test]

@@ -14,22 +14,38 @@ pub(crate) struct Table {
 impl Table {
     /// `columns`: their names. One that begins with '>' is aligned to the right, as in `format!`.
     pub(crate) fn new(columns: &[&'static str]) -> Self {
-        Self { columns: columns.to_vec(), rows: Vec::new() }
+        Self {
+            columns: columns.to_vec(),
+            rows: Vec::new(),
+        }
     }
 
     /// Adds a row. Missing cells are empty; surplus cells are dropped.
     pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        let mut row: Vec<String> = cells.into_iter().map(|cell| printable(&cell).replace('\n', "\u{fffd}")).collect();
+        let mut row: Vec<String> = cells
+            .into_iter()
+            .map(|cell| printable(&cell).replace('\n', "\u{fffd}"))
+            .collect();
         row.resize(self.columns.len(), String::new());
         self.rows.push(row);
     }
 
     /// Formats the table, with a line break after each row.
     pub(crate) fn render(&self) -> String {
-        let headings: Vec<String> =
-            self.columns.iter().map(|name| name.trim_start_matches('>').to_uppercase()).collect();
+        let headings: Vec<String> = self
+            .columns
+            .iter()
+            .map(|name| name.trim_start_matches('>').to_uppercase())
+            .collect();
         let widths: Vec<usize> = (0..self.columns.len())
-            .map(|i| self.rows.iter().chain([&headings]).map(|row| row[i].width()).max().unwrap_or(0))
+            .map(|i| {
+                self.rows
+                    .iter()
+                    .chain([&headings])
+                    .map(|row| row[i].width())
+                    .max()
+                    .unwrap_or(0)
+            })
             .collect();
         let mut out = String::new();
         for row in [&headings].into_iter().chain(&self.rows) {
@@ -58,7 +74,10 @@ mod tests {
         table.row(["猫".into(), "1".into()]);
         table.row(["e\u{301}".into(), "23".into()]);
         table.row(["long one".into()]);
-        assert_eq!(table.render(), "ID         N\n猫         1\ne\u{301}         23\nlong one\n");
+        assert_eq!(
+            table.render(),
+            "ID         N\n猫         1\ne\u{301}         23\nlong one\n"
+        );
     }
 
     #[test]

@@ -16,7 +16,11 @@ use support::{FakeServer, Faults};
 
 fn omma(endpoint: &str, arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_omma"));
-    command.args(arguments).env("OMMA_ENDPOINT", endpoint).env_remove("OMMA_COLLECTION").stdin(Stdio::null());
+    command
+        .args(arguments)
+        .env("OMMA_ENDPOINT", endpoint)
+        .env_remove("OMMA_COLLECTION")
+        .stdin(Stdio::null());
     command.env("OMMA_CACHE", env!("CARGO_TARGET_TMPDIR"));
     command
 }
@@ -24,7 +28,9 @@ fn omma(endpoint: &str, arguments: &[&str]) -> Command {
 /// Runs to the end, on a thread that may block while the server works.
 async fn run(endpoint: &str, arguments: &[&str]) -> Output {
     let mut command = omma(endpoint, arguments);
-    tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
+    tokio::task::spawn_blocking(move || command.output().unwrap())
+        .await
+        .unwrap()
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -37,9 +43,12 @@ fn json(output: &Output) -> Value {
 
 fn write_pictures(folder: &Path) {
     std::fs::create_dir_all(folder.join("sub dir")).unwrap();
-    for (name, bytes) in
-        [("a.jpg", "aaaaaaaaaaaa"), ("b.png", "aaaaaabbbbbb"), ("sub dir/z.webp", "~~~~~~"), ("notes.txt", "text")]
-    {
+    for (name, bytes) in [
+        ("a.jpg", "aaaaaaaaaaaa"),
+        ("b.png", "aaaaaabbbbbb"),
+        ("sub dir/z.webp", "~~~~~~"),
+        ("notes.txt", "text"),
+    ] {
         std::fs::write(folder.join(name), bytes).unwrap();
     }
 }
@@ -74,22 +83,45 @@ fn commands_explain_how_to_start_a_missing_server() {
     let folder = tempfile::tempdir().unwrap();
     write_pictures(folder.path());
     let picture = folder.path().join("a.jpg").display().to_string();
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let free = std::net::TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap();
     let folder = folder.path().display().to_string();
-    for arguments in [&["search", &picture][..], &["status"], &["index", &folder], &["collection", "list"]] {
+    for arguments in [
+        &["search", &picture][..],
+        &["status"],
+        &["index", &folder],
+        &["collection", "list"],
+    ] {
         let output = omma(&format!("http://{free}"), arguments).output().unwrap();
         let error = text(&output.stderr);
         assert_eq!(output.status.code(), Some(3), "{arguments:?}: {error}");
-        assert!(error.contains("omma serve") && error.contains(&free.to_string()), "{error}");
+        assert!(
+            error.contains("omma serve") && error.contains(&free.to_string()),
+            "{error}"
+        );
     }
 }
 
 #[test]
 fn missing_files_and_bad_endpoints_are_named() {
-    let output = omma("http://127.0.0.1:1", &["search", "/no/such/picture.jpg"]).output().unwrap();
+    let output = omma("http://127.0.0.1:1", &["search", "/no/such/picture.jpg"])
+        .output()
+        .unwrap();
     assert!(text(&output.stderr).contains("/no/such/picture.jpg"));
-    assert_eq!(omma("http://127.0.0.1:1", &["index", "/no/such/folder"]).output().unwrap().status.code(), Some(2));
-    assert_eq!(omma("not an endpoint", &["status"]).output().unwrap().status.code(), Some(2));
+    assert_eq!(
+        omma("http://127.0.0.1:1", &["index", "/no/such/folder"])
+            .output()
+            .unwrap()
+            .status
+            .code(),
+        Some(2)
+    );
+    assert_eq!(
+        omma("not an endpoint", &["status"]).output().unwrap().status.code(),
+        Some(2)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -102,14 +134,24 @@ async fn a_folder_is_indexed_and_the_second_time_nothing_is_sent() {
     let first = run(&endpoint, &["index", &path, "--json"]).await;
     assert_eq!(first.status.code(), Some(0), "{}", text(&first.stderr));
     let report = json(&first);
-    assert_eq!((report["created"].as_u64(), report["no_pictures"].as_u64()), (Some(3), Some(1)));
+    assert_eq!(
+        (report["created"].as_u64(), report["no_pictures"].as_u64()),
+        (Some(3), Some(1))
+    );
     assert!(text(&first.stderr).contains("Created the collection photos"));
 
     let sent = server.state.lock().arrivals.len();
     std::fs::write(folder.path().join("b.png"), "changed").unwrap();
     let second = json(&run(&endpoint, &["index", &path, "--json"]).await);
-    assert_eq!((second["replaced"].as_u64(), second["unchanged"].as_u64()), (Some(1), Some(2)));
-    assert_eq!(server.state.lock().arrivals.len(), sent + 1, "only the changed picture was sent");
+    assert_eq!(
+        (second["replaced"].as_u64(), second["unchanged"].as_u64()),
+        (Some(1), Some(2))
+    );
+    assert_eq!(
+        server.state.lock().arrivals.len(),
+        sent + 1,
+        "only the changed picture was sent"
+    );
 
     let got = json(&run(&endpoint, &["get", "sub dir/z.webp", "--json"]).await);
     assert_eq!(got["images"][0]["id"], "sub dir/z.webp");
@@ -117,7 +159,11 @@ async fn a_folder_is_indexed_and_the_second_time_nothing_is_sent() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bad_picture_is_listed_and_the_others_go_in() {
-    let server = FakeServer::start(Faults { break_stream_after: vec![1], ..Faults::default() }).await;
+    let server = FakeServer::start(Faults {
+        break_stream_after: vec![1],
+        ..Faults::default()
+    })
+    .await;
     let (endpoint, folder) = (server.endpoint(), tempfile::tempdir().unwrap());
     write_pictures(folder.path());
     std::fs::write(folder.path().join("bad.gif"), "broken").unwrap();
@@ -126,8 +172,14 @@ async fn a_bad_picture_is_listed_and_the_others_go_in() {
     let output = run(&endpoint, &["index", &path]).await;
     let said = text(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{said}");
-    assert!(said.contains("failed: bad.gif:") && said.contains("INVALID_PICTURE"), "{said}");
-    assert!(said.contains("3 of 4 pictures are in photos: 3 new, 1 failed"), "{said}");
+    assert!(
+        said.contains("failed: bad.gif:") && said.contains("INVALID_PICTURE"),
+        "{said}"
+    );
+    assert!(
+        said.contains("3 of 4 pictures are in photos: 3 new, 1 failed"),
+        "{said}"
+    );
     assert_eq!(server.state.lock().store.count(), 3);
     let kept_going = run(&endpoint, &["index", &path, "--keep-going"]).await;
     assert_eq!(kept_going.status.code(), Some(0));
@@ -135,14 +187,25 @@ async fn a_bad_picture_is_listed_and_the_others_go_in() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_disks_end_it_at_once() {
-    let server = FakeServer::start(Faults { disk_full: true, ..Faults::default() }).await;
+    let server = FakeServer::start(Faults {
+        disk_full: true,
+        ..Faults::default()
+    })
+    .await;
     let folder = tempfile::tempdir().unwrap();
     write_pictures(folder.path());
     let begun = std::time::Instant::now();
     let output = run(&server.endpoint(), &["index", &folder.path().display().to_string()]).await;
     let (said, error) = (text(&output.stdout), text(&output.stderr));
-    assert_eq!((output.status.code(), error.matches("DISK_FULL").count()), (Some(1), 1), "{error}");
-    assert!(said.contains("Stopped: 0 of 3 pictures are known to be in photos") && !said.contains("failed"), "{said}");
+    assert_eq!(
+        (output.status.code(), error.matches("DISK_FULL").count()),
+        (Some(1), 1),
+        "{error}"
+    );
+    assert!(
+        said.contains("Stopped: 0 of 3 pictures are known to be in photos") && !said.contains("failed"),
+        "{said}"
+    );
     // Other refusals are tried again for a minute.
     assert!(begun.elapsed() < std::time::Duration::from_secs(30));
 }
@@ -166,10 +229,18 @@ async fn searches_answer_for_people_and_programs() {
     assert_eq!(programs["coverage"]["groups_answered"], 3);
 
     let numbers = folder.path().join("vector.json");
-    let vector: Vec<f32> = (0..support::DIMENSION).map(|i| if i == 24 { 1.0 } else { 0.0 }).collect();
+    let vector: Vec<f32> = (0..support::DIMENSION)
+        .map(|i| if i == 24 { 1.0 } else { 0.0 })
+        .collect();
     std::fs::write(&numbers, serde_json::to_string(&vector).unwrap()).unwrap();
     let numbers = numbers.display().to_string();
-    let by_vector = json(&run(&endpoint, &["search", "--embedding", &numbers, "--min-score", "0.9", "--json"]).await);
+    let by_vector = json(
+        &run(
+            &endpoint,
+            &["search", "--embedding", &numbers, "--min-score", "0.9", "--json"],
+        )
+        .await,
+    );
     assert_eq!(by_vector["hits"].as_array().unwrap().len(), 2, "{by_vector}");
 
     let unknown = run(&endpoint, &["search", &picture, "--collection", "nowhere"]).await;
@@ -185,18 +256,36 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
     let path = folder.path().display().to_string();
     let table = folder.path().join("attributes.csv");
     let table_path = table.display().to_string();
-    std::fs::write(&table, "id,colour,price\na.jpg,red,1\nb.png,red,2.5\nnowhere.jpg,red,3\n").unwrap();
+    std::fs::write(
+        &table,
+        "id,colour,price\na.jpg,red,1\nb.png,red,2.5\nnowhere.jpg,red,3\n",
+    )
+    .unwrap();
     let index = async |more: &[&str]| run(&endpoint, &[&["index", &path, "--json"], more].concat()).await;
     let found = async |filter: &str| {
-        let answer = json(&run(&endpoint, &["search", "--id", "sub dir/z.webp", "--where", filter, "--json"]).await);
+        let answer = json(
+            &run(
+                &endpoint,
+                &["search", "--id", "sub dir/z.webp", "--where", filter, "--json"],
+            )
+            .await,
+        );
         let hits = answer["hits"].as_array().unwrap().iter();
-        hits.map(|hit| hit["id"].as_str().unwrap().to_owned()).collect::<std::collections::BTreeSet<_>>()
+        hits.map(|hit| hit["id"].as_str().unwrap().to_owned())
+            .collect::<std::collections::BTreeSet<_>>()
     };
 
     let first = index(&["--attributes", &table_path]).await;
     assert_eq!(json(&first)["created"], 3, "{}", text(&first.stderr));
-    assert!(text(&first.stderr).contains("1 of 3 ids with attributes name no picture"), "{}", text(&first.stderr));
-    assert_eq!(found("colour = 'red'").await, ["a.jpg".to_owned(), "b.png".to_owned()].into());
+    assert!(
+        text(&first.stderr).contains("1 of 3 ids with attributes name no picture"),
+        "{}",
+        text(&first.stderr)
+    );
+    assert_eq!(
+        found("colour = 'red'").await,
+        ["a.jpg".to_owned(), "b.png".to_owned()].into()
+    );
     assert_eq!(found("price = 2.5").await, ["b.png".to_owned()].into());
 
     // Without the file nothing is lost; with another one only what differs is sent.
@@ -206,7 +295,11 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
     std::fs::write(&table, "id,colour,price\na.jpg,blue,1.0\nb.png,red,2.5\n").unwrap();
     let third = json(&index(&["--attributes", &table_path]).await);
     assert_eq!(
-        (third["updated"].as_u64(), third["replaced"].as_u64(), third["unchanged"].as_u64()),
+        (
+            third["updated"].as_u64(),
+            third["replaced"].as_u64(),
+            third["unchanged"].as_u64()
+        ),
         (Some(1), Some(0), Some(2))
     );
     assert_eq!(found("colour = 'blue'").await, ["a.jpg".to_owned()].into());
@@ -214,11 +307,18 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
     std::fs::write(&table, "id,colour:integer,price\na.jpg,5,9\n").unwrap();
     let other_type = text(&index(&["--attributes", &table_path]).await.stderr);
     let warning = format!("colour is a number in {table_path}, but a text in photos");
-    assert!(other_type.contains(&warning) && !other_type.contains("price is a number in"), "{other_type}");
+    assert!(
+        other_type.contains(&warning) && !other_type.contains("price is a number in"),
+        "{other_type}"
+    );
     std::fs::write(&table, "id,price:integer\na.jpg,cheap\n").unwrap();
     let bad = index(&["--attributes", &table_path]).await;
     assert_eq!(bad.status.code(), Some(2));
-    assert!(text(&bad.stderr).contains("line 2, price: \"cheap\" is not of type Integer"), "{}", text(&bad.stderr));
+    assert!(
+        text(&bad.stderr).contains("line 2, price: \"cheap\" is not of type Integer"),
+        "{}",
+        text(&bad.stderr)
+    );
     std::fs::write(&table, "id,price:integer\na.jpg,cheap\nb.png,7\n").unwrap();
     let odd = run(&endpoint, &["index", &path, "--attributes", &table_path]).await;
     let said = text(&odd.stdout);
@@ -229,7 +329,11 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
     assert_eq!(found("price = 7").await, ["b.png".to_owned()].into());
     let bad = run(&endpoint, &["search", "--id", "a.jpg", "--where", "colour = red and"]).await;
     assert_eq!(bad.status.code(), Some(2));
-    assert!(text(&bad.stderr).contains("write a text in quotes: 'red'"), "{}", text(&bad.stderr));
+    assert!(
+        text(&bad.stderr).contains("write a text in quotes: 'red'"),
+        "{}",
+        text(&bad.stderr)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -237,23 +341,51 @@ async fn collections_images_and_status_round_trip() {
     let server = FakeServer::start(Faults::default()).await;
     let endpoint = server.endpoint();
     let made = json(
-        &run(&endpoint, &["collection", "create", "mine", "--vector-space", "x", "--dimension", "64", "--json"]).await,
+        &run(
+            &endpoint,
+            &[
+                "collection",
+                "create",
+                "mine",
+                "--vector-space",
+                "x",
+                "--dimension",
+                "64",
+                "--json",
+            ],
+        )
+        .await,
     );
-    assert_eq!((made["name"].as_str(), made["vector_space"]["dimension"].as_u64()), (Some("mine"), Some(64)));
+    assert_eq!(
+        (made["name"].as_str(), made["vector_space"]["dimension"].as_u64()),
+        (Some("mine"), Some(64))
+    );
     assert!(text(&run(&endpoint, &["collection", "list"]).await.stdout).contains("mine"));
 
     let missing = run(&endpoint, &["get", "nothing", "-c", "mine"]).await;
     assert_eq!(missing.status.code(), Some(1));
     assert!(text(&missing.stderr).contains("there is no image \"nothing\""));
-    assert_eq!(json(&run(&endpoint, &["delete", "nothing", "-c", "mine", "--json"]).await)["deleted_count"], 0);
+    assert_eq!(
+        json(&run(&endpoint, &["delete", "nothing", "-c", "mine", "--json"]).await)["deleted_count"],
+        0
+    );
 
     let status = json(&run(&endpoint, &["status", "--json"]).await);
     assert_eq!(status["groups"][1]["agreement"], "equal");
     let people = text(&run(&endpoint, &["status"]).await.stdout);
-    assert!(people.contains("metadata") && people.contains("127.0.0.1:7711"), "{people}");
+    assert!(
+        people.contains("metadata") && people.contains("127.0.0.1:7711"),
+        "{people}"
+    );
 
-    assert_eq!(run(&endpoint, &["collection", "delete", "mine"]).await.status.code(), Some(0));
-    assert_eq!(run(&endpoint, &["collection", "delete", "mine"]).await.status.code(), Some(1));
+    assert_eq!(
+        run(&endpoint, &["collection", "delete", "mine"]).await.status.code(),
+        Some(0)
+    );
+    assert_eq!(
+        run(&endpoint, &["collection", "delete", "mine"]).await.status.code(),
+        Some(1)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -262,14 +394,21 @@ async fn a_closed_output_causes_no_panic() {
     let endpoint = server.endpoint();
     for n in 0..200 {
         // Enough output to fill a pipe.
-        server.state.lock().store.create(&format!("collection-{n:03}-{}", "x".repeat(40)), None).unwrap();
+        server
+            .state
+            .lock()
+            .store
+            .create(&format!("collection-{n:03}-{}", "x".repeat(40)), None)
+            .unwrap();
     }
     let ended = tokio::task::spawn_blocking(move || {
         let mut command = omma(&endpoint, &["collection", "list", "--json"]);
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
         // Reads one line, then closes the pipe.
-        BufReader::with_capacity(16, child.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        BufReader::with_capacity(16, child.stdout.take().unwrap())
+            .read_line(&mut line)
+            .unwrap();
         child.wait_with_output().unwrap()
     });
     let output = ended.await.unwrap();
@@ -286,22 +425,43 @@ async fn nodes_are_drained_and_moves_shown() {
     assert!(text(&run(&endpoint, &["cluster", "moves"]).await.stdout).contains("No replica"));
 
     let begun = json(&run(&endpoint, &["cluster", "drain", "11", "--no-wait", "--json"]).await);
-    assert_eq!((begun["node_id"].as_str(), begun["state"].as_str()), (Some("11"), Some("draining")));
+    assert_eq!(
+        (begun["node_id"].as_str(), begun["state"].as_str()),
+        (Some("11"), Some("draining"))
+    );
     let moves = json(&run(&endpoint, &["cluster", "moves", "--json"]).await);
-    let groups: Vec<_> = moves["moves"].as_array().unwrap().iter().map(|m| m["group_id"].as_u64()).collect();
+    let groups: Vec<_> = moves["moves"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|m| m["group_id"].as_u64())
+        .collect();
     assert_eq!(groups, [Some(1), Some(2)], "both pages");
     assert_eq!(
-        (moves["moves"][0]["reason"].as_str(), moves["moves"][0]["phase"].as_str()),
+        (
+            moves["moves"][0]["reason"].as_str(),
+            moves["moves"][0]["phase"].as_str()
+        ),
         (Some("drain"), Some("copying"))
     );
     run(&endpoint, &["cluster", "undrain", "11"]).await;
-    assert_eq!(run(&endpoint, &["cluster", "remove", "11"]).await.status.code(), Some(1));
+    assert_eq!(
+        run(&endpoint, &["cluster", "remove", "11"]).await.status.code(),
+        Some(1)
+    );
 
     let drained = run(&endpoint, &["cluster", "drain", "127.0.0.1:7711"]).await;
     assert_eq!(drained.status.code(), Some(0), "{}", text(&drained.stderr));
     assert!(text(&drained.stdout).contains("holds nothing"));
-    assert!(text(&drained.stderr).contains("40 of 1,200 images, about 29.0 s left"), "{}", text(&drained.stderr));
-    assert_eq!(run(&endpoint, &["cluster", "remove", "11"]).await.status.code(), Some(0));
+    assert!(
+        text(&drained.stderr).contains("40 of 1,200 images, about 29.0 s left"),
+        "{}",
+        text(&drained.stderr)
+    );
+    assert_eq!(
+        run(&endpoint, &["cluster", "remove", "11"]).await.status.code(),
+        Some(0)
+    );
 
     run(&endpoint, &["cluster", "pause"]).await;
     assert!(text(&run(&endpoint, &["status"]).await.stdout).contains("paused"));
@@ -313,13 +473,28 @@ async fn nodes_are_drained_and_moves_shown() {
 async fn moving_slots_are_shown() {
     let server = FakeServer::start(Faults::default()).await;
     let endpoint = server.endpoint();
-    assert_eq!(run(&endpoint, &["cluster", "groups", "4097", "--no-wait"]).await.status.code(), Some(2));
+    assert_eq!(
+        run(&endpoint, &["cluster", "groups", "4097", "--no-wait"])
+            .await
+            .status
+            .code(),
+        Some(2)
+    );
     let begun = json(&run(&endpoint, &["cluster", "groups", "4", "--no-wait", "--json"]).await);
-    assert_eq!((begun["groups"].as_u64(), begun["done"].as_bool()), (Some(4), Some(false)));
+    assert_eq!(
+        (begun["groups"].as_u64(), begun["done"].as_bool()),
+        (Some(4), Some(false))
+    );
     let moves = json(&run(&endpoint, &["cluster", "moves", "--json"]).await);
     let slot_move = &moves["slot_moves"][0];
-    assert_eq!((slot_move["to_group_id"].as_u64(), slot_move["slot_count"].as_u64()), (Some(4), Some(683)));
-    assert_eq!((slot_move["phase"].as_str(), slot_move["total"].as_u64()), (Some("copying"), Some(1200)));
+    assert_eq!(
+        (slot_move["to_group_id"].as_u64(), slot_move["slot_count"].as_u64()),
+        (Some(4), Some(683))
+    );
+    assert_eq!(
+        (slot_move["phase"].as_str(), slot_move["total"].as_u64()),
+        (Some("copying"), Some(1200))
+    );
     assert!(text(&run(&endpoint, &["cluster", "moves"]).await.stdout).contains("copying"));
     // The server says that other numbers are wanted.
     assert_eq!(run(&endpoint, &["cluster", "groups", "5"]).await.status.code(), Some(1));

@@ -32,7 +32,10 @@ struct Place {
 
 impl Place {
     async fn new() -> Self {
-        let place = Self { server: FakeServer::start(Faults::default()).await, disk: tempfile::tempdir().unwrap() };
+        let place = Self {
+            server: FakeServer::start(Faults::default()).await,
+            disk: tempfile::tempdir().unwrap(),
+        };
         std::fs::create_dir(place.disk.path().join("album")).unwrap();
         place
     }
@@ -50,8 +53,14 @@ impl Place {
 
     fn omma(&self, words: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_omma"));
-        command.args(words).env("OMMA_ENDPOINT", self.server.endpoint()).env_remove("OMMA_COLLECTION");
-        command.env("OMMA_CACHE", self.disk.path().join("cache")).current_dir(self.disk.path()).stdin(Stdio::null());
+        command
+            .args(words)
+            .env("OMMA_ENDPOINT", self.server.endpoint())
+            .env_remove("OMMA_COLLECTION");
+        command
+            .env("OMMA_CACHE", self.disk.path().join("cache"))
+            .current_dir(self.disk.path())
+            .stdin(Stdio::null());
         command
     }
 
@@ -61,7 +70,10 @@ impl Place {
         command.arg("--json");
         let output = finished(command).await;
         let report = serde_json::from_slice(&output.stdout);
-        (report.unwrap_or_else(|e| panic!("{e}: {}", text(&output.stderr))), output.status.code())
+        (
+            report.unwrap_or_else(|e| panic!("{e}: {}", text(&output.stderr))),
+            output.status.code(),
+        )
     }
 
     fn ids(&self) -> BTreeSet<String> {
@@ -71,11 +83,14 @@ impl Place {
 
 fn age(path: &Path) {
     let file = std::fs::File::options().append(true).open(path).unwrap();
-    file.set_modified(SystemTime::now() - Duration::from_secs(3600)).unwrap();
+    file.set_modified(SystemTime::now() - Duration::from_secs(3600))
+        .unwrap();
 }
 
 async fn finished(mut command: Command) -> Output {
-    tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
+    tokio::task::spawn_blocking(move || command.output().unwrap())
+        .await
+        .unwrap()
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -94,7 +109,13 @@ async fn until(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 fn signal(child: &Child, name: &str) {
-    assert!(Command::new("kill").args([name, &child.id().to_string()]).status().unwrap().success());
+    assert!(
+        Command::new("kill")
+            .args([name, &child.id().to_string()])
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 fn some(report: &Value, names: &[&str]) -> Value {
@@ -107,7 +128,9 @@ async fn a_film_becomes_its_scenes() {
     let path = place.disk.path().join("album/film.mp4");
     let source = "color=red:s=320x180:r=25:d=5[a];color=blue:s=320x180:r=25:d=2[b];[a][b]concat";
     let mut ffmpeg = Command::new("ffmpeg");
-    ffmpeg.args(["-v", "error", "-f", "lavfi", "-i", source, "-c:v", "mpeg4"]).arg(&path);
+    ffmpeg
+        .args(["-v", "error", "-f", "lavfi", "-i", source, "-c:v", "mpeg4"])
+        .arg(&path);
     match ffmpeg.status() {
         Ok(status) => assert!(status.success()),
         Err(_) => return omma_test_support::skip("ffmpeg"),
@@ -123,16 +146,29 @@ async fn a_film_becomes_its_scenes() {
     );
     let (got, _) = place.run(&["get", "film.mp4#t=5.0"]).await;
     let attributes = &got["images"][0]["attributes"];
-    assert_eq!(some(attributes, &["film", "second", "place"]), json!(["film.mp4", 5.0, "Rome"]), "{got}");
+    assert_eq!(
+        some(attributes, &["film", "second", "place"]),
+        json!(["film.mp4", 5.0, "Rome"]),
+        "{got}"
+    );
 
     // With the same size and time it is not decoded again: nobody notices that it is broken now.
     let bytes = std::fs::metadata(&path).unwrap().len() as usize;
     let modified = std::fs::metadata(&path).unwrap().modified().unwrap();
     std::fs::write(&path, vec![0; bytes]).unwrap();
-    std::fs::File::options().append(true).open(&path).unwrap().set_modified(modified).unwrap();
+    std::fs::File::options()
+        .append(true)
+        .open(&path)
+        .unwrap()
+        .set_modified(modified)
+        .unwrap();
     for other in ["nothing else", "another image"] {
         let (report, code) = place.run(&["index", "album", "--prune"]).await;
-        assert_eq!((some(&report, &["unchanged", "deleted"]), code), (json!([3, 0]), Some(0)), "{other}: {report}");
+        assert_eq!(
+            (some(&report, &["unchanged", "deleted"]), code),
+            (json!([3, 0]), Some(0)),
+            "{other}: {report}"
+        );
         place.write("b.jpg", "bbbb");
         place.run(&["index", "album/b.jpg"]).await;
         place.remove("b.jpg");
@@ -142,7 +178,11 @@ async fn a_film_becomes_its_scenes() {
     place.write("film.mp4", "no film");
     let (report, code) = place.run(&["index", "album", "--prune"]).await;
     let failed = report["failed"].as_array().unwrap();
-    assert_eq!((failed.len(), &report["deleted"], code), (1, &json!(0), Some(1)), "{report}");
+    assert_eq!(
+        (failed.len(), &report["deleted"], code),
+        (1, &json!(0), Some(1)),
+        "{report}"
+    );
     place.remove("film.mp4");
     let (report, _) = place.run(&["index", "album", "--prune"]).await;
     assert_eq!((&report["deleted"], place.ids().len()), (&json!(2), 1), "{report}");
@@ -159,7 +199,10 @@ async fn films_are_left_out_with_a_message_without_ffmpeg() {
     let output = finished(command).await;
     let said = text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{said}");
-    assert!(said.contains("left out: 1 film, which needs ffmpeg (install it and index again): film.mkv"), "{said}");
+    assert!(
+        said.contains("left out: 1 film, which needs ffmpeg (install it and index again): film.mkv"),
+        "{said}"
+    );
     assert!(said.contains("left out: 1 film of a live photo: live.MOV"), "{said}");
 }
 
@@ -200,7 +243,10 @@ async fn a_folder_is_watched() {
     signal(&child, "-INT");
     assert_eq!(child.wait().unwrap().code(), Some(0));
     let last = lines.last().unwrap();
-    assert!(last.contains("1 picture was added,") && last.ends_with(" 1 deleted."), "{last}");
+    assert!(
+        last.contains("1 picture was added,") && last.ends_with(" 1 deleted."),
+        "{last}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -233,7 +279,9 @@ async fn interrupt(pictures: usize, with: &str) {
     let (report, code) = place.run(&["index", "album", "--prune"]).await;
     assert_eq!(code, Some(0), "{report}");
     let folder = std::fs::read_dir(place.disk.path().join("album")).unwrap();
-    let folder: BTreeSet<_> = folder.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    let folder: BTreeSet<_> = folder
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+        .collect();
     assert_eq!(place.ids(), folder);
 }
 
@@ -241,9 +289,12 @@ async fn interrupt(pictures: usize, with: &str) {
 async fn a_bucket_is_indexed_and_only_changes_are_fetched() {
     let place = Place::new().await;
     let web = Web::start().await;
-    for (name, bytes) in
-        [("2024/a b.jpg", "\u{FFFD}aaa"), ("2024/c.png", "cccc"), ("2024/notes.txt", "text"), ("d.jpg", "d")]
-    {
+    for (name, bytes) in [
+        ("2024/a b.jpg", "\u{FFFD}aaa"),
+        ("2024/c.png", "cccc"),
+        ("2024/notes.txt", "text"),
+        ("d.jpg", "d"),
+    ] {
         web.put(&format!("photos/{name}"), bytes);
     }
     let index = async || {
@@ -270,7 +321,11 @@ async fn a_new_object_gets_nothing_from_the_one_that_had_its_name() {
     for name in ["moved.jpg", "edited.jpg"] {
         web.put(&format!("photos/2024/{name}"), format!("{old}{name}"));
     }
-    std::fs::write(place.disk.path().join("table.csv"), "id,who\nmoved.jpg,Ada\nedited.jpg,Bob\n").unwrap();
+    std::fs::write(
+        place.disk.path().join("table.csv"),
+        "id,who\nmoved.jpg,Ada\nedited.jpg,Bob\n",
+    )
+    .unwrap();
     index_bucket_with(&place, &web, &["--attributes", "table.csv"]).await;
     // Buckets only copy: neither size nor time tell whether the old name has a new picture or a new version.
     for (name, now) in [("moved.jpg", "zzzz".to_owned()), ("edited.jpg", edited)] {
@@ -293,7 +348,9 @@ async fn index_bucket(place: &Place, web: &Web) -> Value {
 fn bucket_command(place: &Place, web: &Web, more: &[&str]) -> Command {
     let mut command = place.omma(&[&["index", "s3://photos/2024", "--json"], more].concat());
     command.envs([("AWS_ENDPOINT_URL", web.url("")), ("AWS_ACCESS_KEY_ID", "a".into())]);
-    command.envs([("AWS_SECRET_ACCESS_KEY", "b"), ("AWS_REGION", "r")]).env("TMPDIR", place.disk.path());
+    command
+        .envs([("AWS_SECRET_ACCESS_KEY", "b"), ("AWS_REGION", "r")])
+        .env("TMPDIR", place.disk.path());
     command
 }
 
@@ -315,12 +372,20 @@ async fn a_film_in_a_bucket_becomes_its_scenes() {
     std::fs::remove_file(path).unwrap();
     let report = index_bucket(&place, &web).await;
     assert_eq!(some(&report, &["created", "films"]), json!([2, 1]), "{report}");
-    assert_eq!(place.ids(), ["film.mp4#t=0.0", "film.mp4#t=3.0"].map(str::to_owned).into());
+    assert_eq!(
+        place.ids(),
+        ["film.mp4#t=0.0", "film.mp4#t=3.0"].map(str::to_owned).into()
+    );
     web.fetched();
     let report = index_bucket(&place, &web).await;
     assert_eq!((&report["unchanged"], web.fetched()), (&json!(2), vec![]), "{report}");
-    let left = std::fs::read_dir(place.disk.path()).unwrap().map(|entry| entry.unwrap().file_name());
-    assert!(left.into_iter().all(|name| !name.to_string_lossy().contains("film")), "the copy stays");
+    let left = std::fs::read_dir(place.disk.path())
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name());
+    assert!(
+        left.into_iter().all(|name| !name.to_string_lossy().contains("film")),
+        "the copy stays"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -329,11 +394,18 @@ async fn urls_are_fetched_and_failures_have_a_line_each_kind() {
     let web = Web::start().await;
     web.put("b.gif", "GIF89a12345678");
     let urls = ["a.gif", "b.gif", "none.jpg", "gone.jpg"].map(|name| web.url(name));
-    std::fs::write(place.disk.path().join("list.txt"), format!("# mine\n{}\n", urls.join("\n"))).unwrap();
+    std::fs::write(
+        place.disk.path().join("list.txt"),
+        format!("# mine\n{}\n", urls.join("\n")),
+    )
+    .unwrap();
     let output = finished(place.omma(&["index", "--urls", "list.txt"])).await;
     let said = text(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{said}{}", text(&output.stderr));
-    assert!(said.contains("failed: 3 pictures, such as ") && said.contains("the server answered 404"), "{said}");
+    assert!(
+        said.contains("failed: 3 pictures, such as ") && said.contains("the server answered 404"),
+        "{said}"
+    );
     assert_eq!(place.ids(), [urls[1].clone()].into());
     // It is fetched again, but not sent.
     web.fetched();
@@ -362,6 +434,10 @@ async fn ten_changes_in_100_000_files_take_seconds() {
     let begun = std::time::Instant::now();
     let (report, _) = place.run(&["index", "album"]).await;
     println!("indexed again in {:?}", begun.elapsed());
-    assert_eq!(some(&report, &["replaced", "unchanged"]), json!([10, 99_990]), "{report}");
+    assert_eq!(
+        some(&report, &["replaced", "unchanged"]),
+        json!([10, 99_990]),
+        "{report}"
+    );
     assert!(begun.elapsed() < Duration::from_secs(10));
 }

@@ -10,8 +10,11 @@ use crate::error::ClientError;
 impl Omma {
     /// Creates an alias, or switches it to another collection in one step. Returns which collection had it before.
     pub async fn set_alias(&self, name: &str, collection: &str) -> Result<SetAliasResponse, ClientError> {
-        let request =
-            SetAliasRequest { alias: name.to_owned(), collection: collection.to_owned(), request_id: new_request_id() };
+        let request = SetAliasRequest {
+            alias: name.to_owned(),
+            collection: collection.to_owned(),
+            request_id: new_request_id(),
+        };
         let send = |request| async move { self.collections().set_alias(request).await };
         self.call("SetAlias", request, send).await
     }
@@ -19,7 +22,11 @@ impl Omma {
     /// One alias, with the collection that has it.
     pub async fn get_alias(&self, name: &str) -> Result<Alias, ClientError> {
         let send = |request| async move { self.collections().get_alias(request).await };
-        Ok(self.call("GetAlias", GetAliasRequest { alias: name.to_owned() }, send).await?.alias.unwrap_or_default())
+        Ok(self
+            .call("GetAlias", GetAliasRequest { alias: name.to_owned() }, send)
+            .await?
+            .alias
+            .unwrap_or_default())
     }
 
     /// All aliases, ordered by name.
@@ -30,7 +37,10 @@ impl Omma {
 
     /// Deletes an alias, and not its collection.
     pub async fn delete_alias(&self, name: &str) -> Result<(), ClientError> {
-        let request = DeleteAliasRequest { alias: name.to_owned(), request_id: new_request_id() };
+        let request = DeleteAliasRequest {
+            alias: name.to_owned(),
+            request_id: new_request_id(),
+        };
         let send = |request| async move { self.collections().delete_alias(request).await };
         self.call("DeleteAlias", request, send).await.map(drop)
     }

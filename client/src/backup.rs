@@ -11,7 +11,10 @@ use crate::error::ClientError;
 impl Omma {
     /// Starts a snapshot of the collection in these shard groups, or in all if there are none in `groups`.
     pub async fn begin_backup(&self, collection: &str, groups: &[u32]) -> Result<BeginBackupResponse, ClientError> {
-        let request = BeginBackupRequest { collection: collection.to_owned(), group_ids: groups.to_vec() };
+        let request = BeginBackupRequest {
+            collection: collection.to_owned(),
+            group_ids: groups.to_vec(),
+        };
         let send = |request| async move { self.backups().begin_backup(request).await };
         self.call("BeginBackup", request, send).await
     }
@@ -24,7 +27,11 @@ impl Omma {
         page_token: &str,
     ) -> Result<ReadBackupResponse, ClientError> {
         let (collection, backup_token) = (collection.to_owned(), backup_token.to_owned());
-        let request = ReadBackupRequest { collection, backup_token, page_token: page_token.to_owned() };
+        let request = ReadBackupRequest {
+            collection,
+            backup_token,
+            page_token: page_token.to_owned(),
+        };
         let send = |request| async move { self.backups().read_backup(request).await };
         self.call("ReadBackup", request, send).await
     }
@@ -48,7 +55,12 @@ impl Omma {
     /// collection has been deleted, even if another one has its name now.
     pub async fn restore_images(&self, into: &Collection, images: Vec<BackupImage>) -> Result<u32, ClientError> {
         let (collection, collection_uid) = (into.name.clone(), into.uid);
-        let request = RestoreImagesRequest { collection, collection_uid, images, request_id: new_request_id() };
+        let request = RestoreImagesRequest {
+            collection,
+            collection_uid,
+            images,
+            request_id: new_request_id(),
+        };
         let send = |request| async move { self.backups().restore_images(request).await };
         Ok(self.call("RestoreImages", request, send).await?.restored_count)
     }

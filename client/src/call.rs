@@ -81,12 +81,21 @@ impl Omma {
     pub(crate) fn over(channel: Channel, to: &http::Uri, credentials: Credentials, settings: Settings) -> Self {
         let link = InterceptedService::new(channel, credentials);
         let address = to.authority().map_or("", http::uri::Authority::as_str).into();
-        Self { link, address, settings, session: None, has_succeeded: Arc::default() }
+        Self {
+            link,
+            address,
+            settings,
+            session: None,
+            has_succeeded: Arc::default(),
+        }
     }
 
     /// A handle whose reads with `Consistency::Session` see the writes of all handles with the same session.
     pub fn with_session(&self, session: Session) -> Self {
-        Self { session: Some(session), ..self.clone() }
+        Self {
+            session: Some(session),
+            ..self.clone()
+        }
     }
 
     /// A handle with another deadline for its calls.
@@ -125,7 +134,9 @@ impl Omma {
 
     pub(crate) fn backups(&self) -> BackupServiceClient<AuthenticatedChannel> {
         let most = self.settings.max_message_bytes;
-        BackupServiceClient::new(self.link.clone()).max_decoding_message_size(most).max_encoding_message_size(most)
+        BackupServiceClient::new(self.link.clone())
+            .max_decoding_message_size(most)
+            .max_encoding_message_size(most)
     }
 
     pub(crate) fn cluster(&self) -> ClusterServiceClient<AuthenticatedChannel> {
@@ -138,12 +149,16 @@ impl Omma {
 
     pub(crate) fn duplicates(&self) -> DuplicateServiceClient<AuthenticatedChannel> {
         let most = self.settings.max_message_bytes;
-        DuplicateServiceClient::new(self.link.clone()).max_decoding_message_size(most).max_encoding_message_size(most)
+        DuplicateServiceClient::new(self.link.clone())
+            .max_decoding_message_size(most)
+            .max_encoding_message_size(most)
     }
 
     pub(crate) fn images(&self) -> ImageServiceClient<AuthenticatedChannel> {
         let most = self.settings.max_message_bytes;
-        ImageServiceClient::new(self.link.clone()).max_decoding_message_size(most).max_encoding_message_size(most)
+        ImageServiceClient::new(self.link.clone())
+            .max_decoding_message_size(most)
+            .max_encoding_message_size(most)
     }
 
     pub(crate) fn jobs(&self) -> JobServiceClient<AuthenticatedChannel> {
@@ -156,7 +171,9 @@ impl Omma {
 
     pub(crate) fn searches(&self) -> SearchServiceClient<AuthenticatedChannel> {
         let most = self.settings.max_message_bytes;
-        SearchServiceClient::new(self.link.clone()).max_decoding_message_size(most).max_encoding_message_size(most)
+        SearchServiceClient::new(self.link.clone())
+            .max_decoding_message_size(most)
+            .max_encoding_message_size(most)
     }
 
     pub(crate) fn subscriptions(&self) -> SubscriptionServiceClient<AuthenticatedChannel> {
@@ -197,7 +214,12 @@ impl Omma {
         R: Future<Output = Result<Response<T>, Status>>,
     {
         let mut traced = RpcSpan::client(rpc, &self.address);
-        let Settings { timeout, tries: most_tries, waits_for_restart, .. } = self.settings;
+        let Settings {
+            timeout,
+            tries: most_tries,
+            waits_for_restart,
+            ..
+        } = self.settings;
         let waits_for_restart = waits_for_restart && self.has_succeeded.load(Ordering::Relaxed);
         let repeated = async move {
             let deadline = Deadline::after(timeout);
@@ -210,7 +232,9 @@ impl Omma {
                     Ok(Ok(response)) => {
                         self.has_succeeded.store(true, Ordering::Relaxed);
                         let answer = response.into_inner();
-                        let Some(error) = first_retryable(results(&answer)) else { return Ok(answer) };
+                        let Some(error) = first_retryable(results(&answer)) else {
+                            return Ok(answer);
+                        };
                         partial = Some(answer);
                         Some(error)
                     }

@@ -63,7 +63,14 @@ impl Omma {
         name: &str,
         vector_space: Option<VectorSpace>,
     ) -> Result<Collection, ClientError> {
-        self.create_collection_with(name, CollectionOptions { vector_space, ..CollectionOptions::default() }).await
+        self.create_collection_with(
+            name,
+            CollectionOptions {
+                vector_space,
+                ..CollectionOptions::default()
+            },
+        )
+        .await
     }
 
     /// Creates a collection with all settings.
@@ -93,7 +100,9 @@ impl Omma {
 
     /// A collection, with its number of images.
     pub async fn get_collection(&self, name: &str) -> Result<Collection, ClientError> {
-        let request = GetCollectionRequest { collection: name.to_owned() };
+        let request = GetCollectionRequest {
+            collection: name.to_owned(),
+        };
         let send = |request| async move { self.collections().get_collection(request).await };
         let response = self.call("GetCollection", request, send).await?;
         response.collection.ok_or_else(|| ClientError::malformed("collection"))
@@ -103,7 +112,10 @@ impl Omma {
     pub async fn list_collections(&self) -> Result<Vec<Collection>, ClientError> {
         let (mut all, mut page_token) = (Vec::new(), String::new());
         loop {
-            let request = ListCollectionsRequest { page_size: PAGE, page_token };
+            let request = ListCollectionsRequest {
+                page_size: PAGE,
+                page_token,
+            };
             let send = |request| async move { self.collections().list_collections(request).await };
             let response = self.call("ListCollections", request, send).await?;
             all.extend(response.collections);
@@ -144,7 +156,10 @@ impl Omma {
 
     /// Deletes a collection and all its images.
     pub async fn delete_collection(&self, name: &str) -> Result<(), ClientError> {
-        let request = DeleteCollectionRequest { collection: name.to_owned(), request_id: new_request_id() };
+        let request = DeleteCollectionRequest {
+            collection: name.to_owned(),
+            request_id: new_request_id(),
+        };
         let send = |request| async move { self.collections().delete_collection(request).await };
         self.call("DeleteCollection", request, send).await.map(drop)
     }

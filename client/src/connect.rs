@@ -34,7 +34,11 @@ pub struct Builder {
 impl std::fmt::Debug for Builder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (endpoint, settings, trust) = (&self.endpoint, &self.settings, &self.trust);
-        f.debug_struct("Builder").field("endpoint", endpoint).field("settings", settings).field("trust", trust).finish()
+        f.debug_struct("Builder")
+            .field("endpoint", endpoint)
+            .field("settings", settings)
+            .field("trust", trust)
+            .finish()
     }
 }
 
@@ -46,7 +50,12 @@ impl Builder {
             waits_for_restart: true,
             max_message_bytes: MAX_MESSAGE_BYTES,
         };
-        Self { endpoint: endpoint.into(), settings, trust: ServerTrust::default(), api_key: None }
+        Self {
+            endpoint: endpoint.into(),
+            settings,
+            trust: ServerTrust::default(),
+            api_key: None,
+        }
     }
 
     /// For an `https` endpoint: trusts the certificate authorities in this PEM file instead of the system's. A change
@@ -97,11 +106,18 @@ impl Builder {
     /// Connects with the first call. Fails only if the endpoint is not a valid URI.
     pub fn connect_lazily(self) -> Result<Omma, ClientError> {
         let (endpoint, dialer) = self.endpoint()?;
-        Ok(Omma::over(endpoint.connect_with_connector_lazy(dialer), endpoint.uri(), self.credentials()?, self.settings))
+        Ok(Omma::over(
+            endpoint.connect_with_connector_lazy(dialer),
+            endpoint.uri(),
+            self.credentials()?,
+            self.settings,
+        ))
     }
 
     fn credentials(&self) -> Result<Credentials, ClientError> {
-        let Some(key) = &self.api_key else { return Ok(Credentials::default()) };
+        let Some(key) = &self.api_key else {
+            return Ok(Credentials::default());
+        };
         let invalid = |_| ClientError::invalid("the API key has characters that are not allowed");
         let mut header: MetadataValue<Ascii> = format!("Bearer {key}").parse().map_err(invalid)?;
         header.set_sensitive(true);
@@ -113,8 +129,13 @@ impl Builder {
             let example = "an endpoint such as http://127.0.0.1:7700 or https://omma.example:7700";
             ClientError::invalid(format!("{:?} is not {example}: {problem}", self.endpoint))
         };
-        let uri: http::Uri = with_scheme(&self.endpoint).parse().map_err(|e: http::uri::InvalidUri| invalid(&e))?;
-        let authority = uri.authority().filter(|a| !a.host().is_empty()).ok_or_else(|| invalid(&"it names no host"))?;
+        let uri: http::Uri = with_scheme(&self.endpoint)
+            .parse()
+            .map_err(|e: http::uri::InvalidUri| invalid(&e))?;
+        let authority = uri
+            .authority()
+            .filter(|a| !a.host().is_empty())
+            .ok_or_else(|| invalid(&"it names no host"))?;
         let dialer = match uri.scheme_str() {
             Some("https") => Dialer::client(&self.trust).map_err(|e| ClientError::invalid(e.to_string()))?,
             Some("http") => Dialer::plain(Plaintext::Anywhere),
@@ -133,7 +154,11 @@ impl Builder {
 
 /// Turns `host:port` into `http://host:port`.
 fn with_scheme(endpoint: &str) -> String {
-    if endpoint.contains("://") { endpoint.to_owned() } else { format!("http://{endpoint}") }
+    if endpoint.contains("://") {
+        endpoint.to_owned()
+    } else {
+        format!("http://{endpoint}")
+    }
 }
 
 #[cfg(test)]
@@ -153,18 +178,31 @@ mod tests {
 
     #[tokio::test]
     async fn a_refused_connection_says_where_and_what_to_do() {
-        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let free = std::net::TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap();
         let error = Omma::connect(format!("http://{free}")).await.err().unwrap();
         let text = error.to_string();
-        assert!(text.contains(&free.to_string()) && text.contains("omma serve"), "{text}");
+        assert!(
+            text.contains(&free.to_string()) && text.contains("omma serve"),
+            "{text}"
+        );
     }
 
     #[tokio::test]
     async fn an_unknown_name_says_so() {
         // Names with a label of more than 63 characters are invalid, so no name server is asked.
         let name = "o".repeat(64);
-        let text = Omma::connect(format!("http://{name}:1")).await.err().unwrap().to_string();
-        assert!(text.contains("cannot be resolved") && text.contains("check the server's name"), "{text}");
+        let text = Omma::connect(format!("http://{name}:1"))
+            .await
+            .err()
+            .unwrap()
+            .to_string();
+        assert!(
+            text.contains("cannot be resolved") && text.contains("check the server's name"),
+            "{text}"
+        );
     }
 
     #[tokio::test]
@@ -176,20 +214,31 @@ mod tests {
                 drop(listener.accept().await);
             }
         });
-        let text = Omma::connect(format!("https://{address}")).await.err().unwrap().to_string();
+        let text = Omma::connect(format!("https://{address}"))
+            .await
+            .err()
+            .unwrap()
+            .to_string();
         assert!(text.contains("no TLS") && text.contains("--ca"), "{text}");
         hangs_up.abort();
     }
 
     #[tokio::test]
     async fn only_a_server_that_has_answered_is_awaited() {
-        let omma = Omma::builder("127.0.0.1:1").timeout(Duration::from_secs(600)).connect_lazily().unwrap();
+        let omma = Omma::builder("127.0.0.1:1")
+            .timeout(Duration::from_secs(600))
+            .connect_lazily()
+            .unwrap();
         let call = async |failures: u32| {
             let tries = std::cell::Cell::new(0);
             let broken = || tonic::Status::from_error(Box::new(std::io::Error::other("reset")));
             let send = |_| {
                 let fails = tries.replace(tries.get() + 1) < failures;
-                std::future::ready(if fails { Err(broken()) } else { Ok(tonic::Response::new(())) })
+                std::future::ready(if fails {
+                    Err(broken())
+                } else {
+                    Ok(tonic::Response::new(()))
+                })
             };
             omma.call("Test", (), send).await
         };
@@ -208,7 +257,11 @@ mod tests {
                 connections.push(listener.accept().await);
             }
         });
-        let omma = Omma::builder(address.to_string()).timeout(Duration::from_millis(400)).connect().await.unwrap();
+        let omma = Omma::builder(address.to_string())
+            .timeout(Duration::from_millis(400))
+            .connect()
+            .await
+            .unwrap();
         let text = omma.list_collections().await.unwrap_err().to_string();
         assert!(text.contains("[DEADLINE_EXCEEDED]: allow more time"), "{text}");
         keeps_quiet.abort();
@@ -229,7 +282,10 @@ mod tests {
             waiting.push(connection.unwrap());
             assert!(waiting.len() < 100, "all are taken");
         }
-        let omma = Omma::builder(address.to_string()).timeout(Duration::from_millis(400)).connect_lazily().unwrap();
+        let omma = Omma::builder(address.to_string())
+            .timeout(Duration::from_millis(400))
+            .connect_lazily()
+            .unwrap();
         let text = omma.list_collections().await.unwrap_err().to_string();
         assert!(text.contains("check the address"), "{text}");
     }

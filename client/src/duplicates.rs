@@ -13,7 +13,10 @@ impl Omma {
     /// Starts a job that puts a collection's duplicates into groups, or returns the one that is running. See
     /// [`Omma::wait_for_job`].
     pub async fn find_duplicates(&self, collection: &str) -> Result<Job, ClientError> {
-        let request = FindDuplicatesRequest { collection: collection.to_owned(), request_id: new_request_id() };
+        let request = FindDuplicatesRequest {
+            collection: collection.to_owned(),
+            request_id: new_request_id(),
+        };
         let send = |request| async move { self.duplicates().find_duplicates(request).await };
         self.take_job(self.call("FindDuplicates", request, send).await?.job)
     }
@@ -26,7 +29,13 @@ impl Omma {
         page_token: String,
     ) -> Result<ListDuplicatesResponse, ClientError> {
         let (collection, kind) = (collection.to_owned(), kind.into());
-        self.list_duplicates_with(ListDuplicatesRequest { collection, kind, page_token, ..Default::default() }).await
+        self.list_duplicates_with(ListDuplicatesRequest {
+            collection,
+            kind,
+            page_token,
+            ..Default::default()
+        })
+        .await
     }
 
     /// As [`Omma::list_duplicates`], with all options.
@@ -40,9 +49,17 @@ impl Omma {
 
     /// Stores decisions about up to 1000 images. The request needs no `request_id`.
     pub async fn decide_duplicates(&self, decisions: DecideDuplicatesRequest) -> Result<(), ClientError> {
-        let request = DecideDuplicatesRequest { request_id: new_request_id(), ..decisions };
+        let request = DecideDuplicatesRequest {
+            request_id: new_request_id(),
+            ..decisions
+        };
         let send = |request| async move { self.duplicates().decide_duplicates(request).await };
-        self.remember(self.call("DecideDuplicates", request, send).await?.session_token.as_ref());
+        self.remember(
+            self.call("DecideDuplicates", request, send)
+                .await?
+                .session_token
+                .as_ref(),
+        );
         Ok(())
     }
 
@@ -90,7 +107,12 @@ impl Omma {
         let send = |request| async move { self.duplicates().compare_collections(request).await };
         self.call(
             "CompareCollections",
-            CompareCollectionsRequest { collection, reference, page_size: 0, page_token },
+            CompareCollectionsRequest {
+                collection,
+                reference,
+                page_size: 0,
+                page_token,
+            },
             send,
         )
         .await

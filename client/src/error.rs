@@ -103,7 +103,11 @@ impl ClientError {
 
     /// The server's answer lacks a required part.
     pub(crate) fn malformed(what: &str) -> Self {
-        Self::bare(Origin::Client, Code::Internal, format!("the server's answer has no {what}"))
+        Self::bare(
+            Origin::Client,
+            Code::Internal,
+            format!("the server's answer has no {what}"),
+        )
     }
 
     pub(crate) fn cancelled(message: impl Into<String>) -> Self {
@@ -151,13 +155,22 @@ impl ClientError {
     fn with_details(origin: Origin, code: Code, message: impl Into<String>, details: &ErrorDetails) -> Self {
         let info = details.error_info().filter(|info| info.domain == DOMAIN);
         let reason = info.and_then(|i| Reason::ALL.iter().copied().find(|r| r.name() == i.reason));
-        let fields = details.bad_request().map(|b| b.field_violations.clone()).unwrap_or_default();
+        let fields = details
+            .bad_request()
+            .map(|b| b.field_violations.clone())
+            .unwrap_or_default();
         Self(Box::new(Parts {
             origin,
             code,
             reason,
             message: message.into(),
-            fields: fields.into_iter().map(|f| FieldProblem { field: f.field, problem: f.description }).collect(),
+            fields: fields
+                .into_iter()
+                .map(|f| FieldProblem {
+                    field: f.field,
+                    problem: f.description,
+                })
+                .collect(),
             retry_after: details.retry_info().and_then(|r| r.retry_delay),
             metadata: info.map(|i| i.metadata.clone()).unwrap_or_default(),
             failure: None,
@@ -216,9 +229,14 @@ mod tests {
 
     #[test]
     fn a_servers_error_keeps_its_details() {
-        let status = ApiError::field("images[2].id", "must not be empty").with("limit", 256).to_status();
+        let status = ApiError::field("images[2].id", "must not be empty")
+            .with("limit", 256)
+            .to_status();
         let error = ClientError::from(status);
-        assert_eq!((error.code(), error.reason()), (Code::InvalidArgument, Some(Reason::InvalidArgument)));
+        assert_eq!(
+            (error.code(), error.reason()),
+            (Code::InvalidArgument, Some(Reason::InvalidArgument))
+        );
         assert_eq!(error.fields()[0].field, "images[2].id");
         assert_eq!(error.metadata("limit"), Some("256"));
         assert_eq!((error.retry_after(), error.origin()), (None, Origin::Server));
@@ -230,8 +248,14 @@ mod tests {
         let api = ApiError::new(Reason::Overloaded, "the queue is full");
         let inside = ClientError::from_rpc(Some(&api.to_rpc_status())).unwrap();
         let outside = ClientError::from(api.to_status());
-        assert_eq!((inside.reason(), inside.retry_after()), (outside.reason(), outside.retry_after()));
-        assert!(inside.to_string().ends_with("[OVERLOADED]: slow down and try again"), "{inside}");
+        assert_eq!(
+            (inside.reason(), inside.retry_after()),
+            (outside.reason(), outside.retry_after())
+        );
+        assert!(
+            inside.to_string().ends_with("[OVERLOADED]: slow down and try again"),
+            "{inside}"
+        );
         assert!(ClientError::from_rpc(Some(&RpcStatus::default())).is_none());
         assert!(ClientError::from_rpc(None).is_none());
     }
@@ -242,7 +266,11 @@ mod tests {
         assert_eq!((error.reason(), error.origin()), (None, Origin::Server));
         assert_eq!(error.to_string(), "no [PermissionDenied]");
         let late = ClientError::from(Status::deadline_exceeded("upstream request timeout"));
-        assert!(late.advice().is_some_and(|advice| advice.starts_with("allow more time")), "{late}");
+        assert!(
+            late.advice()
+                .is_some_and(|advice| advice.starts_with("allow more time")),
+            "{late}"
+        );
     }
 
     #[test]
@@ -250,10 +278,17 @@ mod tests {
         let late = ClientError::from(Status::from_error(Box::new(tonic::TimeoutExpired(()))));
         let expected = (Origin::Client, Code::DeadlineExceeded, Some(Reason::DeadlineExceeded));
         assert_eq!((late.origin(), late.code(), late.reason()), expected);
-        assert!(late.advice().is_some_and(|advice| advice.starts_with("allow more time")), "{late}");
+        assert!(
+            late.advice()
+                .is_some_and(|advice| advice.starts_with("allow more time")),
+            "{late}"
+        );
         let broken = ClientError::from(Status::from_error(Box::new(std::io::Error::other("gone"))));
         assert_eq!(broken.origin(), Origin::Transport);
-        assert!(broken.advice().is_some_and(|advice| advice.starts_with("try again")), "{broken}");
+        assert!(
+            broken.advice().is_some_and(|advice| advice.starts_with("try again")),
+            "{broken}"
+        );
     }
 
     #[test]
@@ -265,9 +300,22 @@ mod tests {
             refused.to_string().contains("nobody listens") && refused.to_string().contains("omma serve"),
             "{refused}"
         );
-        let full = last(ApiError::new(Reason::Overloaded, "the queue is full").to_status().into());
-        assert!(full.to_string().ends_with("[DEADLINE_EXCEEDED]: slow down and try again"), "{full}");
+        let full = last(
+            ApiError::new(Reason::Overloaded, "the queue is full")
+                .to_status()
+                .into(),
+        );
+        assert!(
+            full.to_string()
+                .ends_with("[DEADLINE_EXCEEDED]: slow down and try again"),
+            "{full}"
+        );
         let electing = last(ApiError::new(Reason::NotLeader, "another leads").to_status().into());
-        assert!(electing.advice().is_some_and(|advice| advice.starts_with("allow more time")), "{electing}");
+        assert!(
+            electing
+                .advice()
+                .is_some_and(|advice| advice.starts_with("allow more time")),
+            "{electing}"
+        );
     }
 }

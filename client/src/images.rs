@@ -14,13 +14,21 @@ use crate::error::ClientError;
 
 /// A new image with an encoded picture.
 pub fn image_from_picture(id: impl Into<String>, picture: impl Into<Bytes>) -> NewImage {
-    NewImage { id: id.into(), content: Some(Content::Picture(picture.into())), ..NewImage::default() }
+    NewImage {
+        id: id.into(),
+        content: Some(Content::Picture(picture.into())),
+        ..NewImage::default()
+    }
 }
 
 /// A new image with an embedding that was computed elsewhere, for the collection's `embedding_field`.
 pub fn image_from_embedding(id: impl Into<String>, values: Vec<f32>) -> NewImage {
     let content = Some(Content::Embedding(Embedding { values }));
-    NewImage { id: id.into(), content, ..NewImage::default() }
+    NewImage {
+        id: id.into(),
+        content,
+        ..NewImage::default()
+    }
 }
 
 /// Gives a new image an embedding of a field. Beside a picture, the field must be a supplied one.
@@ -32,7 +40,15 @@ pub fn with_embedding(mut image: NewImage, field: impl Into<String>, values: Vec
 /// A put that gives a stored image an embedding of a supplied field, and leaves all else of it as it is.
 pub fn embedding_update(id: impl Into<String>, field: impl Into<String>, values: Vec<f32>) -> NewImage {
     let field = field.into();
-    with_embedding(NewImage { id: id.into(), update_mask: vec![field.clone()], ..NewImage::default() }, field, values)
+    with_embedding(
+        NewImage {
+            id: id.into(),
+            update_mask: vec![field.clone()],
+            ..NewImage::default()
+        },
+        field,
+        values,
+    )
 }
 
 /// How images are read. By default linearizable, without embeddings.
@@ -67,7 +83,12 @@ impl PutOutcome {
             Some(error) => Err(error),
             None => Ok(result.effect()),
         };
-        Self { id: result.id, result: outcome, duplicates: result.duplicates, dropped_fields: result.dropped_fields }
+        Self {
+            id: result.id,
+            result: outcome,
+            duplicates: result.duplicates,
+            dropped_fields: result.dropped_fields,
+        }
     }
 }
 
@@ -75,9 +96,15 @@ impl Omma {
     /// Stores 1 to 256 images. The outcomes have the same order. Images with a temporary error are retried. Those that are
     /// still not known to be stored when the retries end have an error with [`ClientError::retry_after`].
     pub async fn put_images(&self, collection: &str, images: Vec<NewImage>) -> Result<Vec<PutOutcome>, ClientError> {
-        let request = PutImagesRequest { collection: collection.to_owned(), images, request_id: new_request_id() };
+        let request = PutImagesRequest {
+            collection: collection.to_owned(),
+            images,
+            request_id: new_request_id(),
+        };
         let send = |request| async move { self.images().put_images(request).await };
-        let response = self.call_batch("PutImages", request, send, |answer| &answer.results).await?;
+        let response = self
+            .call_batch("PutImages", request, send, |answer| &answer.results)
+            .await?;
         self.remember(response.session_token.as_ref());
         Ok(response.results.into_iter().map(PutOutcome::from_result).collect())
     }
@@ -147,7 +174,13 @@ impl Omma {
         if_match: BTreeMap<String, String>,
     ) -> Result<u32, ClientError> {
         let (collection, request_id) = (collection.to_owned(), new_request_id());
-        let request = DeleteImagesRequest { collection, ids, if_match, request_id, collection_uid: 0 };
+        let request = DeleteImagesRequest {
+            collection,
+            ids,
+            if_match,
+            request_id,
+            collection_uid: 0,
+        };
         let send = |request| async move { self.images().delete_images(request).await };
         let response = self.call("DeleteImages", request, send).await?;
         self.remember(response.session_token.as_ref());

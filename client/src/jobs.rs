@@ -16,7 +16,9 @@ const POLL: Duration = Duration::from_millis(250);
 impl Omma {
     /// The jobs that have not ended and the latest that have, the newest first: those of one collection, or of all.
     pub async fn list_jobs(&self, collection: Option<&str>) -> Result<Vec<Job>, ClientError> {
-        let request = ListJobsRequest { collection: collection.unwrap_or_default().to_owned() };
+        let request = ListJobsRequest {
+            collection: collection.unwrap_or_default().to_owned(),
+        };
         let send = |request| async move { self.jobs().list_jobs(request).await };
         Ok(self.call("ListJobs", request, send).await?.jobs)
     }
@@ -34,7 +36,11 @@ impl Omma {
         job_id: u64,
         page_token: &str,
     ) -> Result<ListSkippedImagesResponse, ClientError> {
-        let request = ListSkippedImagesRequest { job_id, page_size: 1000, page_token: page_token.to_owned() };
+        let request = ListSkippedImagesRequest {
+            job_id,
+            page_size: 1000,
+            page_token: page_token.to_owned(),
+        };
         let send = |request| async move { self.jobs().list_skipped_images(request).await };
         self.call("ListSkippedImages", request, send).await
     }
@@ -56,21 +62,30 @@ impl Omma {
 
     /// Pauses a job. Fails with the reason `JobEnded` if it is done or cancelled.
     pub async fn pause_job(&self, job_id: u64) -> Result<Job, ClientError> {
-        let request = PauseJobRequest { job_id, request_id: new_request_id() };
+        let request = PauseJobRequest {
+            job_id,
+            request_id: new_request_id(),
+        };
         let send = |request| async move { self.jobs().pause_job(request).await };
         self.take_job(self.call("PauseJob", request, send).await?.job)
     }
 
     /// Resumes a job where it was paused, or where it has failed.
     pub async fn resume_job(&self, job_id: u64) -> Result<Job, ClientError> {
-        let request = ResumeJobRequest { job_id, request_id: new_request_id() };
+        let request = ResumeJobRequest {
+            job_id,
+            request_id: new_request_id(),
+        };
         let send = |request| async move { self.jobs().resume_job(request).await };
         self.take_job(self.call("ResumeJob", request, send).await?.job)
     }
 
     /// Ends a job for good. What it has done stays done.
     pub async fn cancel_job(&self, job_id: u64) -> Result<Job, ClientError> {
-        let request = CancelJobRequest { job_id, request_id: new_request_id() };
+        let request = CancelJobRequest {
+            job_id,
+            request_id: new_request_id(),
+        };
         let send = |request| async move { self.jobs().cancel_job(request).await };
         self.take_job(self.call("CancelJob", request, send).await?.job)
     }

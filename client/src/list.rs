@@ -77,7 +77,8 @@ impl Omma {
         attributes: Vec<String>,
         max_values: u32,
     ) -> Result<CountImagesResponse, ClientError> {
-        self.count_by_period(collection, filter, attributes, Period::Unspecified, max_values).await
+        self.count_by_period(collection, filter, attributes, Period::Unspecified, max_values)
+            .await
     }
 
     /// As [`Omma::count_images`], with each time as the beginning of its day, month or year in UTC.
@@ -106,8 +107,12 @@ impl Omma {
     /// the job stays with the collection that has it now.
     pub async fn start_deletion(&self, collection: &str, filter: Filter) -> Result<Job, ClientError> {
         let (collection, filter) = (collection.to_owned(), Some(filter));
-        let request =
-            DeleteMatchingImagesRequest { collection, filter, request_id: new_request_id(), ..Default::default() };
+        let request = DeleteMatchingImagesRequest {
+            collection,
+            filter,
+            request_id: new_request_id(),
+            ..Default::default()
+        };
         let send = |request| async move { self.images().delete_matching_images(request).await };
         self.take_job(self.call("DeleteMatchingImages", request, send).await?.job)
     }
@@ -132,7 +137,9 @@ impl Omma {
                 "job {job_id} has failed after {done_count} images: {}",
                 job.last_error
             ))),
-            _ => Err(ClientError::cancelled(format!("job {job_id} was cancelled after {done_count} images"))),
+            _ => Err(ClientError::cancelled(format!(
+                "job {job_id} was cancelled after {done_count} images"
+            ))),
         }
     }
 }

@@ -38,12 +38,21 @@ impl ModelFolder {
         let file = |path: String| {
             let whole = folder.join(&path);
             let mut hasher = blake3::Hasher::new();
-            std::fs::File::open(&whole).and_then(|file| hasher.update_reader(file)).map_err(unreadable(&whole))?;
-            Ok(ModelFile { path, size_bytes: hasher.count(), digest: hasher.finalize().as_bytes().to_vec() })
+            std::fs::File::open(&whole)
+                .and_then(|file| hasher.update_reader(file))
+                .map_err(unreadable(&whole))?;
+            Ok(ModelFile {
+                path,
+                size_bytes: hasher.count(),
+                digest: hasher.finalize().as_bytes().to_vec(),
+            })
         };
         let mut files = paths.into_iter().map(file).collect::<Result<Vec<_>, ClientError>>()?;
         files.sort_by(|a, b| a.path.cmp(&b.path));
-        Ok(Self { folder: folder.to_owned(), files })
+        Ok(Self {
+            folder: folder.to_owned(),
+            files,
+        })
     }
 
     /// The files, ordered by path as in [`Model::files`].
@@ -73,7 +82,10 @@ impl Omma {
     pub async fn upload_model(&self, model: &ModelFolder, mut progress: impl FnMut(u64)) -> Result<(), ClientError> {
         let (omma, mut before) = (self.patient(), 0);
         for file in &model.files {
-            omma.upload_file(&model.folder.join(&file.path), file, |received| progress(before + received)).await?;
+            omma.upload_file(&model.folder.join(&file.path), file, |received| {
+                progress(before + received)
+            })
+            .await?;
             before += file.size_bytes;
         }
         Ok(())
@@ -82,9 +94,16 @@ impl Omma {
     async fn upload_file(&self, path: &Path, file: &ModelFile, mut tell: impl FnMut(u64)) -> Result<(), ClientError> {
         let upload = async |offset, data: Vec<u8>| {
             let (digest, size_bytes) = (file.digest.clone(), file.size_bytes);
-            let request = UploadModelFileRequest { digest, size_bytes, offset, data };
+            let request = UploadModelFileRequest {
+                digest,
+                size_bytes,
+                offset,
+                data,
+            };
             let send = |request| async move { self.models().upload_model_file(request).await };
-            self.call("UploadModelFile", request, send).await.map(|answer| answer.received_bytes)
+            self.call("UploadModelFile", request, send)
+                .await
+                .map(|answer| answer.received_bytes)
         };
         let mut source = tokio::fs::File::open(path).await.map_err(unreadable(path))?;
         let (mut offset, mut part_bytes, mut setbacks) = (upload(0, Vec::new()).await?, PART_BYTES, 0);
@@ -104,7 +123,10 @@ impl Omma {
                 Err(error) => return Err(error),
             }
             if setbacks > MAX_SETBACKS {
-                let text = format!("the cluster does not keep {}: has the file changed meanwhile?", path.display());
+                let text = format!(
+                    "the cluster does not keep {}: has the file changed meanwhile?",
+                    path.display()
+                );
                 return Err(ClientError::invalid(text));
             }
         }
@@ -122,7 +144,10 @@ impl Omma {
         mut progress: impl FnMut(&LoadModelResponse),
     ) -> Result<Model, ClientError> {
         let (omma, begun) = (&self.patient(), Instant::now());
-        let request = LoadModelRequest { model: name.to_owned(), files: files.to_vec() };
+        let request = LoadModelRequest {
+            model: name.to_owned(),
+            files: files.to_vec(),
+        };
         while begun.elapsed() < LOAD_TIMEOUT {
             let send = |request| async move { omma.models().load_model(request).await };
             let answer = omma.call("LoadModel", request.clone(), send).await?;
@@ -132,12 +157,18 @@ impl Omma {
             progress(&answer);
             sleep(POLL).await;
         }
-        Err(ClientError::deadline_exceeded(format!("the shard nodes have not loaded {name} within an hour"), None))
+        Err(ClientError::deadline_exceeded(
+            format!("the shard nodes have not loaded {name} within an hour"),
+            None,
+        ))
     }
 
     /// Deletes a model from the cluster. Fails with the reason `ModelInUse` if a collection uses it.
     pub async fn delete_model(&self, name: &str) -> Result<(), ClientError> {
-        let request = DeleteModelRequest { model: name.to_owned(), request_id: new_request_id() };
+        let request = DeleteModelRequest {
+            model: name.to_owned(),
+            request_id: new_request_id(),
+        };
         let send = |request| async move { self.models().delete_model(request).await };
         self.call("DeleteModel", request, send).await.map(drop)
     }

@@ -9,7 +9,11 @@ use omma_proto::v1::{BoundingBox, Embedding, Filter, GroupBy, Query, Term, Weigh
 pub const ALIKE: f32 = 0.5;
 
 fn of(target: Target, k: u32) -> Query {
-    Query { target: Some(target), k, ..Query::default() }
+    Query {
+        target: Some(target),
+        k,
+        ..Query::default()
+    }
 }
 
 /// The images that look most like an encoded picture.
@@ -34,33 +38,65 @@ pub fn text(words: impl Into<String>, k: u32) -> Query {
 
 /// Combines up to 16 targets, each with its weight. A negative weight avoids what is similar to its target.
 pub fn terms(targets: impl IntoIterator<Item = (Part, f32)>, k: u32) -> Query {
-    let term = |(target, weight)| Term { target: Some(target), weight: Some(weight), r#box: None };
+    let term = |(target, weight)| Term {
+        target: Some(target),
+        weight: Some(weight),
+        r#box: None,
+    };
     let mut terms: Vec<_> = targets.into_iter().map(term).collect();
-    if let [Term { weight: Some(1.0), target, .. }] = &mut terms[..]
+    if let [
+        Term {
+            weight: Some(1.0),
+            target,
+            ..
+        },
+    ] = &mut terms[..]
         && let Some(target) = target.take()
     {
         return of(target.into(), k);
     }
-    Query { terms, k, ..Query::default() }
+    Query {
+        terms,
+        k,
+        ..Query::default()
+    }
 }
 
 /// Searches for only a part of the query's picture or stored image.
 pub fn cropped(query: Query, part: BoundingBox) -> Query {
-    Query { r#box: Some(part), ..query }
+    Query {
+        r#box: Some(part),
+        ..query
+    }
 }
 
 /// Limits the hits of a query to `max_hits` for each value of an attribute.
 pub fn grouped(query: Query, attribute: impl Into<String>, max_hits: u32) -> Query {
-    Query { group_by: Some(GroupBy { attribute: attribute.into(), max_hits }), ..query }
+    Query {
+        group_by: Some(GroupBy {
+            attribute: attribute.into(),
+            max_hits,
+        }),
+        ..query
+    }
 }
 
 /// Limits a query to images that satisfy the filter.
 pub fn filtered(query: Query, filter: Filter) -> Query {
-    Query { filter: Some(filter), ..query }
+    Query {
+        filter: Some(filter),
+        ..query
+    }
 }
 
 /// Lets a query compare these fields instead of the default one: up to 8, each with a weight from 0.001 to 100.
 pub fn using<N: Into<String>>(query: Query, fields: impl IntoIterator<Item = (N, f32)>) -> Query {
-    let field = |(name, weight): (N, f32)| WeightedField { name: name.into(), weight: Some(weight) };
-    Query { fields: fields.into_iter().map(field).collect(), ..query }
+    let field = |(name, weight): (N, f32)| WeightedField {
+        name: name.into(),
+        weight: Some(weight),
+    };
+    Query {
+        fields: fields.into_iter().map(field).collect(),
+        ..query
+    }
 }

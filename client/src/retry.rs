@@ -23,7 +23,9 @@ pub(crate) fn wait_before_retry(error: &ClientError) -> Option<Duration> {
 
 /// The error of the first image that a retry may help.
 pub(crate) fn first_retryable(results: &[PutResult]) -> Option<ClientError> {
-    let mut errors = results.iter().filter_map(|result| ClientError::from_rpc(result.error.as_ref()));
+    let mut errors = results
+        .iter()
+        .filter_map(|result| ClientError::from_rpc(result.error.as_ref()));
     errors.find(|error| wait_before_retry(error).is_some())
 }
 
@@ -84,7 +86,10 @@ mod tests {
         let moved = of(Reason::GroupUnavailable);
         assert_eq!(decide(&moved, 3, 3, BACKOFF, LONG), None);
         let busy = of(Reason::Overloaded);
-        assert!(decide(&busy, 3, 3, BACKOFF, LONG).is_some(), "it says when to come back");
+        assert!(
+            decide(&busy, 3, 3, BACKOFF, LONG).is_some(),
+            "it says when to come back"
+        );
         assert_eq!(decide(&busy, 1, 1, BACKOFF, LONG), None, "no retries are wanted");
         assert_eq!(decide(&busy, 1, 3, BACKOFF, Duration::from_millis(99)), None);
     }

@@ -62,12 +62,22 @@ impl Omma {
             page_token,
         };
         let send = |request| async move { self.searches().search(request).await };
-        let mut page = self.call("Search", request(query.k, page_token.to_owned()), send).await?;
+        let mut page = self
+            .call("Search", request(query.k, page_token.to_owned()), send)
+            .await?;
         while page.truncated {
-            let rest =
-                self.call("Search", request(lacking(query.k, page.hits.len()), page.next_page_token), send).await?;
+            let rest = self
+                .call(
+                    "Search",
+                    request(lacking(query.k, page.hits.len()), page.next_page_token),
+                    send,
+                )
+                .await?;
             page.hits.extend(rest.hits);
-            page.coverage = rest.coverage.filter(|coverage| !coverage.failures.is_empty()).or(page.coverage);
+            page.coverage = rest
+                .coverage
+                .filter(|coverage| !coverage.failures.is_empty())
+                .or(page.coverage);
             (page.next_page_token, page.truncated) = (rest.next_page_token, rest.truncated);
         }
         Ok(page)
@@ -76,12 +86,25 @@ impl Omma {
     /// Finds images for somebody who has liked some, and disliked others. The session tokens are set here. If the hits do not fit
     /// into one answer, it asks for the rest.
     pub async fn recommend(&self, request: RecommendRequest) -> Result<RecommendResponse, ClientError> {
-        let request = RecommendRequest { session_tokens: self.session_tokens(), ..request };
+        let request = RecommendRequest {
+            session_tokens: self.session_tokens(),
+            ..request
+        };
         let send = |request| async move { self.searches().recommend(request).await };
         let mut page = self.call("Recommend", request.clone(), send).await?;
         while page.truncated {
             let (k, page_token) = (lacking(request.k, page.hits.len()), page.next_page_token);
-            let rest = self.call("Recommend", RecommendRequest { k, page_token, ..request.clone() }, send).await?;
+            let rest = self
+                .call(
+                    "Recommend",
+                    RecommendRequest {
+                        k,
+                        page_token,
+                        ..request.clone()
+                    },
+                    send,
+                )
+                .await?;
             page.hits.extend(rest.hits);
             (page.next_page_token, page.truncated) = (rest.next_page_token, rest.truncated);
         }
@@ -96,7 +119,11 @@ impl Omma {
         inputs: Vec<EmbedInput>,
         field: &str,
     ) -> Result<(String, Vec<Result<EmbedResult, ClientError>>), ClientError> {
-        let request = EmbedRequest { collection: collection.to_owned(), inputs, field: field.to_owned() };
+        let request = EmbedRequest {
+            collection: collection.to_owned(),
+            inputs,
+            field: field.to_owned(),
+        };
         let send = |request| async move { self.searches().embed(request).await };
         let response = self.call("Embed", request, send).await?;
         let outcome = |result: EmbedResult| ClientError::from_rpc(result.error.as_ref()).map_or(Ok(result), Err);
@@ -133,7 +160,9 @@ impl Omma {
                     self.search(collection, query, options).await
                 }
                 Some(error) => Err(error),
-                None => result.response.ok_or_else(|| ClientError::malformed("response to a query")),
+                None => result
+                    .response
+                    .ok_or_else(|| ClientError::malformed("response to a query")),
             });
         }
         Ok(outcomes)

@@ -17,10 +17,15 @@ const MAX_WAIT: Duration = Duration::from_secs(15);
 impl Omma {
     /// Creates a subscription. Each matching image that is stored afterwards makes one event. The request id is set here.
     pub async fn create_subscription(&self, request: CreateSubscriptionRequest) -> Result<Subscription, ClientError> {
-        let request = CreateSubscriptionRequest { request_id: new_request_id(), ..request };
+        let request = CreateSubscriptionRequest {
+            request_id: new_request_id(),
+            ..request
+        };
         let send = |request| async move { self.subscriptions().create_subscription(request).await };
         let response = self.call("CreateSubscription", request, send).await?;
-        response.subscription.ok_or_else(|| ClientError::malformed("subscription"))
+        response
+            .subscription
+            .ok_or_else(|| ClientError::malformed("subscription"))
     }
 
     /// The subscriptions of a collection, the oldest first.
@@ -28,7 +33,10 @@ impl Omma {
         let (mut all, mut page_token) = (Vec::new(), String::new());
         let send = |request| async move { self.subscriptions().list_subscriptions(request).await };
         loop {
-            let request = ListSubscriptionsRequest { collection: collection.to_owned(), page_token };
+            let request = ListSubscriptionsRequest {
+                collection: collection.to_owned(),
+                page_token,
+            };
             let page = self.call("ListSubscriptions", request, send).await?;
             all.extend(page.subscriptions);
             if page.next_page_token.is_empty() {
@@ -41,7 +49,11 @@ impl Omma {
     /// Deletes a subscription and its events.
     pub async fn delete_subscription(&self, collection: &str, name: &str) -> Result<(), ClientError> {
         let (collection, subscription) = (collection.to_owned(), name.to_owned());
-        let request = DeleteSubscriptionRequest { collection, subscription, request_id: new_request_id() };
+        let request = DeleteSubscriptionRequest {
+            collection,
+            subscription,
+            request_id: new_request_id(),
+        };
         let send = |request| async move { self.subscriptions().delete_subscription(request).await };
         self.call("DeleteSubscription", request, send).await.map(drop)
     }
@@ -61,7 +73,11 @@ impl Omma {
         let (omma, wait) = (self.patient(), MAX_WAIT.min(self.timeout() / 2).try_into().ok());
         stream::try_unfold((omma, request), move |(omma, request)| async move {
             let page = omma.list_events(request.clone()).await?;
-            let next = ListEventsRequest { cursor: page.cursor.clone(), wait, ..request };
+            let next = ListEventsRequest {
+                cursor: page.cursor.clone(),
+                wait,
+                ..request
+            };
             Ok(Some((page, (omma, next))))
         })
     }

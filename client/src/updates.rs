@@ -12,7 +12,11 @@ pub fn attribute_update<N: Into<String>>(
     set: impl IntoIterator<Item = (N, AttributeValue)>,
 ) -> AttributeUpdate {
     let set = set.into_iter().map(|(name, value)| (name.into(), value)).collect();
-    AttributeUpdate { id: id.into(), set, ..AttributeUpdate::default() }
+    AttributeUpdate {
+        id: id.into(),
+        set,
+        ..AttributeUpdate::default()
+    }
 }
 
 impl Omma {
@@ -24,9 +28,16 @@ impl Omma {
         updates: Vec<AttributeUpdate>,
     ) -> Result<Vec<PutOutcome>, ClientError> {
         let (collection, request_id) = (collection.to_owned(), new_request_id());
-        let request = UpdateAttributesRequest { collection, updates, request_id, collection_uid: 0 };
+        let request = UpdateAttributesRequest {
+            collection,
+            updates,
+            request_id,
+            collection_uid: 0,
+        };
         let send = |request| async move { self.images().update_attributes(request).await };
-        let response = self.call_batch("UpdateAttributes", request, send, |answer| &answer.results).await?;
+        let response = self
+            .call_batch("UpdateAttributes", request, send, |answer| &answer.results)
+            .await?;
         self.remember(response.session_token.as_ref());
         Ok(response.results.into_iter().map(PutOutcome::from_result).collect())
     }
@@ -34,7 +45,10 @@ impl Omma {
     /// Starts a job that updates all images that satisfy a filter, and gives it two seconds. [`Omma::wait_for_job`] follows it.
     /// The request id is set here.
     pub async fn start_update(&self, request: UpdateMatchingImagesRequest) -> Result<Job, ClientError> {
-        let request = UpdateMatchingImagesRequest { request_id: new_request_id(), ..request };
+        let request = UpdateMatchingImagesRequest {
+            request_id: new_request_id(),
+            ..request
+        };
         let send = |request| async move { self.images().update_matching_images(request).await };
         self.take_job(self.call("UpdateMatchingImages", request, send).await?.job)
     }

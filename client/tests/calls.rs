@@ -25,28 +25,53 @@ async fn images_go_in_and_come_out() {
     let (_server, omma) = start(Faults::default()).await;
     omma.create_collection("photos", None).await.unwrap();
     let pictures = [("a", "aaaaaaaa"), ("b", "aaaabbbb"), ("z", "~~~~~~~~")];
-    let new = pictures.map(|(id, bytes)| image_from_picture(id, bytes.as_bytes().to_vec())).to_vec();
+    let new = pictures
+        .map(|(id, bytes)| image_from_picture(id, bytes.as_bytes().to_vec()))
+        .to_vec();
     let outcomes = omma.put_images("photos", new.clone()).await.unwrap();
     assert!(outcomes.iter().all(|o| matches!(o.result, Ok(PutEffect::Created))));
     let again = omma.put_images("photos", new).await.unwrap();
     assert!(again.iter().all(|o| matches!(o.result, Ok(PutEffect::Unchanged))));
 
-    let answer =
-        omma.search("photos", query::picture("aaaaaaaa".as_bytes(), 2), &SearchOptions::default()).await.unwrap();
-    assert_eq!(answer.hits.iter().map(|h| h.id.as_str()).collect::<Vec<_>>(), ["a", "b"]);
-    let near = omma.search("photos", query::stored("a", 1), &SearchOptions::default()).await.unwrap();
+    let answer = omma
+        .search(
+            "photos",
+            query::picture("aaaaaaaa".as_bytes(), 2),
+            &SearchOptions::default(),
+        )
+        .await
+        .unwrap();
+    assert_eq!(
+        answer.hits.iter().map(|h| h.id.as_str()).collect::<Vec<_>>(),
+        ["a", "b"]
+    );
+    let near = omma
+        .search("photos", query::stored("a", 1), &SearchOptions::default())
+        .await
+        .unwrap();
     assert_eq!(near.hits[0].id, "b");
 
-    let options = ReadOptions { include_embeddings: true, ..ReadOptions::default() };
+    let options = ReadOptions {
+        include_embeddings: true,
+        ..ReadOptions::default()
+    };
     let image = omma.get_image("photos", "a", &options).await.unwrap();
     assert_eq!(image.content_digest.len(), 32);
     assert_eq!(image.embeddings["fake"].values.len(), DIMENSION);
     let missing = omma.get_image("photos", "none", &options).await.unwrap_err();
     assert_eq!(missing.reason(), Some(Reason::ImageNotFound));
-    let some = omma.batch_get_images("photos", vec!["z".into(), "none".into(), "a".into()], &options).await.unwrap();
+    let some = omma
+        .batch_get_images("photos", vec!["z".into(), "none".into(), "a".into()], &options)
+        .await
+        .unwrap();
     assert_eq!(some.iter().map(|i| i.id.as_str()).collect::<Vec<_>>(), ["z", "a"]);
 
-    assert_eq!(omma.delete_images("photos", vec!["a".into(), "none".into()]).await.unwrap(), 1);
+    assert_eq!(
+        omma.delete_images("photos", vec!["a".into(), "none".into()])
+            .await
+            .unwrap(),
+        1
+    );
     assert_eq!(omma.get_collection("photos").await.unwrap().image_count(), 2);
 }
 
@@ -55,7 +80,10 @@ async fn all_pages_are_listed() {
     let (_server, omma) = start(Faults::default()).await;
     let names = ["a", "b", "c", "d", "e"];
     for name in names {
-        let space = VectorSpace { id: "mine".into(), dimension: 3 };
+        let space = VectorSpace {
+            id: "mine".into(),
+            dimension: 3,
+        };
         omma.create_collection(name, Some(space)).await.unwrap();
     }
     let listed = omma.list_collections().await.unwrap();
@@ -68,13 +96,20 @@ async fn all_pages_are_listed() {
 
 #[tokio::test]
 async fn unavailable_calls_are_retried_a_limited_number_of_times() {
-    let (server, omma) = start(Faults { unavailable_calls: 3, ..Faults::default() }).await;
+    let (server, omma) = start(Faults {
+        unavailable_calls: 3,
+        ..Faults::default()
+    })
+    .await;
     omma.create_collection("c", None).await.unwrap();
     assert_eq!(server.state.lock().faults.unavailable_calls, 0);
 
     server.state.lock().faults.unavailable_calls = 1000;
     let impatient = Omma::builder(server.endpoint()).retries(2).connect().await.unwrap();
-    let error = impatient.search("c", query::stored("x", 1), &SearchOptions::default()).await.unwrap_err();
+    let error = impatient
+        .search("c", query::stored("x", 1), &SearchOptions::default())
+        .await
+        .unwrap_err();
     assert_eq!(error.reason(), Some(Reason::GroupUnavailable));
     assert_eq!(server.state.lock().faults.unavailable_calls, 997);
 
@@ -84,17 +119,27 @@ async fn unavailable_calls_are_retried_a_limited_number_of_times() {
 
 #[tokio::test]
 async fn an_image_with_a_temporary_error_is_retried_with_its_request_id() {
-    let (server, omma) = start(Faults { unknown_outcomes: 2, ..Faults::default() }).await;
+    let (server, omma) = start(Faults {
+        unknown_outcomes: 2,
+        ..Faults::default()
+    })
+    .await;
     omma.create_collection("c", None).await.unwrap();
     let images = |ids: [&str; 2]| ids.map(|id| image_from_embedding(id, vec![1.0; DIMENSION])).to_vec();
     let outcomes = omma.put_images("c", images(["a", "b"])).await.unwrap();
-    assert!(outcomes.iter().all(|o| matches!(o.result, Ok(PutEffect::Created))), "{outcomes:?}");
+    assert!(
+        outcomes.iter().all(|o| matches!(o.result, Ok(PutEffect::Created))),
+        "{outcomes:?}"
+    );
 
     server.state.lock().faults.unknown_outcomes = 10;
     let impatient = Omma::builder(server.endpoint()).retries(2).connect().await.unwrap();
     let outcomes = impatient.put_images("c", images(["c", "d"])).await.unwrap();
     assert!(matches!(outcomes[0].result, Ok(PutEffect::Created)), "{outcomes:?}");
-    assert_eq!(outcomes[1].result.as_ref().unwrap_err().reason(), Some(Reason::OutcomeUnknown));
+    assert_eq!(
+        outcomes[1].result.as_ref().unwrap_err().reason(),
+        Some(Reason::OutcomeUnknown)
+    );
     assert_eq!(server.state.lock().faults.unknown_outcomes, 7);
 }
 
@@ -103,7 +148,10 @@ async fn the_deadline_travels_to_the_server() {
     let (server, omma) = start(Faults::default()).await;
     omma.create_collection("c", None).await.unwrap();
     let quick = omma.with_timeout(Duration::from_secs(2));
-    quick.search("c", query::picture("abc".as_bytes(), 1), &SearchOptions::default()).await.unwrap();
+    quick
+        .search("c", query::picture("abc".as_bytes(), 1), &SearchOptions::default())
+        .await
+        .unwrap();
     let sent = server.state.lock().last_timeout.clone().unwrap();
     let micros: u64 = sent.trim_end_matches('u').parse().unwrap_or_else(|_| panic!("{sent}"));
     assert!((1_000_000..=2_000_000).contains(&micros), "{sent}");
@@ -113,12 +161,23 @@ async fn the_deadline_travels_to_the_server() {
 async fn queries_of_a_batch_fail_alone() {
     let (_server, omma) = start(Faults::default()).await;
     omma.create_collection("c", None).await.unwrap();
-    omma.put_images("c", vec![image_from_embedding("e", vec![1.0; DIMENSION])]).await.unwrap();
-    let queries = vec![query::embedding(vec![2.0; DIMENSION], 1), query::embedding(vec![0.0; DIMENSION], 1)];
-    let answers = omma.batch_search("c", queries, &SearchOptions::default()).await.unwrap();
+    omma.put_images("c", vec![image_from_embedding("e", vec![1.0; DIMENSION])])
+        .await
+        .unwrap();
+    let queries = vec![
+        query::embedding(vec![2.0; DIMENSION], 1),
+        query::embedding(vec![0.0; DIMENSION], 1),
+    ];
+    let answers = omma
+        .batch_search("c", queries, &SearchOptions::default())
+        .await
+        .unwrap();
     let hits = &answers[0].as_ref().unwrap().hits;
     assert!((hits[0].score - 1.0).abs() < 1e-5);
-    assert_eq!(answers[1].as_ref().unwrap_err().reason(), Some(Reason::InvalidEmbedding));
+    assert_eq!(
+        answers[1].as_ref().unwrap_err().reason(),
+        Some(Reason::InvalidEmbedding)
+    );
 }
 
 #[tokio::test]
@@ -127,9 +186,14 @@ async fn a_session_remembers_writes() {
     omma.create_collection("c", None).await.unwrap();
     let session = Session::new();
     let mine = omma.with_session(session.clone());
-    mine.put_images("c", vec![image_from_embedding("e", vec![1.0; DIMENSION])]).await.unwrap();
+    mine.put_images("c", vec![image_from_embedding("e", vec![1.0; DIMENSION])])
+        .await
+        .unwrap();
     assert_eq!(session.tokens().len(), 1);
-    let options = ReadOptions { consistency: Consistency::Session, ..ReadOptions::default() };
+    let options = ReadOptions {
+        consistency: Consistency::Session,
+        ..ReadOptions::default()
+    };
     assert!(mine.get_image("c", "e", &options).await.is_ok());
     assert!(mine.status().await.unwrap().groups.len() == 4);
 }
@@ -145,7 +209,11 @@ async fn an_upload_goes_on_where_it_ended_and_notices_a_changed_file() {
     let digest = blake3::hash(&weights).as_bytes().to_vec();
     assert_eq!(model.files()[1].digest, digest);
 
-    server.state.lock().model_files.insert(digest.clone(), weights[..300_000].to_vec());
+    server
+        .state
+        .lock()
+        .model_files
+        .insert(digest.clone(), weights[..300_000].to_vec());
     let mut told = Vec::new();
     omma.upload_model(&model, |bytes| told.push(bytes)).await.unwrap();
     assert!(server.state.lock().model_files[&digest] == weights);

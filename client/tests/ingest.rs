@@ -15,7 +15,9 @@ use omma_common::error::Reason;
 use support::{FakeServer, Faults};
 
 fn images(count: u32) -> Vec<NewImage> {
-    (0..count).map(|n| image_from_picture(format!("image {n}"), format!("picture number {n}").into_bytes())).collect()
+    (0..count)
+        .map(|n| image_from_picture(format!("image {n}"), format!("picture number {n}").into_bytes()))
+        .collect()
 }
 
 async fn ingest(omma: &Omma, images: Vec<NewImage>, options: IngestOptions) -> (Vec<Ingested>, Option<String>) {
@@ -56,13 +58,24 @@ async fn every_image_has_one_outcome() {
         }
     }
     assert_eq!(server.state.lock().store.count(), 299);
-    assert_eq!(server.state.lock().streams_finished, 1, "a server would count the call as cancelled");
+    assert_eq!(
+        server.state.lock().streams_finished,
+        1,
+        "a server would count the call as cancelled"
+    );
 }
 
 #[tokio::test]
 async fn a_broken_stream_loses_nothing_and_keeps_request_ids() {
-    let (server, omma) = start(Faults { break_stream_after: vec![5, 0, 17], ..Faults::default() }).await;
-    let options = IngestOptions { window_images: 8, ..IngestOptions::default() };
+    let (server, omma) = start(Faults {
+        break_stream_after: vec![5, 0, 17],
+        ..Faults::default()
+    })
+    .await;
+    let options = IngestOptions {
+        window_images: 8,
+        ..IngestOptions::default()
+    };
     let (outcomes, error) = ingest(&omma, images(100), options).await;
     assert_eq!((outcomes.len(), error), (100, None));
     // Stored once, by the first attempt, whose answer was lost. The retry had the same request id.
@@ -75,13 +88,24 @@ async fn a_broken_stream_loses_nothing_and_keeps_request_ids() {
         ids.entry(image).or_default().insert(request);
     }
     assert!(state.arrivals.len() > 100, "something was sent twice");
-    assert!(ids.values().all(|requests| requests.len() == 1), "each image has one request id");
-    assert_eq!(ids.values().flatten().collect::<BTreeSet<_>>().len(), 100, "and no two images share one");
+    assert!(
+        ids.values().all(|requests| requests.len() == 1),
+        "each image has one request id"
+    );
+    assert_eq!(
+        ids.values().flatten().collect::<BTreeSet<_>>().len(),
+        100,
+        "and no two images share one"
+    );
 }
 
 #[tokio::test]
 async fn refused_images_are_retried() {
-    let (server, omma) = start(Faults { overloaded: 2, ..Faults::default() }).await;
+    let (server, omma) = start(Faults {
+        overloaded: 2,
+        ..Faults::default()
+    })
+    .await;
     let (outcomes, error) = ingest(&omma, images(20), IngestOptions::default()).await;
     assert_eq!((outcomes.len(), error), (20, None));
     assert!(outcomes.iter().all(|o| o.result.is_ok()));
@@ -91,7 +115,11 @@ async fn refused_images_are_retried() {
 
 #[tokio::test]
 async fn an_ingest_fails_if_the_server_stops_answering() {
-    let (_server, omma) = start(Faults { silent: true, ..Faults::default() }).await;
+    let (_server, omma) = start(Faults {
+        silent: true,
+        ..Faults::default()
+    })
+    .await;
     let options = IngestOptions {
         window_images: 4,
         reconnects: 1,
@@ -101,7 +129,11 @@ async fn an_ingest_fails_if_the_server_stops_answering() {
     let work = ingest(&omma, images(10), options);
     let (outcomes, error) = tokio::time::timeout(Duration::from_secs(10), work).await.unwrap();
     assert!(error.unwrap().contains("unanswered"));
-    assert_eq!(outcomes.len(), 4, "those that were taken in; the source was read no further");
+    assert_eq!(
+        outcomes.len(),
+        4,
+        "those that were taken in; the source was read no further"
+    );
     assert!(outcomes.iter().all(|o| o.result.is_err()));
 }
 
@@ -118,5 +150,8 @@ async fn an_unknown_collection_ends_the_ingest_at_once() {
 async fn an_empty_source_has_no_outcomes() {
     let (server, omma) = start(Faults::default()).await;
     let (outcomes, error) = ingest(&omma, vec![], IngestOptions::default()).await;
-    assert_eq!((outcomes.len(), error, server.state.lock().streams_opened), (0, None, 0));
+    assert_eq!(
+        (outcomes.len(), error, server.state.lock().streams_opened),
+        (0, None, 0)
+    );
 }

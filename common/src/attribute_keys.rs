@@ -7,9 +7,10 @@ use prost::Message;
 /// The same bytes for equal values: 5 equals 5.0.
 pub fn value_key(value: &AttributeValue) -> Vec<u8> {
     match value.kind {
-        Some(Kind::FloatValue(x)) if is_integer(x) => {
-            AttributeValue { kind: Some(Kind::IntegerValue(x as i64)) }.encode_to_vec()
+        Some(Kind::FloatValue(x)) if is_integer(x) => AttributeValue {
+            kind: Some(Kind::IntegerValue(x as i64)),
         }
+        .encode_to_vec(),
         _ => value.encode_to_vec(),
     }
 }

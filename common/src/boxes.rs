@@ -3,7 +3,12 @@
 use omma_proto::v1::BoundingBox;
 
 /// All of a picture.
-pub const WHOLE: BoundingBox = BoundingBox { left: 0.0, top: 0.0, width: 1.0, height: 1.0 };
+pub const WHOLE: BoundingBox = BoundingBox {
+    left: 0.0,
+    top: 0.0,
+    width: 1.0,
+    height: 1.0,
+};
 /// The least width and height of a box.
 const MIN_SIDE: f32 = 0.001;
 /// A box may stick out of its picture by this much: its numbers were rounded.
@@ -16,7 +21,12 @@ pub fn to_array(of: BoundingBox) -> [f32; 4] {
 
 /// The inverse of [`to_array`].
 pub fn from_array([left, top, width, height]: [f32; 4]) -> BoundingBox {
-    BoundingBox { left, top, width, height }
+    BoundingBox {
+        left,
+        top,
+        width,
+        height,
+    }
 }
 
 /// Checks that a box has an area and lies in its picture. An error continues the sentence "the box …".
@@ -42,9 +52,9 @@ pub fn to_text(of: BoundingBox) -> String {
 pub fn parse(text: &str) -> Result<BoundingBox, String> {
     let numbers: Option<Vec<f32>> = text.splitn(5, ',').map(|number| number.trim().parse().ok()).collect();
     let numbers = numbers.and_then(|numbers| numbers.try_into().ok());
-    check(from_array(
-        numbers.ok_or("must be LEFT,TOP,WIDTH,HEIGHT in fractions of the picture, such as 0.1,0.2,0.5,0.4")?,
-    ))
+    check(from_array(numbers.ok_or(
+        "must be LEFT,TOP,WIDTH,HEIGHT in fractions of the picture, such as 0.1,0.2,0.5,0.4",
+    )?))
 }
 
 #[cfg(test)]
@@ -65,9 +75,17 @@ mod tests {
     fn only_boxes_in_the_picture_pass() {
         assert_eq!(parse("0, 0, 1, 1"), Ok(WHOLE));
         assert!(parse("0.334,0,0.667,1").is_ok(), "rounded");
-        for bad in
-            ["", "0,0,1", "0,0,1,1,1", "10,20,100,80", "0,0,0,1", "-0.1,0,1,1", "0.5,0,0.6,1", "NaN,0,1,1", "0,0,inf,1"]
-        {
+        for bad in [
+            "",
+            "0,0,1",
+            "0,0,1,1,1",
+            "10,20,100,80",
+            "0,0,0,1",
+            "-0.1,0,1,1",
+            "0.5,0,0.6,1",
+            "NaN,0,1,1",
+            "0,0,inf,1",
+        ] {
             assert!(parse(bad).is_err(), "{bad}");
         }
     }

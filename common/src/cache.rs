@@ -10,7 +10,11 @@ pub const ONNXRUNTIME_VERSION: &str = "1.24.4";
 
 /// `$OMMA_CACHE`, else `$XDG_CACHE_HOME/omma`, else `~/.cache/omma`. `None` if none of the three is set.
 pub fn folder() -> Option<PathBuf> {
-    choose(std::env::var_os("OMMA_CACHE"), std::env::var_os("XDG_CACHE_HOME"), std::env::var_os("HOME"))
+    choose(
+        std::env::var_os("OMMA_CACHE"),
+        std::env::var_os("XDG_CACHE_HOME"),
+        std::env::var_os("HOME"),
+    )
 }
 
 /// Path of the ONNX Runtime library in the cache folder. `fetch` puts it there; it may not exist yet.
@@ -44,7 +48,10 @@ mod tests {
         let some = |s: &str| Some(OsString::from(s));
         assert_eq!(choose(some("/a"), some("/b"), some("/c")), Some(PathBuf::from("/a")));
         assert_eq!(choose(some(""), some("/b"), some("/c")), Some(PathBuf::from("/b/omma")));
-        assert_eq!(choose(None, some("relative"), some("/c")), Some(PathBuf::from("/c/.cache/omma")));
+        assert_eq!(
+            choose(None, some("relative"), some("/c")),
+            Some(PathBuf::from("/c/.cache/omma"))
+        );
         assert_eq!(choose(None, None, None), None);
     }
 }

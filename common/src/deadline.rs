@@ -23,7 +23,10 @@ impl Deadline {
 
     /// The caller's deadline (`grpc-timeout`), or without one 30 s from now.
     pub fn of(metadata: &MetadataMap) -> Self {
-        let asked = metadata.get(TIMEOUT_HEADER).and_then(|v| v.to_str().ok()).and_then(parse_timeout);
+        let asked = metadata
+            .get(TIMEOUT_HEADER)
+            .and_then(|v| v.to_str().ok())
+            .and_then(parse_timeout);
         Self::after(asked.unwrap_or(Duration::from_secs(DEFAULT_DEADLINE_SECONDS)))
     }
 
@@ -69,7 +72,12 @@ impl Deadline {
     {
         let timed = tokio::time::timeout_at(self.0, Box::pin(work));
         async move {
-            let late = |_| ApiError::new(Reason::DeadlineExceeded, format!("{what} was not done before the deadline"));
+            let late = |_| {
+                ApiError::new(
+                    Reason::DeadlineExceeded,
+                    format!("{what} was not done before the deadline"),
+                )
+            };
             timed.await.map_err(late)
         }
     }

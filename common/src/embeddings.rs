@@ -22,7 +22,10 @@ pub struct Embeddings {
 
 impl From<Vec<f32>> for Embeddings {
     fn from(whole: Vec<f32>) -> Self {
-        Self { whole, parts: Vec::new() }
+        Self {
+            whole,
+            parts: Vec::new(),
+        }
     }
 }
 
@@ -30,7 +33,9 @@ impl Embeddings {
     /// Each embedding with its box; that of the whole image comes first, and has none.
     pub fn iter(&self) -> impl Iterator<Item = (Option<BoundingBox>, &[f32])> {
         let whole = Some((None, &self.whole[..])).filter(|_| !self.whole.is_empty());
-        whole.into_iter().chain(self.parts.iter().map(|(place, numbers)| (Some(*place), &numbers[..])))
+        whole
+            .into_iter()
+            .chain(self.parts.iter().map(|(place, numbers)| (Some(*place), &numbers[..])))
     }
 
     /// Size of all numbers in memory, in bytes.
@@ -52,8 +57,15 @@ impl Embeddings {
             true => numbers.iter().map(step).collect::<Vec<_>>().into_flattened().into(),
             false => vector::to_bytes(numbers),
         };
-        let part = |(place, numbers): &(_, Vec<_>)| PartEmbedding { r#box: Some(*place), numbers: pack(numbers) };
-        EmbeddingsValue { whole: pack(&self.whole), parts: self.parts.iter().map(part).collect(), is_rounded }
+        let part = |(place, numbers): &(_, Vec<_>)| PartEmbedding {
+            r#box: Some(*place),
+            numbers: pack(numbers),
+        };
+        EmbeddingsValue {
+            whole: pack(&self.whole),
+            parts: self.parts.iter().map(part).collect(),
+            is_rounded,
+        }
     }
 
     /// The inverse of [`Embeddings::to_value`].
@@ -71,22 +83,34 @@ impl Embeddings {
     pub fn from_message(value: &EmbeddingsValue) -> Result<Self, InvalidVector> {
         let unpack = |bytes: &[u8]| match bytes.as_chunks() {
             _ if !value.is_rounded => vector::from_bytes(bytes),
-            (steps, []) => Ok(steps.iter().map(|step| f32::from(i16::from_le_bytes(*step)) / STEPS).collect()),
+            (steps, []) => Ok(steps
+                .iter()
+                .map(|step| f32::from(i16::from_le_bytes(*step)) / STEPS)
+                .collect()),
             _ => Err(InvalidVector("ends within a number".to_owned())),
         };
         let part = |part: &PartEmbedding| Ok((part.r#box.unwrap_or_default(), unpack(&part.numbers)?));
-        Ok(Self { whole: unpack(&value.whole)?, parts: value.parts.iter().map(part).collect::<Result<_, _>>()? })
+        Ok(Self {
+            whole: unpack(&value.whole)?,
+            parts: value.parts.iter().map(part).collect::<Result<_, _>>()?,
+        })
     }
 
     /// Whether `value` has 1 to [`MAX_REGIONS`] + 1 embeddings of this `dimension`. It does not read their numbers.
     pub fn has_dimension(value: &Bytes, dimension: usize) -> bool {
-        message(value).is_ok_and(|EmbeddingsValue { whole, parts, is_rounded }| {
-            let bytes = dimension * if is_rounded { size_of::<i16>() } else { size_of::<f32>() };
-            let has_whole = whole.len() == bytes;
-            (has_whole || (whole.is_empty() && !parts.is_empty()))
-                && parts.len() <= MAX_REGIONS
-                && parts.iter().all(|part| part.numbers.len() == bytes)
-        })
+        message(value).is_ok_and(
+            |EmbeddingsValue {
+                 whole,
+                 parts,
+                 is_rounded,
+             }| {
+                let bytes = dimension * if is_rounded { size_of::<i16>() } else { size_of::<f32>() };
+                let has_whole = whole.len() == bytes;
+                (has_whole || (whole.is_empty() && !parts.is_empty()))
+                    && parts.len() <= MAX_REGIONS
+                    && parts.iter().all(|part| part.numbers.len() == bytes)
+            },
+        )
     }
 }
 
@@ -105,8 +129,11 @@ mod tests {
         let one = move || prop::collection::vec(-1.0f32..=1.0, dimension);
         let part = (prop::array::uniform4(0.0f32..1.0).prop_map(boxes::from_array), one());
         let all = (prop::option::of(one()), prop::collection::vec(part, 0..4));
-        all.prop_map(|(whole, parts)| Embeddings { whole: whole.unwrap_or_default(), parts })
-            .prop_filter("no embedding", |all| all.iter().next().is_some())
+        all.prop_map(|(whole, parts)| Embeddings {
+            whole: whole.unwrap_or_default(),
+            parts,
+        })
+        .prop_filter("no embedding", |all| all.iter().next().is_some())
     }
 
     proptest! {

@@ -188,7 +188,12 @@ pub struct ApiError {
 impl ApiError {
     /// An error without fields or metadata.
     pub fn new(reason: Reason, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into(), fields: Vec::new(), metadata: Vec::new() }
+        Self {
+            reason,
+            message: message.into(),
+            fields: Vec::new(),
+            metadata: Vec::new(),
+        }
     }
 
     /// One field is wrong. The message is "`field` `problem`".
@@ -241,15 +246,20 @@ impl ApiError {
     /// `ErrorInfo.metadata` has its id as `trace_id`.
     pub fn to_status(&self) -> Status {
         #[cfg_attr(not(feature = "trace"), allow(unused_mut))]
-        let mut metadata: HashMap<String, String> =
-            self.metadata.iter().map(|(k, v)| ((*k).to_owned(), cut(v, MAX_PART).to_owned())).collect();
+        let mut metadata: HashMap<String, String> = self
+            .metadata
+            .iter()
+            .map(|(k, v)| ((*k).to_owned(), cut(v, MAX_PART).to_owned()))
+            .collect();
         #[cfg(feature = "trace")]
         metadata.extend(crate::telemetry::trace_id().map(|id| ("trace_id".to_owned(), id)));
         let mut details = ErrorDetails::with_error_info(self.reason.name(), DOMAIN, metadata);
         let mut left = MAX_FIELDS;
         for (field, problem) in &self.fields {
             let (field, problem) = (cut(field, MAX_PART), cut(problem, MAX_PART));
-            let Some(rest) = left.checked_sub(field.len() + problem.len()) else { break };
+            let Some(rest) = left.checked_sub(field.len() + problem.len()) else {
+                break;
+            };
             details.add_bad_request_violation(field, problem);
             left = rest;
         }
@@ -294,7 +304,10 @@ mod tests {
         assert_eq!(reason_of(&status), Some(Reason::InvalidArgument));
         assert_eq!(metadata_of(&status, "limit").as_deref(), Some("256"));
         let fields = status.get_details_bad_request().unwrap().field_violations;
-        assert_eq!((fields[0].field.as_str(), fields[0].description.as_str()), ("images[2].id", "must not be empty"));
+        assert_eq!(
+            (fields[0].field.as_str(), fields[0].description.as_str()),
+            ("images[2].id", "must not be empty")
+        );
         let rpc = error.to_rpc_status();
         assert_eq!((rpc.code, rpc.details.len()), (Code::InvalidArgument as i32, 2));
     }
@@ -305,7 +318,10 @@ mod tests {
         let mut error = ApiError::field(&long, &long).with("actual", &long);
         error.fields = vec![error.fields.remove(0); 16];
         let headers = error.to_status().into_http::<()>().headers().clone();
-        let bytes: usize = headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 32).sum();
+        let bytes: usize = headers
+            .iter()
+            .map(|(name, value)| name.as_str().len() + value.len() + 32)
+            .sum();
         assert!((4 << 10..8 << 10).contains(&bytes), "{bytes}");
     }
 
@@ -313,13 +329,19 @@ mod tests {
     fn the_code_says_whether_to_try_again_and_the_error_says_when() {
         for reason in Reason::ALL {
             let (status, millis) = (ApiError::new(*reason, "x").to_status(), reason.retry_millis());
-            let is_retried = matches!(status.code(), Code::Unavailable | Code::ResourceExhausted | Code::Aborted);
+            let is_retried = matches!(
+                status.code(),
+                Code::Unavailable | Code::ResourceExhausted | Code::Aborted
+            );
             assert_eq!(is_retried, millis.is_some(), "{reason:?}");
             assert_eq!(
                 status.get_details_retry_info().and_then(|info| info.retry_delay),
                 millis.map(Duration::from_millis)
             );
-            assert_eq!(status.into_http::<()>().headers().get(RETRY_PUSHBACK).cloned(), millis.map(Into::into));
+            assert_eq!(
+                status.into_http::<()>().headers().get(RETRY_PUSHBACK).cloned(),
+                millis.map(Into::into)
+            );
         }
     }
 

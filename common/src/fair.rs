@@ -33,7 +33,10 @@ pub struct QuotaGuard {
 impl FairQuota {
     /// A quota of `total` for all clients together.
     pub fn new(total: usize) -> Arc<Self> {
-        Arc::new(Self { total, used: Mutex::default() })
+        Arc::new(Self {
+            total,
+            used: Mutex::default(),
+        })
     }
 
     /// The whole amount, used or free.
@@ -48,7 +51,11 @@ impl FairQuota {
 
     /// An empty guard that may grow.
     pub fn guard(self: &Arc<Self>, client: u64) -> QuotaGuard {
-        QuotaGuard { quota: self.clone(), client, size: 0 }
+        QuotaGuard {
+            quota: self.clone(),
+            client,
+            size: 0,
+        }
     }
 
     /// Takes `size`, if the client may have that much.
@@ -116,7 +123,10 @@ pub struct ClientSemaphores {
 impl ClientSemaphores {
     /// Gives each client this many permits.
     pub fn new(each: u32) -> Self {
-        Self { each, clients: Mutex::default() }
+        Self {
+            each,
+            clients: Mutex::default(),
+        }
     }
 
     /// Waits for `count` permits, or for all if there are fewer. The caller bounds how many tasks wait, and how long.
@@ -124,7 +134,10 @@ impl ClientSemaphores {
         let own = {
             let mut clients = self.clients.lock();
             clients.retain(|_, permits| Arc::strong_count(permits) > 1);
-            clients.entry(client).or_insert_with(|| Arc::new(Semaphore::new(self.each as usize))).clone()
+            clients
+                .entry(client)
+                .or_insert_with(|| Arc::new(Semaphore::new(self.each as usize)))
+                .clone()
         };
         // It is never closed, so that waiting does not fail.
         own.acquire_many_owned(count.min(self.each as usize) as u32).await.ok()
@@ -184,7 +197,11 @@ mod tests {
             assert!(quota.used() < 1024, "{client} clients left nothing");
         }
         let of = |client: u64| taken.iter().filter(|guard| guard.client == client).count();
-        assert_eq!((of(1), of(2)), (513, 256), "one alone may have half, the next half of the rest");
+        assert_eq!(
+            (of(1), of(2)),
+            (513, 256),
+            "one alone may have half, the next half of the rest"
+        );
         taken.clear();
         assert!(quota.used() == 0 && quota.used.lock().by_client.is_empty());
     }
@@ -208,7 +225,9 @@ mod tests {
         let mut flood: Vec<_> = (0..50).map(|_| Box::pin(semaphore.acquire(1))).collect();
         let mut held: Vec<_> = flood.iter_mut().filter_map(futures::FutureExt::now_or_never).collect();
         assert_eq!((held.len(), semaphore.waiting()), (2, (48, 100)));
-        let other = futures::FutureExt::now_or_never(semaphore.acquire(2)).expect("a permit is free").unwrap();
+        let other = futures::FutureExt::now_or_never(semaphore.acquire(2))
+            .expect("a permit is free")
+            .unwrap();
         drop((held.pop(), other));
         drop(flood.remove(2).await.expect("the next of the flood has its turn"));
         drop(flood);

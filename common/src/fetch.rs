@@ -117,7 +117,9 @@ pub fn onnxruntime() -> Result<PathBuf, FetchError> {
     let notices = ["onnxruntime/LICENSE", "onnxruntime/ThirdPartyNotices.txt"];
     let cache = cache::folder().ok_or_else(FetchError::no_cache_folder)?;
     let (unpacking, flat) = (scratch(&cache)?, scratch(&cache)?);
-    let files = unpack_zip(&wheel, unpacking.path(), |name| name == library || notices.contains(&name))?;
+    let files = unpack_zip(&wheel, unpacking.path(), |name| {
+        name == library || notices.contains(&name)
+    })?;
     for file in &files {
         let to = flat.path().join(file.file_name().unwrap_or_default());
         fs::rename(file, &to).map_err(FetchError::io(&to))?;
@@ -135,7 +137,11 @@ fn onnxruntime_pin() -> Option<Pin> {
         name: "onnxruntime",
         version: cache::ONNXRUNTIME_VERSION,
         sha256,
-        wheel: Some(WheelTag { python: "3.12", abi: "cp312", platforms }),
+        wheel: Some(WheelTag {
+            python: "3.12",
+            abi: "cp312",
+            platforms,
+        }),
     };
     match (std::env::consts::OS, std::env::consts::ARCH) {
         ("linux", "x86_64") => Some(pin(
@@ -146,9 +152,10 @@ fn onnxruntime_pin() -> Option<Pin> {
             "1a5c5a544b22f90859c88617ecb30e161ee3349fcc73878854f43d77f00558b5",
             &["manylinux_2_27_aarch64", "manylinux_2_28_aarch64"],
         )),
-        ("macos", "aarch64") => {
-            Some(pin("cad1c2b3f455c55678ab2a8caa51fb420c25e6e3cf10f4c23653cdabedc8de78", &["macosx_14_0_arm64"]))
-        }
+        ("macos", "aarch64") => Some(pin(
+            "cad1c2b3f455c55678ab2a8caa51fb420c25e6e3cf10f4c23653cdabedc8de78",
+            &["macosx_14_0_arm64"],
+        )),
         _ => None,
     }
 }
@@ -172,9 +179,16 @@ fn package(
     let download = scratch.path().join("download");
     fs::create_dir(&download).map_err(FetchError::io(&download))?;
     get(pin, &download, &scratch.path().join("log"))?;
-    let file = fs::read_dir(&download).map_err(FetchError::io(&download))?.flatten().next().ok_or_else(|| {
-        FetchError(format!("the registry's client left no file of {}, but reported no error", client::spec(pin)))
-    })?;
+    let file = fs::read_dir(&download)
+        .map_err(FetchError::io(&download))?
+        .flatten()
+        .next()
+        .ok_or_else(|| {
+            FetchError(format!(
+                "the registry's client left no file of {}, but reported no error",
+                client::spec(pin)
+            ))
+        })?;
     let actual = digest(&file.path())?;
     if actual != pin.sha256 {
         let (package, expected) = (client::spec(pin), pin.sha256);
@@ -188,7 +202,10 @@ fn package(
 /// A temporary folder in the cache folder, so that an atomic rename can publish its content.
 fn scratch(cache: &Path) -> Result<TempDir, FetchError> {
     fs::create_dir_all(cache).map_err(FetchError::io(cache))?;
-    tempfile::Builder::new().prefix(".scratch-").tempdir_in(cache).map_err(FetchError::io(cache))
+    tempfile::Builder::new()
+        .prefix(".scratch-")
+        .tempdir_in(cache)
+        .map_err(FetchError::io(cache))
 }
 
 /// Renames a temporary folder to `target`. If another process was faster, its folder stays: both have the same content.
@@ -204,7 +221,9 @@ fn publish(scratch: &TempDir, target: &Path) -> Result<(), FetchError> {
 
 /// SHA-256 of the first [`MAX_PACKAGE_BYTES`] of a file.
 fn digest(path: &Path) -> Result<String, FetchError> {
-    let mut file = fs::File::open(path).map_err(FetchError::io(path))?.take(MAX_PACKAGE_BYTES);
+    let mut file = fs::File::open(path)
+        .map_err(FetchError::io(path))?
+        .take(MAX_PACKAGE_BYTES);
     let (mut hasher, mut buffer) = (Sha256::new(), vec![0; 64 << 10]);
     while let count @ 1.. = file.read(&mut buffer).map_err(FetchError::io(path))? {
         hasher.update(&buffer[..count]);
@@ -221,7 +240,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("abc");
         fs::write(&file, "abc").unwrap();
-        assert_eq!(digest(&file).unwrap(), "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
+        assert_eq!(
+            digest(&file).unwrap(),
+            "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
+        );
     }
 
     #[test]

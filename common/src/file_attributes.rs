@@ -149,7 +149,10 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
             "a list of at most 64 texts and 2 KiB",
         ),
         (Type::Integer, kind) => (matches!(kind, Some(Kind::IntegerValue(_))), "an integer"),
-        (Type::Float, kind) => (matches!(kind, Some(Kind::FloatValue(x)) if x.abs() <= 180.0), "a float of degrees"),
+        (Type::Float, kind) => (
+            matches!(kind, Some(Kind::FloatValue(x)) if x.abs() <= 180.0),
+            "a float of degrees",
+        ),
         (Type::Time, kind) => (
             matches!(kind, Some(Kind::TimestampValue(time))
                 if SECONDS.contains(&time.seconds) && (0..1_000_000_000).contains(&time.nanos)),
@@ -161,7 +164,11 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
             "a list of at most 16 texts LEFT,TOP,WIDTH,HEIGHT",
         ),
     };
-    if fits { Ok(()) } else { Err(format!("must be {expected}")) }
+    if fits {
+        Ok(())
+    } else {
+        Err(format!("must be {expected}"))
+    }
 }
 
 /// Those values that pass [`check`], and as many keywords as do. A time is a text of RFC 3339, or seconds since 1970.
@@ -169,11 +176,16 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
     let convert = |kind, value: &Value| match kind {
         Type::Flag => value.as_bool().map(boolean),
         Type::Text | Type::Page => value.as_str().map(string),
-        Type::LongText => value.as_str().map(|text| string(&text[..text.floor_char_boundary(MAX_LONG_TEXT_BYTES)])),
+        Type::LongText => value
+            .as_str()
+            .map(|text| string(&text[..text.floor_char_boundary(MAX_LONG_TEXT_BYTES)])),
         Type::Integer => value.as_i64().map(integer),
         Type::Float => value.as_f64().map(float),
         Type::Time if value.is_string() => parse_timestamp(value.as_str()?).map(timestamp),
-        Type::Time => Some(timestamp(Timestamp { seconds: value.as_i64()?, nanos: 0 })),
+        Type::Time => Some(timestamp(Timestamp {
+            seconds: value.as_i64()?,
+            nanos: 0,
+        })),
         Type::Texts | Type::Boxes => {
             let (texts, mut bytes) = (value.as_array()?.iter().filter_map(Value::as_str).take(MAX_KEYWORDS), 0);
             Some(strings(texts.take_while(|text| {
@@ -183,7 +195,9 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
             })))
         }
     };
-    let converted = values.iter().filter_map(|(name, value)| Some((name.clone(), convert(type_of(name)?, value)?)));
+    let converted = values
+        .iter()
+        .filter_map(|(name, value)| Some((name.clone(), convert(type_of(name)?, value)?)));
     let mut file: Attributes = converted.filter(|(name, value)| check(name, value).is_ok()).collect();
     if !file.contains_key(TAKEN) {
         file.remove(SOURCE);
@@ -197,7 +211,11 @@ pub fn add(file: &mut Attributes, mut sent: Attributes) {
     if sent.contains_key("format") {
         file.retain(|name, _| !is_evidence(name) && name != "quality");
     }
-    let loser = if dates::replaces(&sent, file) { &mut *file } else { &mut sent };
+    let loser = if dates::replaces(&sent, file) {
+        &mut *file
+    } else {
+        &mut sent
+    };
     loser.retain(|name, _| name != TAKEN && name != SOURCE);
     file.extend(sent);
     file.retain(|_, value| *value != boolean(false));
@@ -247,7 +265,9 @@ pub fn set_year(file: &mut Attributes, taken: &AttributeValue) {
 }
 
 fn year(value: &AttributeValue) -> Option<i64> {
-    let Some(Kind::TimestampValue(time)) = value.kind else { return None };
+    let Some(Kind::TimestampValue(time)) = value.kind else {
+        return None;
+    };
     time.to_string().get(..4)?.parse().ok()
 }
 

@@ -100,9 +100,15 @@ mod tests {
             assert_eq!(check_image_id(ok), Ok(()), "{ok}");
         }
         assert_eq!(check_image_id(""), Err(InvalidName::Empty));
-        assert!(matches!(check_image_id(&"é".repeat(129)), Err(InvalidName::TooLong { actual: 258, .. })));
+        assert!(matches!(
+            check_image_id(&"é".repeat(129)),
+            Err(InvalidName::TooLong { actual: 258, .. })
+        ));
         for bad in ["a\0b", "a\nb", "\u{7f}", "\u{85}"] {
-            assert!(matches!(check_image_id(bad), Err(InvalidName::Character { .. })), "{bad:?}");
+            assert!(
+                matches!(check_image_id(bad), Err(InvalidName::Character { .. })),
+                "{bad:?}"
+            );
         }
     }
 

@@ -35,7 +35,11 @@ impl Default for LogLimit {
 impl LogLimit {
     /// A limit for a kind of event that was not logged yet.
     pub const fn new() -> Self {
-        Self(Mutex::new(State { left: LINES, at: None, skipped: 0 }))
+        Self(Mutex::new(State {
+            left: LINES,
+            at: None,
+            skipped: 0,
+        }))
     }
 
     /// Asks for a line about an event; `None` if it must be skipped.
@@ -45,7 +49,9 @@ impl LogLimit {
 
     fn try_acquire_at(&self, now: Instant) -> Option<LogPermit> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let past = state.at.map_or(0.0, |at| now.saturating_duration_since(at).as_secs_f64());
+        let past = state
+            .at
+            .map_or(0.0, |at| now.saturating_duration_since(at).as_secs_f64());
         state.left = (state.left + past * LINES).min(LINES);
         state.at = Some(now);
         if state.left < 1.0 {
@@ -54,7 +60,9 @@ impl LogLimit {
         }
         state.left -= 1.0;
         let skipped = std::mem::take(&mut state.skipped);
-        Some(LogPermit { skipped: (skipped > 0).then_some(skipped) })
+        Some(LogPermit {
+            skipped: (skipped > 0).then_some(skipped),
+        })
     }
 }
 
@@ -67,8 +75,12 @@ mod tests {
     #[test]
     fn a_flood_becomes_a_few_lines_with_counts() {
         let (limit, begin) = (LogLimit::new(), Instant::now());
-        let lines =
-            |now| (0..1000).filter_map(|_| limit.try_acquire_at(now)).map(|line| line.skipped).collect::<Vec<_>>();
+        let lines = |now| {
+            (0..1000)
+                .filter_map(|_| limit.try_acquire_at(now))
+                .map(|line| line.skipped)
+                .collect::<Vec<_>>()
+        };
         assert_eq!(lines(begin), [None; 20]);
         let later = lines(begin + Duration::from_millis(510));
         assert_eq!((later.len(), later[0]), (10, Some(980)));

@@ -15,7 +15,9 @@ pub type Digest = [u8; 32];
 /// If it does not have 32 bytes.
 pub fn digest(field: &str, bytes: &[u8]) -> Result<Digest, ApiError> {
     let problem = || format!("has {} bytes; a BLAKE3-256 has 32", bytes.len());
-    bytes.try_into().map_err(|_| ApiError::field(field, problem()).with_limit("digest bytes", size_of::<Digest>()))
+    bytes
+        .try_into()
+        .map_err(|_| ApiError::field(field, problem()).with_limit("digest bytes", size_of::<Digest>()))
 }
 
 /// Checks a part of an upload, and returns the digest of its file.
@@ -40,19 +42,34 @@ pub fn check_files(files: &[ModelFile]) -> Result<(), ApiError> {
     at_most("files", files.len() as u64, "model files", MAX_MODEL_FILES as u64)?;
     for (i, file) in files.iter().enumerate() {
         let field = |name: &str| format!("files[{i}].{name}");
-        at_most(&field("path"), file.path.len() as u64, "model path bytes", MAX_MODEL_PATH_BYTES as u64)?;
+        at_most(
+            &field("path"),
+            file.path.len() as u64,
+            "model path bytes",
+            MAX_MODEL_PATH_BYTES as u64,
+        )?;
         if !file.path.split('/').all(is_plain) {
             let problem = "must stay within the model's folder: each of its parts between '/' begins with a letter or \
                            digit, and has only these and '-', '_', '.'";
             return Err(ApiError::field(field("path"), problem));
         }
-        let is_within =
-            |a: &str, b: &str| a.strip_prefix(b).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        let is_within = |a: &str, b: &str| {
+            a.strip_prefix(b)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
         let collides = |other: &&ModelFile| is_within(&file.path, &other.path) || is_within(&other.path, &file.path);
         if let Some(other) = files[..i].iter().find(collides) {
-            return Err(ApiError::field(field("path"), format!("collides with the file {}", other.path)));
+            return Err(ApiError::field(
+                field("path"),
+                format!("collides with the file {}", other.path),
+            ));
         }
-        at_most(&field("size_bytes"), file.size_bytes, "model file bytes", MAX_MODEL_FILE_BYTES)?;
+        at_most(
+            &field("size_bytes"),
+            file.size_bytes,
+            "model file bytes",
+            MAX_MODEL_FILE_BYTES,
+        )?;
         digest(&field("digest"), &file.digest)?;
     }
     Ok(())
@@ -61,8 +78,10 @@ pub fn check_files(files: &[ModelFile]) -> Result<(), ApiError> {
 fn at_most(field: &str, actual: u64, limit: &'static str, most: u64) -> Result<(), ApiError> {
     match actual <= most {
         true => Ok(()),
-        false => Err(ApiError::field(field, format!("is too large: {actual}; at most {most} are allowed"))
-            .with_limit(limit, most)),
+        false => Err(
+            ApiError::field(field, format!("is too large: {actual}; at most {most} are allowed"))
+                .with_limit(limit, most),
+        ),
     }
 }
 
@@ -71,17 +90,43 @@ mod tests {
     use super::*;
 
     fn check(paths: &[&str]) -> Result<(), ApiError> {
-        let file = |path: &&str| ModelFile { path: (*path).to_owned(), size_bytes: 1, digest: vec![0; 32] };
+        let file = |path: &&str| ModelFile {
+            path: (*path).to_owned(),
+            size_bytes: 1,
+            digest: vec![0; 32],
+        };
         check_files(&paths.iter().map(file).collect::<Vec<_>>())
     }
 
     #[test]
     fn paths_stay_in_the_folder_and_apart() {
-        assert!(check(&["config.json", "1_Pooling/config.json", "onnx/model.onnx", "onnx/model.onnx_data"]).is_ok());
-        for path in
-            ["", "/etc/passwd", "../a", "a/../../b", "./a", "a/", "a//b", "a\\b", "a\0", "C:a", &"a".repeat(257)]
-        {
-            assert_eq!(check(&["b", path]).unwrap_err().fields[0].0, "files[1].path", "{path:?}");
+        assert!(
+            check(&[
+                "config.json",
+                "1_Pooling/config.json",
+                "onnx/model.onnx",
+                "onnx/model.onnx_data"
+            ])
+            .is_ok()
+        );
+        for path in [
+            "",
+            "/etc/passwd",
+            "../a",
+            "a/../../b",
+            "./a",
+            "a/",
+            "a//b",
+            "a\\b",
+            "a\0",
+            "C:a",
+            &"a".repeat(257),
+        ] {
+            assert_eq!(
+                check(&["b", path]).unwrap_err().fields[0].0,
+                "files[1].path",
+                "{path:?}"
+            );
         }
         for paths in [["a", "a"], ["a", "a/b"], ["a/b/c", "a/b"]] {
             assert!(check(&paths).unwrap_err().message.contains("collides"), "{paths:?}");
@@ -90,7 +135,12 @@ mod tests {
 
     #[test]
     fn a_part_is_within_its_file() {
-        let part = |offset| UploadModelFileRequest { digest: vec![7; 32], size_bytes: 5, offset, data: vec![0; 2] };
+        let part = |offset| UploadModelFileRequest {
+            digest: vec![7; 32],
+            size_bytes: 5,
+            offset,
+            data: vec![0; 2],
+        };
         assert_eq!(check_part(&part(3)).unwrap(), [7; 32]);
         assert!(check_part(&part(4)).is_err() && check_part(&part(u64::MAX)).is_err());
     }

@@ -47,7 +47,12 @@ const SIGLIP2: Recommended = Recommended {
 /// Models with a text tower come first, best first.
 pub const RECOMMENDED: [Recommended; 4] = [
     SIGLIP2,
-    Recommended { name: "siglip2-160", purpose: "the same, twice as fast, less exact", side: Some(160), ..SIGLIP2 },
+    Recommended {
+        name: "siglip2-160",
+        purpose: "the same, twice as fast, less exact",
+        side: Some(160),
+        ..SIGLIP2
+    },
     // The main branch of OpenAI's own B/32 has no safetensors.
     Recommended {
         name: "clip-b32",
@@ -73,13 +78,20 @@ pub const RECOMMENDED: [Recommended; 4] = [
 
 /// The recommended model with this name or repository.
 pub fn recommended(name: &str) -> Option<&'static Recommended> {
-    RECOMMENDED.iter().find(|model| model.name == name || model.repository == name)
+    RECOMMENDED
+        .iter()
+        .find(|model| model.name == name || model.repository == name)
 }
 
 /// The repository that `name` stands for. `None` if it is neither a recommended model nor of the form `OWNER/NAME`.
 pub fn repository(name: &str) -> Option<&str> {
-    let is_repository = || name.split_once('/').is_some_and(|(owner, name)| is_plain(owner) && is_plain(name));
-    recommended(name).map(|model| model.repository).or_else(|| is_repository().then_some(name))
+    let is_repository = || {
+        name.split_once('/')
+            .is_some_and(|(owner, name)| is_plain(owner) && is_plain(name))
+    };
+    recommended(name)
+        .map(|model| model.repository)
+        .or_else(|| is_repository().then_some(name))
 }
 
 /// The folder into which `omma model get NAME` fetches; it may not exist yet. `None` if `name` stands for no
@@ -99,8 +111,17 @@ pub fn name_in_cluster(name: &str) -> String {
     if let Some(model) = RECOMMENDED.iter().find(|model| last(model.repository) == last(name)) {
         return model.name.to_owned();
     }
-    let allowed = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c.to_ascii_lowercase() } else { '-' };
-    let name = last(name).chars().skip_while(|c| !c.is_ascii_alphanumeric()).map(allowed);
+    let allowed = |c: char| {
+        if c.is_ascii_alphanumeric() || c == '_' {
+            c.to_ascii_lowercase()
+        } else {
+            '-'
+        }
+    };
+    let name = last(name)
+        .chars()
+        .skip_while(|c| !c.is_ascii_alphanumeric())
+        .map(allowed);
     Some(name.take(MAX_COLLECTION_NAME_BYTES).collect::<String>())
         .filter(|name| !name.is_empty())
         .unwrap_or("model".into())
@@ -117,7 +138,10 @@ const WHOLE_SUFFIX: &str = "-whole";
 
 /// The vector space in which a model sees all of each picture, from its own one, in which its publisher may crop them.
 pub fn whole_space(own: &VectorSpace) -> VectorSpace {
-    VectorSpace { id: format!("{}{WHOLE_SUFFIX}", own.id), dimension: own.dimension }
+    VectorSpace {
+        id: format!("{}{WHOLE_SUFFIX}", own.id),
+        dimension: own.dimension,
+    }
 }
 
 /// The id of a model's own vector space, from that or from the id of its [`whole_space`].
@@ -135,17 +159,26 @@ const READER_PREFIX: &str = "omma-text-";
 
 /// What stands for the vector space of a model that reads text, from the digest of its files.
 pub fn reader_space(digest: &str) -> VectorSpace {
-    VectorSpace { id: format!("{READER_PREFIX}{digest:.16}"), dimension: 1 }
+    VectorSpace {
+        id: format!("{READER_PREFIX}{digest:.16}"),
+        dimension: 1,
+    }
 }
 
 /// Whether a model reads the text in pictures, and makes no embeddings.
 pub fn reads_text(model: &Model) -> bool {
-    model.vector_space.as_ref().is_some_and(|space| space.id.starts_with(READER_PREFIX))
+    model
+        .vector_space
+        .as_ref()
+        .is_some_and(|space| space.id.starts_with(READER_PREFIX))
 }
 
 /// Whether `model` computes the embeddings of `space`.
 pub fn computes(model: &Model, space: &VectorSpace) -> bool {
-    model.vector_space.as_ref().is_some_and(|own| own.id == own_space_id(&space.id) && own.dimension == space.dimension)
+    model
+        .vector_space
+        .as_ref()
+        .is_some_and(|own| own.id == own_space_id(&space.id) && own.dimension == space.dimension)
 }
 
 #[cfg(test)]
@@ -155,9 +188,15 @@ mod tests {
     #[test]
     fn a_name_and_its_repository_are_the_same_model() {
         assert_ne!(folder("siglip2-160").unwrap(), folder("siglip2").unwrap());
-        assert_eq!(name_in_cluster(&folder("siglip2-160").unwrap().to_string_lossy()), "siglip2-160");
+        assert_eq!(
+            name_in_cluster(&folder("siglip2-160").unwrap().to_string_lossy()),
+            "siglip2-160"
+        );
         for model in RECOMMENDED.iter().filter(|model| model.side.is_none()) {
-            assert_eq!((recommended(model.name), recommended(model.repository)), (Some(model), Some(model)));
+            assert_eq!(
+                (recommended(model.name), recommended(model.repository)),
+                (Some(model), Some(model))
+            );
             assert_eq!(folder(model.name), folder(model.repository));
         }
         assert!(folder("google/siglip2-large").is_none_or(|folder| folder.ends_with("models/google/siglip2-large")));
@@ -165,7 +204,20 @@ mod tests {
 
     #[test]
     fn other_paths_are_no_repositories() {
-        for path in ["", "..", "siglip", "/a", "a/", "./a", "../a", "a/..", "a/b/c", "a/b?c", "a/b c", "https://a/b"] {
+        for path in [
+            "",
+            "..",
+            "siglip",
+            "/a",
+            "a/",
+            "./a",
+            "../a",
+            "a/..",
+            "a/b/c",
+            "a/b?c",
+            "a/b c",
+            "https://a/b",
+        ] {
             assert_eq!(repository(path), None, "{path}");
         }
     }

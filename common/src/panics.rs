@@ -35,8 +35,10 @@ fn install_hook() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         // At the end of a thread, the thread-local value may be gone. A panic here would end the process.
-        let handler =
-            HANDLER.try_with(|handler| handler.try_borrow().ok().and_then(|handler| handler.clone())).ok().flatten();
+        let handler = HANDLER
+            .try_with(|handler| handler.try_borrow().ok().and_then(|handler| handler.clone()))
+            .ok()
+            .flatten();
         if !handler.is_some_and(|handler| handler(panic)) {
             before(panic);
         }

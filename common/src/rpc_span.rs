@@ -20,11 +20,17 @@ use crate::ids::shown_collection_name;
 pub(crate) fn methods() -> Vec<(String, String)> {
     let mut all = Vec::new();
     // The descriptors are compiled in, and can be read.
-    for file in FileDescriptorSet::decode(omma_proto::DESCRIPTORS).unwrap_or_default().file {
+    for file in FileDescriptorSet::decode(omma_proto::DESCRIPTORS)
+        .unwrap_or_default()
+        .file
+    {
         for service in &file.service {
             for method in &service.method {
                 let request = method.input_type().trim_start_matches('.').to_owned();
-                all.push((format!("{}.{}/{}", file.package(), service.name(), method.name()), request));
+                all.push((
+                    format!("{}.{}/{}", file.package(), service.name(), method.name()),
+                    request,
+                ));
             }
         }
     }
@@ -32,8 +38,12 @@ pub(crate) fn methods() -> Vec<(String, String)> {
 }
 
 fn method_of(request: &str) -> &'static str {
-    static BY_REQUEST: LazyLock<HashMap<String, String>> =
-        LazyLock::new(|| methods().into_iter().map(|(method, request)| (request, method)).collect());
+    static BY_REQUEST: LazyLock<HashMap<String, String>> = LazyLock::new(|| {
+        methods()
+            .into_iter()
+            .map(|(method, request)| (request, method))
+            .collect()
+    });
     BY_REQUEST.get(request).map_or("_OTHER", String::as_str)
 }
 
@@ -48,12 +58,21 @@ pub struct RpcSpan {
 impl RpcSpan {
     /// For a call that is not traced.
     pub fn none() -> Self {
-        Self { span: Span::none(), is_server: false, has_ended: true }
+        Self {
+            span: Span::none(),
+            is_server: false,
+            has_ended: true,
+        }
     }
 
     /// For serving `method`, such as `omma.v1.SearchService/Search`. A caller in this process has no address.
     pub fn server(method: &str, peer: Option<SocketAddr>) -> Self {
-        let span = tracing::info_span!("rpc", otel.name = method, otel.kind = "server", otel.status_code = Empty);
+        let span = tracing::info_span!(
+            "rpc",
+            otel.name = method,
+            otel.kind = "server",
+            otel.status_code = Empty
+        );
         if let Some(peer) = peer {
             set(&span, "network.peer.address", peer.ip().to_string());
             set(&span, "network.peer.port", i64::from(peer.port()));
@@ -78,7 +97,12 @@ impl RpcSpan {
             return Self::none();
         }
         let method = || method_of(&request());
-        let span = tracing::debug_span!("call", otel.name = method(), otel.kind = "client", otel.status_code = Empty);
+        let span = tracing::debug_span!(
+            "call",
+            otel.name = method(),
+            otel.kind = "client",
+            otel.status_code = Empty
+        );
         Self::outgoing(span, method, address)
     }
 
@@ -87,8 +111,15 @@ impl RpcSpan {
             return Self::none();
         }
         if let Ok(server) = address.parse::<Authority>() {
-            set(&span, "server.address", server.host().trim_matches(['[', ']']).to_owned());
-            server.port_u16().into_iter().for_each(|port| set(&span, "server.port", i64::from(port)));
+            set(
+                &span,
+                "server.address",
+                server.host().trim_matches(['[', ']']).to_owned(),
+            );
+            server
+                .port_u16()
+                .into_iter()
+                .for_each(|port| set(&span, "server.port", i64::from(port)));
         }
         Self::new(span, method(), false)
     }
@@ -96,7 +127,11 @@ impl RpcSpan {
     fn new(span: Span, method: &str, is_server: bool) -> Self {
         set(&span, "rpc.system.name", "grpc");
         set(&span, "rpc.method", method.to_owned());
-        Self { span, is_server, has_ended: false }
+        Self {
+            span,
+            is_server,
+            has_ended: false,
+        }
     }
 
     /// The span in which the call runs.
@@ -111,7 +146,9 @@ impl RpcSpan {
         }
         let (code, reason) = failure.unwrap_or((Code::Ok, None));
         set(&self.span, "rpc.response.status_code", code_name(code));
-        reason.into_iter().for_each(|reason| set(&self.span, "omma.reason", reason.name()));
+        reason
+            .into_iter()
+            .for_each(|reason| set(&self.span, "omma.reason", reason.name()));
         if code != Code::Ok && (!self.is_server || is_fault_of_server(code)) {
             set(&self.span, "error.type", code_name(code));
             self.span.record("otel.status_code", "ERROR");
@@ -128,14 +165,21 @@ impl Drop for RpcSpan {
 /// Notes in the current span which collection its call names, if any. The name need not be valid.
 pub fn note_collection(name: &str) {
     if !name.is_empty() {
-        set(&Span::current(), "omma.collection", shown_collection_name(name).to_owned());
+        set(
+            &Span::current(),
+            "omma.collection",
+            shown_collection_name(name).to_owned(),
+        );
     }
 }
 
 /// With other codes, the conventions count a call as an error of its client only.
 fn is_fault_of_server(code: Code) -> bool {
     use Code::{DataLoss, DeadlineExceeded, Internal, Unavailable, Unimplemented, Unknown};
-    matches!(code, Unknown | DeadlineExceeded | Unimplemented | Internal | Unavailable | DataLoss)
+    matches!(
+        code,
+        Unknown | DeadlineExceeded | Unimplemented | Internal | Unavailable | DataLoss
+    )
 }
 
 #[cfg(feature = "trace")]

@@ -31,7 +31,9 @@ impl Shutdown {
         let signals = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()));
         tokio::spawn(async move {
             // Without handlers, the signal's default action ends the process.
-            let (Ok(mut term), Ok(mut int)) = signals else { return std::future::pending().await };
+            let (Ok(mut term), Ok(mut int)) = signals else {
+                return std::future::pending().await;
+            };
             tokio::select! { _ = term.recv() => {}, _ = int.recv() => {} }
             trigger.fire();
         });

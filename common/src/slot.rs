@@ -50,12 +50,17 @@ impl SlotSet {
 
     /// Whether the set has the slot.
     pub fn contains(&self, slot: u16) -> bool {
-        self.0.get(usize::from(slot) / 64).is_some_and(|word| (word >> (slot % 64)) & 1 == 1)
+        self.0
+            .get(usize::from(slot) / 64)
+            .is_some_and(|word| (word >> (slot % 64)) & 1 == 1)
     }
 
     /// Whether `other` has all slots of this set.
     pub fn is_subset(&self, other: &Self) -> bool {
-        self.0.iter().zip(other.0.iter()).all(|(own, others)| own & !others == 0)
+        self.0
+            .iter()
+            .zip(other.0.iter())
+            .all(|(own, others)| own & !others == 0)
     }
 
     /// Number of slots in the set.
@@ -110,16 +115,27 @@ mod tests {
         let of = |slots: &[u16]| slots.iter().copied().collect::<SlotSet>();
         let set = of(&[5, 7, 6, 64, 4095, 9000]);
         assert_eq!(set.ranges(), [(5, 7), (64, 64), (4095, 4095)]);
-        assert_eq!((set.len(), set.contains(6), set.contains(8), set.contains(9000)), (5, true, false, false));
+        assert_eq!(
+            (set.len(), set.contains(6), set.contains(8), set.contains(9000)),
+            (5, true, false, false)
+        );
         assert!(of(&[5, 64]).is_subset(&set) && !of(&[5, 63]).is_subset(&set) && of(&[]).is_subset(&of(&[])));
         assert_eq!(set.iter().collect::<BTreeSet<_>>(), [5, 6, 7, 64, 4095].into());
     }
 
     #[test]
     fn inserting_a_range_inserts_each_slot() {
-        for (first, last) in
-            [(0, 0), (0, 63), (63, 64), (5, 70), (0, 4095), (4095, 4095), (4000, 9000), (70, 5), (9000, 9001)]
-        {
+        for (first, last) in [
+            (0, 0),
+            (0, 63),
+            (63, 64),
+            (5, 70),
+            (0, 4095),
+            (4095, 4095),
+            (4000, 9000),
+            (70, 5),
+            (9000, 9001),
+        ] {
             let mut set = SlotSet::default();
             set.insert_all(first..=last);
             assert_eq!(set, (first..=last).collect(), "{first} to {last}");

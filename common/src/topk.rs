@@ -65,7 +65,10 @@ impl<T: Ranked> TopK<T> {
     /// Keeps `k` candidates; none if `k` is 0.
     pub fn new(k: usize) -> Self {
         // The caller's k is bounded, but candidates may be far fewer.
-        Self { k, heap: BinaryHeap::with_capacity(k.min(1024)) }
+        Self {
+            k,
+            heap: BinaryHeap::with_capacity(k.min(1024)),
+        }
     }
 
     /// Adds a candidate, if it is good enough.
@@ -89,7 +92,9 @@ impl<T: Ranked> TopK<T> {
 
     /// The score that a candidate must reach to be kept; `None` while there are fewer than `k`.
     pub fn floor(&self) -> Option<f32> {
-        (self.heap.len() == self.k).then(|| self.heap.peek().map(|w| w.0.score())).flatten()
+        (self.heap.len() == self.k)
+            .then(|| self.heap.peek().map(|w| w.0.score()))
+            .flatten()
     }
 
     /// The candidates, best first.

@@ -11,15 +11,22 @@ pub struct InvalidVector(pub(crate) String);
 pub fn normalise(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVector> {
     if vector.len() != dimension {
         let actual = vector.len();
-        return Err(InvalidVector(format!("has {actual} numbers; the field's dimension is {dimension}")));
+        return Err(InvalidVector(format!(
+            "has {actual} numbers; the field's dimension is {dimension}"
+        )));
     }
     if let Some(at) = vector.iter().position(|x| !x.is_finite()) {
-        return Err(InvalidVector(format!("has {} at position {at}; every number must be finite", vector[at])));
+        return Err(InvalidVector(format!(
+            "has {} at position {at}; every number must be finite",
+            vector[at]
+        )));
     }
     // Computed in f64, so that neither large nor tiny numbers lose precision.
     let length = vector.iter().map(|&x| f64::from(x) * f64::from(x)).sum::<f64>().sqrt();
     if length < f64::from(f32::MIN_POSITIVE) {
-        return Err(InvalidVector(format!("has length {length}; a vector without a direction has no neighbours")));
+        return Err(InvalidVector(format!(
+            "has length {length}; a vector without a direction has no neighbours"
+        )));
     }
     for x in vector.iter_mut() {
         *x = (f64::from(*x) / length) as f32;
@@ -38,7 +45,10 @@ pub fn to_bytes(vector: &[f32]) -> Bytes {
 pub fn from_bytes(bytes: &[u8]) -> Result<Vec<f32>, InvalidVector> {
     let (numbers, rest) = bytes.as_chunks::<4>();
     if !rest.is_empty() {
-        return Err(InvalidVector(format!("is {} bytes long, which is not a multiple of 4", bytes.len())));
+        return Err(InvalidVector(format!(
+            "is {} bytes long, which is not a multiple of 4",
+            bytes.len()
+        )));
     }
     Ok(numbers.iter().map(|&b| f32::from_le_bytes(b)).collect())
 }

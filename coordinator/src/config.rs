@@ -31,7 +31,12 @@ const MIN_REQUEST_MEMORY_MIB: usize = (4 * MAX_MESSAGE_BYTES) >> 20;
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// Address of the public gRPC API. Port 0 takes a free port.
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7700", env = "OMMA_LISTEN")]
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        default_value = "127.0.0.1:7700",
+        env = "OMMA_LISTEN"
+    )]
     pub listen: String,
     /// Address of the REST API and the web page; none if left out. With --tls-cert it serves HTTPS. Port 0 takes a free port.
     #[arg(long, value_name = "HOST:PORT", env = "OMMA_HTTP")]
@@ -40,7 +45,13 @@ pub struct Args {
     #[command(flatten)]
     pub allowed: HttpArgs,
     /// Shard nodes to ask for the cluster map. One node that answers is enough: it names the others.
-    #[arg(long, value_name = "HOST:PORT,…", env = "OMMA_SHARD_NODES", value_delimiter = ',', required = true)]
+    #[arg(
+        long,
+        value_name = "HOST:PORT,…",
+        env = "OMMA_SHARD_NODES",
+        value_delimiter = ',',
+        required = true
+    )]
     pub shard_nodes: Vec<String>,
     /// Limits of requests.
     #[command(flatten)]
@@ -74,7 +85,11 @@ pub struct Args {
 impl Args {
     /// The shard nodes, without the spaces and empty entries that a list may have.
     pub(crate) fn seeds(&self) -> Vec<String> {
-        self.shard_nodes.iter().map(|node| node.trim().to_owned()).filter(|node| !node.is_empty()).collect()
+        self.shard_nodes
+            .iter()
+            .map(|node| node.trim().to_owned())
+            .filter(|node| !node.is_empty())
+            .collect()
     }
 }
 
@@ -110,7 +125,11 @@ impl AccessArgs {
     /// Which tokens are accepted, if any.
     pub(crate) fn jwt(&self) -> Option<JwtConfig> {
         let (issuer, audience) = (self.jwt_issuer.clone()?, self.jwt_audience.clone()?);
-        Some(JwtConfig { issuer, audience, jwks: self.jwt_jwks.clone()? })
+        Some(JwtConfig {
+            issuer,
+            audience,
+            jwks: self.jwt_jwks.clone()?,
+        })
     }
 }
 
@@ -214,16 +233,34 @@ mod tests {
     fn flags_are_the_configuration() {
         let args = parse(&["--ingest-window", "0"]).unwrap();
         assert_eq!(args.seeds(), ["a:1", "b:2"]);
-        assert_eq!(args.limits, Limits { ingest_window: 1, ..Limits::default() });
-        assert_eq!((args.limits.max_picture_bytes, args.poll_interval), (16 << 20, Duration::from_secs(1)));
+        assert_eq!(
+            args.limits,
+            Limits {
+                ingest_window: 1,
+                ..Limits::default()
+            }
+        );
+        assert_eq!(
+            (args.limits.max_picture_bytes, args.poll_interval),
+            (16 << 20, Duration::from_secs(1))
+        );
     }
 
     #[test]
     fn bounds_can_be_lowered_and_not_raised() {
-        assert_eq!(parse(&["--max-k", "7"]).unwrap().limits, Limits { max_k: 7, ..Limits::default() });
-        for [flag, bad] in
-            [["--max-k", "1001"], ["--max-k", "0"], ["--max-queries", "x"], ["--max-message-bytes", "17825791"]]
-        {
+        assert_eq!(
+            parse(&["--max-k", "7"]).unwrap().limits,
+            Limits {
+                max_k: 7,
+                ..Limits::default()
+            }
+        );
+        for [flag, bad] in [
+            ["--max-k", "1001"],
+            ["--max-k", "0"],
+            ["--max-queries", "x"],
+            ["--max-message-bytes", "17825791"],
+        ] {
             let error = parse(&[flag, bad]).unwrap_err().to_string();
             assert!(error.contains(flag) && error.contains("are allowed"), "{error}");
         }
@@ -250,11 +287,20 @@ mod tests {
         let (table, mut limits) = (include_str!("../../SECURITY.md"), 0);
         for flag in <Cli as clap::CommandFactory>::command().get_arguments() {
             let long = flag.get_long().unwrap_or_default();
-            if !["max-", "ingest-", "idle-", "handshake-", "request-"].iter().any(|start| long.starts_with(start)) {
+            if !["max-", "ingest-", "idle-", "handshake-", "request-"]
+                .iter()
+                .any(|start| long.starts_with(start))
+            {
                 continue;
             }
-            let unit = flag.get_value_names().map(|names| names[0].as_str()).unwrap_or_default();
-            assert!(SIZES.contains(&unit) || COUNTS.contains(&unit), "--{long} has the unit {unit:?}");
+            let unit = flag
+                .get_value_names()
+                .map(|names| names[0].as_str())
+                .unwrap_or_default();
+            assert!(
+                SIZES.contains(&unit) || COUNTS.contains(&unit),
+                "--{long} has the unit {unit:?}"
+            );
             assert!(!flag.get_default_values().is_empty(), "--{long} is off");
             assert!(table.contains(&format!("`--{long}`")), "--{long} is not in SECURITY.md");
             limits += 1;

@@ -72,11 +72,24 @@ pub(crate) struct Context {
 impl Context {
     /// Builds the context of a request that has passed the layer of [`crate::access`], and fails for any other.
     pub(crate) fn new<T>(coordinator: &Arc<Coordinator>, request: &Request<T>) -> Result<Self, ApiError> {
-        let Some(Admitted { caller, client, memory, permit }) = request.extensions().get().cloned() else {
+        let Some(Admitted {
+            caller,
+            client,
+            memory,
+            permit,
+        }) = request.extensions().get().cloned()
+        else {
             return Err(ApiError::new(Reason::Internal, "the request was not authenticated"));
         };
         let (coordinator, deadline) = (Arc::clone(coordinator), CallTime::of(request).deadline());
-        Ok(Self { coordinator, caller, client, deadline, memory, _permit: permit })
+        Ok(Self {
+            coordinator,
+            caller,
+            client,
+            deadline,
+            memory,
+            _permit: permit,
+        })
     }
 
     pub(crate) fn cluster(&self) -> &ClusterCache {
@@ -85,12 +98,18 @@ impl Context {
 
     /// The same request with another deadline.
     pub(crate) fn with_deadline(&self, deadline: Deadline) -> Self {
-        Self { deadline, ..self.clone() }
+        Self {
+            deadline,
+            ..self.clone()
+        }
     }
 
     /// The same request for one of its many steps, whose answers are dropped with the result.
     pub(crate) fn for_step(&self) -> Self {
-        Self { memory: RequestMemory::new(&self.coordinator.clients, self.client), ..self.clone() }
+        Self {
+            memory: RequestMemory::new(&self.coordinator.clients, self.client),
+            ..self.clone()
+        }
     }
 
     /// See [`ClientLimits::compute`].
@@ -114,20 +133,29 @@ impl Context {
         };
         let map = self.cluster().known_map();
         let collection = map.as_ref().and_then(|map| find(map, *scope));
-        self.caller.authorise_collection(collection.map_or(name, |collection| &collection.entry.name), name)
+        self.caller
+            .authorise_collection(collection.map_or(name, |collection| &collection.entry.name), name)
     }
 
     /// The collection's name for the audit log. The name in a message with a uid may be that of any other.
     pub(crate) fn audited_name(&self, scope: Scope<'_>) -> String {
-        let map = self.cluster().known_map().filter(|_| matches!(scope, Scope::Pinned(..)));
+        let map = self
+            .cluster()
+            .known_map()
+            .filter(|_| matches!(scope, Scope::Pinned(..)));
         let pinned = map.as_ref().and_then(|map| find(map, scope));
-        pinned.map_or(scope.collection(), |collection| &collection.entry.name).to_owned()
+        pinned
+            .map_or(scope.collection(), |collection| &collection.entry.name)
+            .to_owned()
     }
 
     /// The collection that a message is about, if the caller has the right to it.
     pub(crate) async fn collection(&self, scope: Scope<'_>) -> Result<Arc<Collection>, ApiError> {
         let name = scope.collection();
-        let collection = self.cluster().collection(name, |map| find(map, scope), self.deadline).await?;
+        let collection = self
+            .cluster()
+            .collection(name, |map| find(map, scope), self.deadline)
+            .await?;
         self.caller.authorise_collection(&collection.entry.name, name)?;
         Ok(collection)
     }
@@ -149,12 +177,21 @@ impl Context {
         };
         self.cluster().fresh_map(self.deadline).await?;
         let new = self.collection(scope).await?;
-        if (new.entry.uid, &new.entry.fields) == (old.entry.uid, &old.entry.fields) { Err(error) } else { Ok(new) }
+        if (new.entry.uid, &new.entry.fields) == (old.entry.uid, &old.entry.fields) {
+            Err(error)
+        } else {
+            Ok(new)
+        }
     }
 
     /// How long to delay a refusal with this cost.
     pub(crate) fn refusal_delay(&self, cost: Option<RefusalCost>) -> Duration {
-        let delay = |cost| self.coordinator.clients.refusals.delay(self.client, cost, tokio::time::Instant::now());
+        let delay = |cost| {
+            self.coordinator
+                .clients
+                .refusals
+                .delay(self.client, cost, tokio::time::Instant::now())
+        };
         cost.map_or(Duration::ZERO, delay)
     }
 
@@ -164,7 +201,8 @@ impl Context {
             Some(RefusalCost::Bytes(bytes)) => Some(bytes),
             _ => None,
         });
-        self.delay_refusal(Some(bytes.sum()).filter(|bytes| *bytes > 0).map(RefusalCost::Bytes)).await;
+        self.delay_refusal(Some(bytes.sum()).filter(|bytes| *bytes > 0).map(RefusalCost::Bytes))
+            .await;
     }
 
     /// Delays a refusal according to its cost, by half of the time that is left at most.

@@ -61,9 +61,18 @@ impl From<ApiError> for CallError {
 }
 
 fn leader_in(error: &ApiError) -> Option<LeaderAddress> {
-    let told = |fact: &str| error.metadata.iter().find(|(key, _)| *key == fact).map(|(_, value)| value);
+    let told = |fact: &str| {
+        error
+            .metadata
+            .iter()
+            .find(|(key, _)| *key == fact)
+            .map(|(_, value)| value)
+    };
     let node_id = told("leader_node_id")?.parse().ok().filter(|id| *id != 0)?;
-    Some(LeaderAddress { node_id, address: told("leader_address").filter(|address| !address.is_empty()).cloned() })
+    Some(LeaderAddress {
+        node_id,
+        address: told("leader_address").filter(|address| !address.is_empty()).cloned(),
+    })
 }
 
 /// Classifies the status with which a call to `address` failed.
@@ -93,16 +102,25 @@ const FORWARDED_METADATA: &[&str] = &[
 fn node_error(reason: Reason, status: &Status) -> ApiError {
     let mut error = ApiError::new(reason, status.message());
     if let Some(bad) = status.get_details_bad_request() {
-        error.fields = bad.field_violations.into_iter().map(|v| (v.field, v.description)).collect();
+        error.fields = bad
+            .field_violations
+            .into_iter()
+            .map(|v| (v.field, v.description))
+            .collect();
     }
-    error.metadata = FORWARDED_METADATA.iter().filter_map(|key| Some((*key, metadata_of(status, key)?))).collect();
+    error.metadata = FORWARDED_METADATA
+        .iter()
+        .filter_map(|key| Some((*key, metadata_of(status, key)?)))
+        .collect();
     error
 }
 
 /// A node's error for one image, with its field moved under `path`, as the client knows it.
 pub(crate) fn with_field_path(status: RpcStatus, path: &str) -> RpcStatus {
     let mut details = status.get_error_details();
-    let Some(bad) = details.bad_request().cloned() else { return status };
+    let Some(bad) = details.bad_request().cloned() else {
+        return status;
+    };
     let under = |v: FieldViolation| FieldViolation::new(format!("{path}.{}", v.field), v.description);
     details.set_bad_request(bad.field_violations.into_iter().map(under).collect::<Vec<_>>());
     let with_path = Status::with_error_details(Code::from_i32(status.code), &status.message, details);
@@ -125,13 +143,21 @@ fn transport(status: &Status, address: &str) -> CallError {
             (RetryAction::Stop, Reason::DeadlineExceeded)
         }
         Code::OutOfRange | Code::ResourceExhausted => (RetryAction::Stop, Reason::MessageTooLarge),
-        Code::Unavailable | Code::Unknown | Code::Internal | Code::Cancelled | Code::Aborted => {
-            (if never_sent(status) { RetryAction::OtherReplica } else { RetryAction::Unknown }, Reason::NodeUnreachable)
-        }
+        Code::Unavailable | Code::Unknown | Code::Internal | Code::Cancelled | Code::Aborted => (
+            if never_sent(status) {
+                RetryAction::OtherReplica
+            } else {
+                RetryAction::Unknown
+            },
+            Reason::NodeUnreachable,
+        ),
         // An older node that does not know the call, or a server that is not a shard node.
         _ => (RetryAction::Stop, Reason::Internal),
     };
-    CallError { next, error: ApiError::new(reason, message).with("address", address) }
+    CallError {
+        next,
+        error: ApiError::new(reason, message).with("address", address),
+    }
 }
 
 /// Whether the connection failed before the request was sent.
@@ -141,7 +167,10 @@ fn never_sent(status: &Status) -> bool {
 
 /// The group no longer exists in the map.
 pub(crate) fn group_removed(group: GroupId) -> ApiError {
-    ApiError::new(Reason::SlotsMoved, format!("shard group {group} no longer exists: its images are in other groups"))
+    ApiError::new(
+        Reason::SlotsMoved,
+        format!("shard group {group} no longer exists: its images are in other groups"),
+    )
 }
 
 #[cfg(test)]
@@ -150,12 +179,20 @@ mod tests {
 
     #[test]
     fn ommas_errors_are_kept() {
-        let sent = ApiError::field("images[0].id", "must not be empty").with_limit("max-id-bytes", 256).to_status();
+        let sent = ApiError::field("images[0].id", "must not be empty")
+            .with_limit("max-id-bytes", 256)
+            .to_status();
         let got = classify(&sent, "n:1");
         assert_eq!(got.next, RetryAction::Stop);
         assert_eq!(got.error.reason, Reason::InvalidArgument);
-        assert_eq!(got.error.fields, [("images[0].id".to_owned(), "must not be empty".to_owned())]);
-        assert_eq!(got.error.metadata, [("limit_name", "max-id-bytes".to_owned()), ("limit", "256".to_owned())]);
+        assert_eq!(
+            got.error.fields,
+            [("images[0].id".to_owned(), "must not be empty".to_owned())]
+        );
+        assert_eq!(
+            got.error.metadata,
+            [("limit_name", "max-id-bytes".to_owned()), ("limit", "256".to_owned())]
+        );
     }
 
     #[test]
@@ -164,8 +201,14 @@ mod tests {
         let error = ApiError::new(Reason::NotLeader, "no");
         assert_eq!(hint(error.clone()), RetryAction::Leader(None));
         assert_eq!(hint(error.clone().with("leader_node_id", 0)), RetryAction::Leader(None));
-        assert_eq!(hint(error.clone().with("leader_node_id", "x")), RetryAction::Leader(None));
-        let leader = LeaderAddress { node_id: 7, address: Some("m:2".to_owned()) };
+        assert_eq!(
+            hint(error.clone().with("leader_node_id", "x")),
+            RetryAction::Leader(None)
+        );
+        let leader = LeaderAddress {
+            node_id: 7,
+            address: Some("m:2".to_owned()),
+        };
         assert_eq!(
             hint(error.with("leader_node_id", 7).with("leader_address", "m:2")),
             RetryAction::Leader(Some(leader))
@@ -175,11 +218,31 @@ mod tests {
     #[test]
     fn transport_errors_may_have_written() {
         let cases = [
-            (Status::unavailable("connection reset"), RetryAction::Unknown, Reason::NodeUnreachable),
-            (Status::unknown("transport error"), RetryAction::Unknown, Reason::NodeUnreachable),
-            (Status::cancelled("Timeout expired"), RetryAction::Stop, Reason::DeadlineExceeded),
-            (Status::deadline_exceeded("late"), RetryAction::Stop, Reason::DeadlineExceeded),
-            (Status::out_of_range("message too large"), RetryAction::Stop, Reason::MessageTooLarge),
+            (
+                Status::unavailable("connection reset"),
+                RetryAction::Unknown,
+                Reason::NodeUnreachable,
+            ),
+            (
+                Status::unknown("transport error"),
+                RetryAction::Unknown,
+                Reason::NodeUnreachable,
+            ),
+            (
+                Status::cancelled("Timeout expired"),
+                RetryAction::Stop,
+                Reason::DeadlineExceeded,
+            ),
+            (
+                Status::deadline_exceeded("late"),
+                RetryAction::Stop,
+                Reason::DeadlineExceeded,
+            ),
+            (
+                Status::out_of_range("message too large"),
+                RetryAction::Stop,
+                Reason::MessageTooLarge,
+            ),
             (Status::unimplemented("what?"), RetryAction::Stop, Reason::Internal),
         ];
         for (status, next, reason) in cases {
@@ -194,10 +257,19 @@ mod tests {
     fn errors_name_fields_of_the_clients_request() {
         let sent = ApiError::bad_field(Reason::InvalidPicture, "picture", "is damaged").with("format", "PNG");
         let got = with_field_path(sent.to_rpc_status(), "images[3]");
-        assert_eq!((got.code, got.message.as_str()), (Code::InvalidArgument as i32, "picture is damaged"));
-        assert_eq!(got.get_details_bad_request().unwrap().field_violations[0].field, "images[3].picture");
+        assert_eq!(
+            (got.code, got.message.as_str()),
+            (Code::InvalidArgument as i32, "picture is damaged")
+        );
+        assert_eq!(
+            got.get_details_bad_request().unwrap().field_violations[0].field,
+            "images[3].picture"
+        );
         let info = got.get_details_error_info().unwrap();
-        assert_eq!((info.reason.as_str(), info.metadata["format"].as_str()), ("INVALID_PICTURE", "PNG"));
+        assert_eq!(
+            (info.reason.as_str(), info.metadata["format"].as_str()),
+            ("INVALID_PICTURE", "PNG")
+        );
         let plain = ApiError::new(Reason::Overloaded, "busy").to_rpc_status();
         assert_eq!(with_field_path(plain.clone(), "image"), plain);
     }

@@ -19,7 +19,12 @@ struct Cli {
     #[command(flatten)]
     args: omma_coordinator::Args,
     /// Address for metrics and probes over HTTP; off for none. Port 0 takes a free port.
-    #[arg(long, env = "OMMA_ADMIN_LISTEN", value_name = "HOST:PORT", default_value = "127.0.0.1:7710")]
+    #[arg(
+        long,
+        env = "OMMA_ADMIN_LISTEN",
+        value_name = "HOST:PORT",
+        default_value = "127.0.0.1:7710"
+    )]
     admin_listen: String,
     #[command(flatten)]
     telemetry: TelemetryArgs,
@@ -42,17 +47,24 @@ async fn serve(cli: Cli) -> Result<(), BoxError> {
     let probes = Probes::default();
     let _admin = Admin::serve(&cli.admin_listen, vec![probes.clone()]).await?;
     let grpc = bind(&cli.args.listen).await?;
-    let http = OptionFuture::from(cli.args.http.as_deref().map(bind)).await.transpose()?;
+    let http = OptionFuture::from(cli.args.http.as_deref().map(bind))
+        .await
+        .transpose()?;
     // Standard output has nothing else: a parent process that chose port 0 reads the port from it.
     let mut output = format!("omma-coordinator listening on {}\n", grpc.local_addr()?);
     if let Some(http) = &http {
         let scheme = cli.args.public_tls.scheme();
-        output.push_str(&format!("omma-coordinator listening for HTTP on {scheme}://{}\n", http.local_addr()?));
+        output.push_str(&format!(
+            "omma-coordinator listening for HTTP on {scheme}://{}\n",
+            http.local_addr()?
+        ));
     }
     print!("{output}");
     omma_coordinator::run(grpc, http, omma_coordinator::Args { probes, ..cli.args }, shutdown).await
 }
 
 async fn bind(address: &str) -> Result<TcpListener, String> {
-    TcpListener::bind(address).await.map_err(|e| format!("cannot listen on {address}: {e}"))
+    TcpListener::bind(address)
+        .await
+        .map_err(|e| format!("cannot listen on {address}: {e}"))
 }

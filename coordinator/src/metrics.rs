@@ -12,7 +12,9 @@ pub(crate) fn count_request(tenant: Option<&str>, outcome: &str) {
         let mut known = KNOWN.lock();
         known.contains(*tenant) || known.len() < MAX_COLLECTIONS && known.insert((*tenant).to_owned())
     };
-    TENANT_REQUESTS.with(&[tenant.filter(has_series).unwrap_or_default(), outcome]).inc();
+    TENANT_REQUESTS
+        .with(&[tenant.filter(has_series).unwrap_or_default(), outcome])
+        .inc();
 }
 
 omma_common::metrics! {

@@ -64,7 +64,11 @@ struct InFlight<'a> {
 impl<'a> InFlight<'a> {
     fn enter(node: &'a NodeClient) -> Self {
         node.in_flight.fetch_add(1, Ordering::Relaxed);
-        Self { node, begun: None, answered: false }
+        Self {
+            node,
+            begun: None,
+            answered: false,
+        }
     }
 }
 
@@ -173,14 +177,24 @@ impl NodeClient {
             let mut counted = InFlight::enter(self);
             let transport = self.ready(deadline).await?;
             counted.begun = Some(Instant::now());
-            let answer =
-                self.record_outcome(deadline.run(R::RPC, R::send(deadline.request(request), transport)).await?);
-            counted.answered = !answer.as_ref().is_err_and(|e| e.error.reason == Reason::NodeUnreachable);
+            let answer = self.record_outcome(
+                deadline
+                    .run(R::RPC, R::send(deadline.request(request), transport))
+                    .await?,
+            );
+            counted.answered = !answer
+                .as_ref()
+                .is_err_and(|e| e.error.reason == Reason::NodeUnreachable);
             answer
         };
         let mut traced = RpcSpan::to_node::<R>(&self.address);
         let answer = call.instrument(traced.span().clone()).await;
-        traced.end(answer.as_ref().err().map(|failed| (failed.error.reason.code(), Some(failed.error.reason))));
+        traced.end(
+            answer
+                .as_ref()
+                .err()
+                .map(|failed| (failed.error.reason.code(), Some(failed.error.reason))),
+        );
         answer
     }
 
@@ -210,14 +224,19 @@ impl NodeClient {
         let mut transport = self.transport.clone();
         let unreachable = |why: String| {
             self.avoid(AVOID_AFTER_FAILURE);
-            CallError::from(ApiError::new(Reason::NodeUnreachable, format!("shard node {}: {why}", self.address)))
+            CallError::from(ApiError::new(
+                Reason::NodeUnreachable,
+                format!("shard node {}: {why}", self.address),
+            ))
         };
         match tokio::time::timeout_at(deadline.within(CONNECT_WAIT).instant(), transport.ready()).await {
             Ok(Ok(_)) => Ok(transport),
             Ok(Err(error)) => Err(unreachable(error.message().to_owned())),
-            Err(_) if deadline.passed() => {
-                Err(ApiError::new(Reason::DeadlineExceeded, "the deadline passed before a call could start").into())
-            }
+            Err(_) if deadline.passed() => Err(ApiError::new(
+                Reason::DeadlineExceeded,
+                "the deadline passed before a call could start",
+            )
+            .into()),
             Err(_) => Err(unreachable(format!("no connection within {CONNECT_WAIT:?}"))),
         }
     }
@@ -245,7 +264,11 @@ pub(crate) struct Nodes {
 impl Nodes {
     /// The node that runs `in_process` is reached without a connection.
     pub(crate) fn new(dialer: Dialer, in_process: Option<InProcess>) -> Self {
-        Self { dialer, in_process, clients: Mutex::new(HashMap::new()) }
+        Self {
+            dialer,
+            in_process,
+            clients: Mutex::new(HashMap::new()),
+        }
     }
 
     /// Returns the client of `address`, which connects on its first call. Must be called within a tokio runtime.
@@ -282,7 +305,9 @@ impl Nodes {
 
     /// Removes the clients of nodes that no longer exist. Running calls continue.
     pub(crate) fn retain(&self, addresses: &BTreeSet<&str>) {
-        self.clients.lock().retain(|address, _| addresses.contains(address.as_str()));
+        self.clients
+            .lock()
+            .retain(|address, _| addresses.contains(address.as_str()));
     }
 }
 
@@ -310,8 +335,14 @@ mod tests {
     async fn refused(nodes: &Nodes) {
         let client = nodes.get("127.0.0.1:1").unwrap();
         let deadline = Deadline::after(Duration::from_secs(5));
-        let error = client.call(deadline, node::GetNodeStatusRequest::default()).await.unwrap_err();
-        assert_eq!((error.next, error.error.reason), (RetryAction::OtherReplica, Reason::NodeUnreachable));
+        let error = client
+            .call(deadline, node::GetNodeStatusRequest::default())
+            .await
+            .unwrap_err();
+        assert_eq!(
+            (error.next, error.error.reason),
+            (RetryAction::OtherReplica, Reason::NodeUnreachable)
+        );
         assert!(client.is_avoided());
         assert_eq!(client.in_flight(), 0);
     }

@@ -56,11 +56,15 @@ impl Attempts {
             RetryAction::Leader(Some(leader)) if leader.node_id != node && !self.followed => {
                 self.followed = true;
                 self.failed.retain(|id| *id != leader.node_id);
-                cluster.leaders.send_modify(|leaders| leaders.set_leader_hint(group, leader));
+                cluster
+                    .leaders
+                    .send_modify(|leaders| leaders.set_leader_hint(group, leader));
                 Step::Now
             }
             RetryAction::Leader(_) | RetryAction::OtherReplica | RetryAction::Unknown => {
-                cluster.leaders.send_modify(|leaders| leaders.invalidate_leader(group, node));
+                cluster
+                    .leaders
+                    .send_modify(|leaders| leaders.invalidate_leader(group, node));
                 Step::Later
             }
         };
@@ -79,7 +83,9 @@ impl Attempts {
 
     fn outcome(self, group: GroupId, kind: CallKind) -> ApiError {
         let maybe_written = self.maybe_applied && kind == CallKind::Write;
-        let last = self.last.map(|last| (matches!(last.next, RetryAction::Moved | RetryAction::Stop), last.error));
+        let last = self
+            .last
+            .map(|last| (matches!(last.next, RetryAction::Moved | RetryAction::Stop), last.error));
         let (moved, why) = match last {
             Some((true, error)) if !(maybe_written && is_transient(&error)) => return error,
             Some((_, error)) => (error.reason == Reason::SlotsMoved, error.message),
@@ -98,7 +104,10 @@ impl Attempts {
 /// Whether a later try may succeed. Such an error says nothing about an earlier try, which may have taken effect. An
 /// invalid request was already invalid in the first try.
 fn is_transient(error: &ApiError) -> bool {
-    !matches!(error.reason.code(), Code::InvalidArgument | Code::FailedPrecondition | Code::NotFound)
+    !matches!(
+        error.reason.code(),
+        Code::InvalidArgument | Code::FailedPrecondition | Code::NotFound
+    )
 }
 
 /// Key in an error's metadata. The last try failed because slots have moved, but an earlier one may have taken effect.
@@ -112,7 +121,10 @@ pub(crate) fn slots_moved(error: &ApiError) -> bool {
 /// Converts the error of a try that followed one with an unknown outcome.
 pub(crate) fn outcome_unknown(error: ApiError) -> ApiError {
     match is_transient(&error) {
-        true => ApiError { reason: Reason::OutcomeUnknown, ..error },
+        true => ApiError {
+            reason: Reason::OutcomeUnknown,
+            ..error
+        },
         false => error,
     }
 }
@@ -168,7 +180,12 @@ fn client_of(
     leader: &Leader,
 ) -> Result<Arc<NodeClient>, ApiError> {
     let hinted = leader.address.as_deref().filter(|_| leader.node_id == Some(node));
-    let unknown = || ApiError::new(Reason::NodeUnreachable, format!("the address of node {node} is not known"));
+    let unknown = || {
+        ApiError::new(
+            Reason::NodeUnreachable,
+            format!("the address of node {node} is not known"),
+        )
+    };
     cluster.nodes.get(map.address(node).or(hinted).ok_or_else(unknown)?)
 }
 
@@ -180,7 +197,10 @@ async fn other_leader_elected(cluster: &ClusterCache, group: GroupId, node: Node
     };
     // This cannot fail, because `cluster` has the sender.
     drop(cluster.leaders.subscribe().wait_for(is_replaced).await);
-    ApiError::new(Reason::OutcomeUnknown, format!("node {node} did not answer before another leader was elected"))
+    ApiError::new(
+        Reason::OutcomeUnknown,
+        format!("node {node} did not answer before another leader was elected"),
+    )
 }
 
 /// A read that is sent to all groups, each of which answers for its slots.
@@ -275,7 +295,9 @@ impl GroupReader<'_> {
             };
             let map = &map;
             let nodes = together::by_node(self, map, asked.into_iter().zip(budgets));
-            let calls = nodes.into_iter().map(|(node, groups)| self.of_node(map, node, groups, request));
+            let calls = nodes
+                .into_iter()
+                .map(|(node, groups)| self.of_node(map, node, groups, request));
             // If slots have moved, all groups are asked again, so that nobody waits for the others.
             let mut answers = Vec::from_iter(try_join_all(calls).await?.into_iter().flatten());
             answers.sort_by_key(|(group, _)| *group);
@@ -294,7 +316,14 @@ impl GroupReader<'_> {
     ) -> Result<Answers<R::Response>, ApiError> {
         let mut known = match node.filter(|_| groups.len() > 1) {
             Some(node) => {
-                request.together(self, map, &node, &Vec::from_iter(groups.iter().map(|(group, _)| *group))).await
+                request
+                    .together(
+                        self,
+                        map,
+                        &node,
+                        &Vec::from_iter(groups.iter().map(|(group, _)| *group)),
+                    )
+                    .await
             }
             None => BTreeMap::new(),
         };
@@ -306,7 +335,13 @@ impl GroupReader<'_> {
             }
             calls.push(async move {
                 let answer = self.one(group.group_id, budget, request.for_group(&self, group));
-                match self.context.deadline.run("the request to a shard group", answer).await.flatten() {
+                match self
+                    .context
+                    .deadline
+                    .run("the request to a shard group", answer)
+                    .await
+                    .flatten()
+                {
                     Err(moved) if moved.reason == Reason::SlotsMoved => Err(moved),
                     answer => Ok((group.group_id, answer)),
                 }

@@ -56,9 +56,14 @@ const DRAIN: Duration = Duration::from_secs(10);
 /// # Errors
 /// If no shard node is named, if certificates or credentials cannot be used, or if a port would be open to everybody.
 pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutdown: Shutdown) -> Result<(), BoxError> {
-    let (address, http_address) = (grpc.local_addr()?, http.as_ref().map(TcpListener::local_addr).transpose()?);
+    let (address, http_address) = (
+        grpc.local_addr()?,
+        http.as_ref().map(TcpListener::local_addr).transpose()?,
+    );
     let security = public_port(args.public_tls.files().as_ref(), args.peer_tls.plaintext(), address)?;
-    let http_security = http_address.map(|at| http_port(&security, args.peer_tls.plaintext(), at)).transpose()?;
+    let http_security = http_address
+        .map(|at| http_port(&security, args.peer_tls.plaintext(), at))
+        .transpose()?;
     let coordinator = coordinator(&args, address, http_address, shutdown.clone())?;
     crate::metrics::init();
     let source: Arc<dyn HealthSource> = coordinator.clone();
@@ -83,16 +88,34 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             coordinator.clients.clone(),
             coordinator.access.clone(),
         );
-        gateway.darkroom =
-            args.originals.clone().map(|originals| Darkroom::new(originals, coordinator.cluster.watch()));
-        let connections = ConnectionLimits { max_connections: connections.max_connections.div_ceil(4), ..connections };
+        gateway.darkroom = args
+            .originals
+            .clone()
+            .map(|originals| Darkroom::new(originals, coordinator.cluster.watch()));
+        let connections = ConnectionLimits {
+            max_connections: connections.max_connections.div_ceil(4),
+            ..connections
+        };
         // For programs on this machine.
-        let local =
-            if address.ip().is_unspecified() { SocketAddr::from(([127, 0, 0, 1], address.port())) } else { address };
+        let local = if address.ip().is_unspecified() {
+            SocketAddr::from(([127, 0, 0, 1], address.port()))
+        } else {
+            address
+        };
         let endpoint = format!("{}://{local}", args.public_tls.scheme());
-        let page_config = http::PageConfig { endpoint, maps: coordinator.cluster.watch() };
+        let page_config = http::PageConfig {
+            endpoint,
+            maps: coordinator.cluster.watch(),
+        };
         let incoming = listen(listener, security, connections);
-        http::serve(incoming, &CALLS.routes, gateway, args.allowed.clone(), page_config, shutdown.clone())
+        http::serve(
+            incoming,
+            &CALLS.routes,
+            gateway,
+            args.allowed.clone(),
+            page_config,
+            shutdown.clone(),
+        )
     });
     let mut server = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))
@@ -153,7 +176,10 @@ fn routes(api: Api, health: HealthServer<impl Health>) -> Result<Routes, BoxErro
         .into_axum_router();
     for row in &CALLS.rows {
         let api = api.clone();
-        router = router.route_service(row.path, service_fn(move |request| row.serve(api.clone(), request).map(Ok)));
+        router = router.route_service(
+            row.path,
+            service_fn(move |request| row.serve(api.clone(), request).map(Ok)),
+        );
     }
     Ok(Routes::from(router).prepare())
 }
@@ -184,7 +210,11 @@ async fn report_health(coordinator: &Coordinator, health: &HealthReporter) {
         let stops = coordinator.shutdown.has_begun();
         let serves = !stops && coordinator.cluster.disconnected_reason().is_none();
         if std::mem::replace(&mut was_serving, serves) != serves {
-            let status = if serves { ServingStatus::Serving } else { ServingStatus::NotServing };
+            let status = if serves {
+                ServingStatus::Serving
+            } else {
+                ServingStatus::NotServing
+            };
             set_health(health, status).await;
         }
         if stops {

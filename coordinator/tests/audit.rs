@@ -40,7 +40,10 @@ struct Fields(Line);
 
 impl Visit for Fields {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
-        self.0.insert(field.name().to_owned(), format!("{value:?}").trim_matches('"').to_owned());
+        self.0.insert(
+            field.name().to_owned(),
+            format!("{value:?}").trim_matches('"').to_owned(),
+        );
     }
 }
 
@@ -70,9 +73,14 @@ async fn lines(many: usize) -> Vec<String> {
     let lines = take();
     let text = |line: Line| {
         assert!(line["address"].starts_with("127.0.0.1:"), "{line:?}");
-        assert!(line.values().all(|value| !value.contains(SECRET) && value.len() < 100), "{line:?}");
+        assert!(
+            line.values().all(|value| !value.contains(SECRET) && value.len() < 100),
+            "{line:?}"
+        );
         assert_eq!(line.len(), 6, "{line:?}");
-        ["level", "who", "rpc", "collection", "outcome"].map(|field| line[field].clone()).join(" ")
+        ["level", "who", "rpc", "collection", "outcome"]
+            .map(|field| line[field].clone())
+            .join(" ")
     };
     lines.into_iter().map(text).collect()
 }
@@ -93,7 +101,9 @@ fn as_caller<T>(message: T, header: Option<&str>) -> Request<T> {
 }
 
 fn image(content: pb::new_image::Content) -> pb::NewImage {
-    let value = pb::AttributeValue { kind: Some(pb::attribute_value::Kind::StringValue(SECRET.into())) };
+    let value = pb::AttributeValue {
+        kind: Some(pb::attribute_value::Kind::StringValue(SECRET.into())),
+    };
     pb::NewImage {
         id: SECRET.into(),
         content: Some(content),
@@ -104,13 +114,19 @@ fn image(content: pb::new_image::Content) -> pb::NewImage {
 
 fn put(collection: &str) -> pb::PutImagesRequest {
     let picture = pb::new_image::Content::Picture(SECRET.as_bytes().to_vec().into());
-    pb::PutImagesRequest { collection: collection.into(), images: vec![image(picture)], ..Default::default() }
+    pb::PutImagesRequest {
+        collection: collection.into(),
+        images: vec![image(picture)],
+        ..Default::default()
+    }
 }
 
 /// Runs a stream whose messages are for these collections.
 async fn ingest(channel: &Channel, header: &str, collections: &[&str]) -> Option<Reason> {
     let message = |(sequence, collection): (usize, &&str)| {
-        let embedding = pb::new_image::Content::Embedding(pb::Embedding { values: vec![1.0, 0.0, 0.0, 0.0] });
+        let embedding = pb::new_image::Content::Embedding(pb::Embedding {
+            values: vec![1.0, 0.0, 0.0, 0.0],
+        });
         pb::IngestImagesRequest {
             collection: (*collection).to_owned(),
             sequence: sequence as u64,
@@ -120,7 +136,11 @@ async fn ingest(channel: &Channel, header: &str, collections: &[&str]) -> Option
     };
     let messages: Vec<_> = collections.iter().enumerate().map(message).collect();
     let request = as_caller(tokio_stream::iter(messages), Some(header));
-    let mut answers = ImageServiceClient::new(channel.clone()).ingest_images(request).await.unwrap().into_inner();
+    let mut answers = ImageServiceClient::new(channel.clone())
+        .ingest_images(request)
+        .await
+        .unwrap()
+        .into_inner();
     loop {
         match answers.message().await {
             Ok(Some(_)) => {}
@@ -143,17 +163,33 @@ async fn each_call_is_logged_once_without_its_content() {
     let (header, keys) = (format!("Bearer {}", key.key), file.clone());
     let cluster = Cluster::start_with(|config| config.access.api_keys = Some(keys)).await;
     let channel = Endpoint::from_shared(cluster.address.clone()).unwrap().connect_lazy();
-    let (mut images, mut searches) =
-        (ImageServiceClient::new(channel.clone()), SearchServiceClient::new(channel.clone()));
+    let (mut images, mut searches) = (
+        ImageServiceClient::new(channel.clone()),
+        SearchServiceClient::new(channel.clone()),
+    );
 
     for name in ["here", "there"] {
-        let request = pb::CreateCollectionRequest { collection: name.into(), ..Default::default() };
+        let request = pb::CreateCollectionRequest {
+            collection: name.into(),
+            ..Default::default()
+        };
         let request = as_caller(request, Some(&header));
-        CollectionServiceClient::new(channel.clone()).create_collection(request).await.unwrap();
+        CollectionServiceClient::new(channel.clone())
+            .create_collection(request)
+            .await
+            .unwrap();
     }
     images.put_images(as_caller(put("here"), Some(&header))).await.unwrap();
-    let query = pb::Query { target: Some(Target::ImageId(SECRET.into())), k: 1, ..Default::default() };
-    let search = pb::SearchRequest { collection: "here".into(), query: Some(query), ..Default::default() };
+    let query = pb::Query {
+        target: Some(Target::ImageId(SECRET.into())),
+        k: 1,
+        ..Default::default()
+    };
+    let search = pb::SearchRequest {
+        collection: "here".into(),
+        query: Some(query),
+        ..Default::default()
+    };
     searches.search(as_caller(search, Some(&header))).await.unwrap();
     assert_eq!(
         lines(4).await,
@@ -166,10 +202,19 @@ async fn each_call_is_logged_once_without_its_content() {
     );
 
     // Denied calls are logged at `info`, with the collection's name cut to its maximum length.
-    images.put_images(as_caller(put("elsewhere"), Some(&header))).await.unwrap_err();
-    images.put_images(as_caller(put(&"x".repeat(1 << 20)), Some(&header))).await.unwrap_err();
+    images
+        .put_images(as_caller(put("elsewhere"), Some(&header)))
+        .await
+        .unwrap_err();
+    images
+        .put_images(as_caller(put(&"x".repeat(1 << 20)), Some(&header)))
+        .await
+        .unwrap_err();
     images.put_images(as_caller(put("here"), None)).await.unwrap_err();
-    let search = pb::SearchRequest { collection: "elsewhere".into(), ..Default::default() };
+    let search = pb::SearchRequest {
+        collection: "elsewhere".into(),
+        ..Default::default()
+    };
     searches.search(as_caller(search, Some(&header))).await.unwrap_err();
     assert_eq!(
         lines(4).await,
@@ -194,10 +239,16 @@ async fn streams_are_logged_by_collection(channel: &Channel, header: &str, unres
     assert_eq!(ingest(channel, header, &["here", "", "here", "there"]).await, None);
     let told = ["here", "there"].map(|name| format!("INFO key:ann IngestImages {name} OK"));
     assert_eq!(sorted_lines(2).await, told);
-    assert_eq!(ingest(channel, header, &["here", "elsewhere"]).await, Some(Reason::PermissionDenied));
+    assert_eq!(
+        ingest(channel, header, &["here", "elsewhere"]).await,
+        Some(Reason::PermissionDenied)
+    );
     assert_eq!(
         lines(2).await,
-        ["INFO key:ann IngestImages here OK", "INFO key:ann IngestImages elsewhere PERMISSION_DENIED"]
+        [
+            "INFO key:ann IngestImages here OK",
+            "INFO key:ann IngestImages elsewhere PERMISSION_DENIED"
+        ]
     );
     let to_and_fro: Vec<_> = ["here", "there"].into_iter().cycle().take(100).collect();
     assert_eq!(ingest(channel, header, &to_and_fro).await, None);
@@ -205,14 +256,24 @@ async fn streams_are_logged_by_collection(channel: &Channel, header: &str, unres
     assert_eq!(sorted_lines(2).await, told);
     let names: Vec<String> = (0..30).map(|n| format!("nothing-{n}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    assert_eq!(ingest(channel, unrestricted, &names).await, Some(Reason::CollectionNotFound));
+    assert_eq!(
+        ingest(channel, unrestricted, &names).await,
+        Some(Reason::CollectionNotFound)
+    );
     let told = lines(1).await;
-    assert!(matches!(&told[..], [end] if end.ends_with("COLLECTION_NOT_FOUND")), "{told:?}");
+    assert!(
+        matches!(&told[..], [end] if end.ends_with("COLLECTION_NOT_FOUND")),
+        "{told:?}"
+    );
 }
 
 /// Gives up a call when its first image has reached a node, and the coordinator has read what came with it.
 async fn give_up(cluster: &Cluster, call: impl Future) {
-    let puts = || (1..=NODES).map(|id| cluster.control(id).puts.load(Ordering::SeqCst)).sum::<usize>();
+    let puts = || {
+        (1..=NODES)
+            .map(|id| cluster.control(id).puts.load(Ordering::SeqCst))
+            .sum::<usize>()
+    };
     let before = puts();
     let reached = async {
         while puts() == before {
@@ -251,12 +312,21 @@ async fn failures_are_bounded(channel: &Channel, header: &str) {
     tokio::time::sleep(Duration::from_millis(1100)).await;
     let begun = Instant::now();
     for _ in 0..RATE {
-        let request = pb::CreateCollectionRequest { collection: "here".into(), ..Default::default() };
+        let request = pb::CreateCollectionRequest {
+            collection: "here".into(),
+            ..Default::default()
+        };
         let request = as_caller(request, Some(header));
-        CollectionServiceClient::new(channel.clone()).create_collection(request).await.unwrap_err();
+        CollectionServiceClient::new(channel.clone())
+            .create_collection(request)
+            .await
+            .unwrap_err();
     }
     let most = 21 + (20.0 * begun.elapsed().as_secs_f64()) as usize;
-    let told = take().iter().filter(|line| line["outcome"] == "COLLECTION_EXISTS").count();
+    let told = take()
+        .iter()
+        .filter(|line| line["outcome"] == "COLLECTION_EXISTS")
+        .count();
     assert!((10..=most).contains(&told), "{told} lines where {most} may be");
     tokio::time::sleep(Duration::from_millis(1100)).await;
 }
@@ -265,7 +335,10 @@ async fn failures_are_bounded(channel: &Channel, header: &str) {
 async fn refusals_are_told_and_bounded(searches: &mut SearchServiceClient<Channel>, header: &str) {
     let begun = Instant::now();
     for _ in 0..RATE * 5 {
-        let search = pb::SearchRequest { collection: "elsewhere".into(), ..Default::default() };
+        let search = pb::SearchRequest {
+            collection: "elsewhere".into(),
+            ..Default::default()
+        };
         searches.search(as_caller(search, Some(header))).await.unwrap_err();
     }
     let most = 21 + (20.0 * begun.elapsed().as_secs_f64()) as usize;
@@ -275,18 +348,32 @@ async fn refusals_are_told_and_bounded(searches: &mut SearchServiceClient<Channe
             && (&*line["rpc"], &*line["who"], &*line["level"]) == ("Search", "key:ann", "INFO")
     };
     let told = lines.iter().filter(refusal).count();
-    assert!((10..=most).contains(&told), "{told} lines of refusals where {most} may be");
+    assert!(
+        (10..=most).contains(&told),
+        "{told} lines of refusals where {most} may be"
+    );
     // The next line counts the skipped ones before it, so only the last may be missing.
     let accounted = |lines: &[Line]| -> u64 {
         let skipped = |line: &Line| line.get("skipped").and_then(|count| count.parse().ok()).unwrap_or(0);
-        lines.iter().filter(|line| line["rpc"] == "Search").map(|line| 1 + skipped(line)).sum()
+        lines
+            .iter()
+            .filter(|line| line["rpc"] == "Search")
+            .map(|line| 1 + skipped(line))
+            .sum()
     };
     let before = accounted(&lines);
     tokio::time::sleep(Duration::from_millis(200)).await;
     for _ in 0..RATE {
-        let search = pb::SearchRequest { collection: "elsewhere".into(), ..Default::default() };
+        let search = pb::SearchRequest {
+            collection: "elsewhere".into(),
+            ..Default::default()
+        };
         searches.search(as_caller(search, Some(header))).await.unwrap_err();
     }
     let after = accounted(&take());
-    assert!(before + after >= u64::from(RATE) * 5, "{before} and {after} of {}", RATE * 6);
+    assert!(
+        before + after >= u64::from(RATE) * 5,
+        "{before} and {after} of {}",
+        RATE * 6
+    );
 }

@@ -6,7 +6,10 @@
 use std::process::{Command, Output};
 
 fn run(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_omma-coordinator")).args(arguments).output().unwrap()
+    Command::new(env!("CARGO_BIN_EXE_omma-coordinator"))
+        .args(arguments)
+        .output()
+        .unwrap()
 }
 
 #[test]
@@ -30,8 +33,16 @@ fn an_unknown_flag_is_refused_with_a_hint() {
 #[test]
 fn a_port_for_other_machines_is_not_opened_without_tls() {
     for (open, local) in [("--listen", "--http"), ("--http", "--listen")] {
-        let output =
-            run(&["--shard-nodes", "127.0.0.1:1", "--admin-listen", "off", open, "0.0.0.0:0", local, "127.0.0.1:0"]);
+        let output = run(&[
+            "--shard-nodes",
+            "127.0.0.1:1",
+            "--admin-listen",
+            "off",
+            open,
+            "0.0.0.0:0",
+            local,
+            "127.0.0.1:0",
+        ]);
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!(output.status.code(), Some(1), "{said}");
         for part in ["0.0.0.0", "-tls-cert", "-tls-key", "--insecure-plaintext"] {

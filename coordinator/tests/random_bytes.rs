@@ -25,8 +25,11 @@ const TRIES: usize = 150;
 
 /// The paths of all methods, and whether they return streams.
 fn calls() -> Vec<(String, bool)> {
-    let sets =
-        [omma_proto::DESCRIPTORS, tonic_health::pb::FILE_DESCRIPTOR_SET, tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET];
+    let sets = [
+        omma_proto::DESCRIPTORS,
+        tonic_health::pb::FILE_DESCRIPTOR_SET,
+        tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET,
+    ];
     let mut calls = Vec::new();
     for set in sets {
         for file in prost_types::FileDescriptorSet::decode(set).unwrap().file {
@@ -44,7 +47,10 @@ fn calls() -> Vec<(String, bool)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn random_bytes_never_make_the_coordinator_panic() {
     static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
-    let seed = std::env::var("OMMA_TEST_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
+    let seed = std::env::var("OMMA_TEST_SEED")
+        .ok()
+        .and_then(|s| s.parse().ok())
+        .unwrap_or_else(rand::random);
     println!("OMMA_TEST_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let cluster = Cluster::start().await;
@@ -84,6 +90,9 @@ async fn random_bytes_never_make_the_coordinator_panic() {
     assert!(panics.is_empty(), "seed {seed}: {panics:#?}");
     println!("codes and how often: {codes:?}");
     // The coordinator still serves, and reported invalid requests as such.
-    assert!(codes.get(&(Code::InvalidArgument as i32)).is_some_and(|n| *n > TRIES), "{codes:?}");
+    assert!(
+        codes.get(&(Code::InvalidArgument as i32)).is_some_and(|n| *n > TRIES),
+        "{codes:?}"
+    );
     assert!(!codes.contains_key(&(Code::Unavailable as i32)), "{codes:?}");
 }

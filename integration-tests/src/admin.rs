@@ -16,14 +16,22 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub async fn get(address: &str, path: &str) -> Result<(u16, String)> {
     let exchange = async {
         let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: {address}\r\n\r\n").as_bytes()).await?;
+        stream
+            .write_all(format!("GET {path} HTTP/1.0\r\nhost: {address}\r\n\r\n").as_bytes())
+            .await?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await?;
         anyhow::Ok(answer)
     };
-    let answer = tokio::time::timeout(PATIENCE, exchange).await.with_context(|| format!("{path} hung"))??;
+    let answer = tokio::time::timeout(PATIENCE, exchange)
+        .await
+        .with_context(|| format!("{path} hung"))??;
     let (head, body) = answer.split_once("\r\n\r\n").context("not an answer in HTTP")?;
-    let status = head.split(' ').nth(1).and_then(|s| s.parse().ok()).context("no status in the answer")?;
+    let status = head
+        .split(' ')
+        .nth(1)
+        .and_then(|s| s.parse().ok())
+        .context("no status in the answer")?;
     Ok((status, body.to_owned()))
 }
 
@@ -47,13 +55,25 @@ pub async fn metrics(address: &str) -> Result<Vec<Sample>> {
     if status != 200 {
         bail!("/metrics answered {status}: {body}");
     }
-    body.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).map(parse).collect()
+    body.lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .map(parse)
+        .collect()
 }
 
 /// The sum of all samples with this name and these labels; `None` if there are none.
 pub fn sum(samples: &[Sample], name: &str, labels: &[(&str, &str)]) -> Option<f64> {
-    let matches = |s: &&Sample| labels.iter().all(|(name, value)| s.labels.get(*name).is_some_and(|v| v == value));
-    samples.iter().filter(|s| s.name == name).filter(matches).map(|s| s.value).reduce(|a, b| a + b)
+    let matches = |s: &&Sample| {
+        labels
+            .iter()
+            .all(|(name, value)| s.labels.get(*name).is_some_and(|v| v == value))
+    };
+    samples
+        .iter()
+        .filter(|s| s.name == name)
+        .filter(matches)
+        .map(|s| s.value)
+        .reduce(|a, b| a + b)
 }
 
 fn parse(line: &str) -> Result<Sample> {
@@ -62,16 +82,29 @@ fn parse(line: &str) -> Result<Sample> {
     let (name, labels) = match series.split_once('{') {
         None => (series, BTreeMap::new()),
         Some((name, rest)) => {
-            let inside = rest.strip_suffix('}').with_context(|| format!("labels without end: {line}"))?;
+            let inside = rest
+                .strip_suffix('}')
+                .with_context(|| format!("labels without end: {line}"))?;
             // No label value of Omma contains a comma or a quote.
             let pair = |pair: &str| {
                 let (name, value) = pair.split_once('=').with_context(|| format!("no label: {line}"))?;
                 anyhow::Ok((name.to_owned(), value.trim_matches('"').to_owned()))
             };
-            (name, inside.split(',').filter(|p| !p.is_empty()).map(pair).collect::<Result<_>>()?)
+            (
+                name,
+                inside
+                    .split(',')
+                    .filter(|p| !p.is_empty())
+                    .map(pair)
+                    .collect::<Result<_>>()?,
+            )
         }
     };
-    Ok(Sample { name: name.to_owned(), labels, value })
+    Ok(Sample {
+        name: name.to_owned(),
+        labels,
+        value,
+    })
 }
 
 #[cfg(test)]
@@ -83,7 +116,10 @@ mod tests {
         let sample = parse("omma_rpc_requests_total{code=\"OK\",rpc=\"omma.v1.SearchService/Search\"} 7").unwrap();
         assert_eq!((sample.name.as_str(), sample.value), ("omma_rpc_requests_total", 7.0));
         assert_eq!(sample.labels["rpc"], "omma.v1.SearchService/Search");
-        let samples = vec![sample, parse("omma_rpc_requests_total{code=\"UNAVAILABLE\",rpc=\"x\"} 2").unwrap()];
+        let samples = vec![
+            sample,
+            parse("omma_rpc_requests_total{code=\"UNAVAILABLE\",rpc=\"x\"} 2").unwrap(),
+        ];
         assert_eq!(sum(&samples, "omma_rpc_requests_total", &[]), Some(9.0));
         assert_eq!(sum(&samples, "omma_rpc_requests_total", &[("code", "OK")]), Some(7.0));
         assert_eq!(sum(&samples, "omma_x", &[]), None);

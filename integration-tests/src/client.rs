@@ -56,7 +56,10 @@ pub struct Client {
 /// If `address` is invalid.
 pub fn channel(address: &str) -> Result<Channel> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
-    Ok(endpoint.connect_timeout(Duration::from_secs(2)).timeout(CALL_TIMEOUT).connect_lazy())
+    Ok(endpoint
+        .connect_timeout(Duration::from_secs(2))
+        .timeout(CALL_TIMEOUT)
+        .connect_lazy())
 }
 
 impl Client {
@@ -65,7 +68,10 @@ impl Client {
     /// # Errors
     /// If `address` is invalid.
     pub fn to(address: &str) -> Result<Self> {
-        Ok(Self { channel: channel(address)?, credentials: Credentials::default() })
+        Ok(Self {
+            channel: channel(address)?,
+            credentials: Credentials::default(),
+        })
     }
 
     /// Like [`Client::to`], from another address of this machine. Servers without API keys see it as another client.
@@ -74,8 +80,14 @@ impl Client {
     /// If `address` is invalid.
     pub fn from(own: IpAddr, address: &str) -> Result<Self> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))?.local_address(Some(own));
-        let channel = endpoint.connect_timeout(Duration::from_secs(2)).timeout(CALL_TIMEOUT).connect_lazy();
-        Ok(Self { channel, credentials: Credentials::default() })
+        let channel = endpoint
+            .connect_timeout(Duration::from_secs(2))
+            .timeout(CALL_TIMEOUT)
+            .connect_lazy();
+        Ok(Self {
+            channel,
+            credentials: Credentials::default(),
+        })
     }
 
     /// A client with an API key and its own channel.
@@ -83,7 +95,10 @@ impl Client {
     /// # Errors
     /// If the key is not a valid header.
     pub fn with_key(channel: Channel, key: &str) -> Result<Self> {
-        Ok(Self { channel, credentials: Credentials(Some(format!("Bearer {key}").parse()?)) })
+        Ok(Self {
+            channel,
+            credentials: Credentials(Some(format!("Bearer {key}").parse()?)),
+        })
     }
 
     /// A connection with this client's credentials, for any service.
@@ -136,7 +151,11 @@ impl Client {
     /// # Errors
     /// If the call fails.
     pub async fn status(&self) -> Result<GetClusterStatusResponse, Status> {
-        Ok(self.cluster().get_cluster_status(GetClusterStatusRequest {}).await?.into_inner())
+        Ok(self
+            .cluster()
+            .get_cluster_status(GetClusterStatusRequest {})
+            .await?
+            .into_inner())
     }
 
     /// Creates a collection: for pictures if `dimension` is `None`, else for embeddings. Retries temporary errors.
@@ -146,7 +165,10 @@ impl Client {
     pub async fn create(&self, name: &str, dimension: Option<u32>) -> Result<Collection> {
         let request = CreateCollectionRequest {
             collection: name.to_owned(),
-            vector_space: dimension.map(|dimension| VectorSpace { id: format!("test-{dimension}"), dimension }),
+            vector_space: dimension.map(|dimension| VectorSpace {
+                id: format!("test-{dimension}"),
+                dimension,
+            }),
             request_id: request_id(),
             ..CreateCollectionRequest::default()
         };
@@ -154,7 +176,11 @@ impl Client {
             let (mut client, request) = (self.collections(), request.clone());
             async move { client.create_collection(request).await }
         });
-        answer.await?.into_inner().collection.context("CreateCollection answered without a collection")
+        answer
+            .await?
+            .into_inner()
+            .collection
+            .context("CreateCollection answered without a collection")
     }
 
     /// Number of images in a collection.
@@ -162,8 +188,17 @@ impl Client {
     /// # Errors
     /// If the call fails.
     pub async fn count(&self, name: &str) -> Result<u64> {
-        let answer = self.collections().get_collection(GetCollectionRequest { collection: name.to_owned() }).await?;
-        Ok(answer.into_inner().collection.context("GetCollection answered without a collection")?.image_count())
+        let answer = self
+            .collections()
+            .get_collection(GetCollectionRequest {
+                collection: name.to_owned(),
+            })
+            .await?;
+        Ok(answer
+            .into_inner()
+            .collection
+            .context("GetCollection answered without a collection")?
+            .image_count())
     }
 
     /// Stores images with one call, without retries.
@@ -171,7 +206,11 @@ impl Client {
     /// # Errors
     /// If the call fails.
     pub async fn put(&self, collection: &str, images: Vec<NewImage>) -> Result<PutImagesResponse, Status> {
-        let request = PutImagesRequest { collection: collection.to_owned(), images, request_id: request_id() };
+        let request = PutImagesRequest {
+            collection: collection.to_owned(),
+            images,
+            request_id: request_id(),
+        };
         Ok(self.images().put_images(request).await?.into_inner())
     }
 
@@ -185,7 +224,11 @@ impl Client {
         images: Vec<NewImage>,
         patience: Duration,
     ) -> Result<PutImagesResponse> {
-        let request = PutImagesRequest { collection: collection.to_owned(), images, request_id: request_id() };
+        let request = PutImagesRequest {
+            collection: collection.to_owned(),
+            images,
+            request_id: request_id(),
+        };
         let deadline = Instant::now() + patience;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -194,8 +237,12 @@ impl Client {
                 async move { client.put_images(request).await }
             });
             let answer = answer.await?.into_inner();
-            let refused: Vec<_> =
-                answer.results.iter().filter_map(|r| r.error.as_ref()).filter(|e| e.code != 0).collect();
+            let refused: Vec<_> = answer
+                .results
+                .iter()
+                .filter_map(|r| r.error.as_ref())
+                .filter(|e| e.code != 0)
+                .collect();
             match refused.first() {
                 None => return Ok(answer),
                 Some(e) if is_retryable(Code::from(e.code)) && Instant::now() < deadline => {
@@ -225,7 +272,12 @@ impl Client {
         k: u32,
         filter: Option<Filter>,
     ) -> Result<SearchResponse, Status> {
-        let query = Query { target: Some(target), k, filter, ..Default::default() };
+        let query = Query {
+            target: Some(target),
+            k,
+            filter,
+            ..Default::default()
+        };
         let request = SearchRequest {
             collection: collection.to_owned(),
             query: Some(query),
@@ -309,18 +361,28 @@ pub fn request_id() -> String {
 
 /// An image with a picture.
 pub fn picture_image(id: &str, picture: Bytes) -> NewImage {
-    NewImage { id: id.to_owned(), content: Some(Content::Picture(picture)), ..NewImage::default() }
+    NewImage {
+        id: id.to_owned(),
+        content: Some(Content::Picture(picture)),
+        ..NewImage::default()
+    }
 }
 
 /// An image with an embedding.
 pub fn vector_image(id: &str, values: Vec<f32>) -> NewImage {
     let content = Some(Content::Embedding(Embedding { values }));
-    NewImage { id: id.to_owned(), content, ..NewImage::default() }
+    NewImage {
+        id: id.to_owned(),
+        content,
+        ..NewImage::default()
+    }
 }
 
 /// A query by an embedding.
 pub fn by_vector(values: &[f32]) -> Target {
-    Target::Embedding(Embedding { values: values.to_vec() })
+    Target::Embedding(Embedding {
+        values: values.to_vec(),
+    })
 }
 
 /// The ids of the hits, best first.

@@ -78,7 +78,10 @@ impl TraceService for Service {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         for resource in request.into_inner().resource_spans {
             let attributes = resource.resource.map(|r| r.attributes).unwrap_or_default();
-            let service = attributes.into_iter().find(|a| a.key == "service.name").map(|a| text(a.value));
+            let service = attributes
+                .into_iter()
+                .find(|a| a.key == "service.name")
+                .map(|a| text(a.value));
             for span in resource.scope_spans.into_iter().flat_map(|scope| scope.spans) {
                 let attribute = |KeyValue { key, value, .. }| (key, text(value));
                 kept.push(Span {
@@ -111,9 +114,16 @@ impl Collector {
         let server = tokio::spawn(async move {
             let incoming = TcpListenerStream::new(listener);
             // Ends with the test.
-            let _ = tonic::transport::Server::builder().add_service(service).serve_with_incoming(incoming).await;
+            let _ = tonic::transport::Server::builder()
+                .add_service(service)
+                .serve_with_incoming(incoming)
+                .await;
         });
-        Ok(Self { endpoint, spans, server })
+        Ok(Self {
+            endpoint,
+            spans,
+            server,
+        })
     }
 
     /// Value for `--otlp-endpoint`.
@@ -145,7 +155,10 @@ impl Collector {
 
 /// The children of `parent` with this name.
 pub fn children<'s>(spans: &'s [Span], parent: &Span, name: &str) -> Vec<&'s Span> {
-    spans.iter().filter(|s| s.trace == parent.trace && s.parent == parent.id && s.name == name).collect()
+    spans
+        .iter()
+        .filter(|s| s.trace == parent.trace && s.parent == parent.id && s.name == name)
+        .collect()
 }
 
 /// All traces as indented text. Each span has its start, relative to the first one of its trace, and its duration in
@@ -155,16 +168,26 @@ pub fn tree(spans: &[Span]) -> String {
     let mut roots: Vec<&Span> = spans.iter().filter(|s| !known(s)).collect();
     roots.sort_by_key(|s| s.start);
     let mut text = String::new();
-    roots.iter().for_each(|root| branch(spans, root, root.start, 0, &mut text));
+    roots
+        .iter()
+        .for_each(|root| branch(spans, root, root.start, 0, &mut text));
     text
 }
 
 fn branch(spans: &[Span], span: &Span, zero: u64, depth: usize, text: &mut String) {
     let millis = |nanos: u64| nanos as f64 / 1e6;
     let (indent, label) = ("  ".repeat(depth), format!("{} ({})", span.name, span.service));
-    let (start, took) = (millis(span.start.saturating_sub(zero)), millis(span.end.saturating_sub(span.start)));
+    let (start, took) = (
+        millis(span.start.saturating_sub(zero)),
+        millis(span.end.saturating_sub(span.start)),
+    );
     text.push_str(&format!("{start:9.2} {took:9.2}  {indent}{label}\n"));
-    let mut below: Vec<&Span> = spans.iter().filter(|s| s.trace == span.trace && s.parent == span.id).collect();
+    let mut below: Vec<&Span> = spans
+        .iter()
+        .filter(|s| s.trace == span.trace && s.parent == span.id)
+        .collect();
     below.sort_by_key(|s| s.start);
-    below.iter().for_each(|child| branch(spans, child, zero, depth + 1, text));
+    below
+        .iter()
+        .for_each(|child| branch(spans, child, zero, depth + 1, text));
 }

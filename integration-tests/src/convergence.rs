@@ -35,7 +35,10 @@ pub fn not_caught_up(status: &GetClusterStatusResponse, shape: Shape, most: u64)
             let applied = || g.replicas.iter().map(|r| r.applied_index);
             let lag = applied().max().unwrap_or(0) - applied().min().unwrap_or(0);
             match away {
-                Some(r) => Some(format!("group {}: replica on node {:x} is not reachable", g.group_id, r.node_id)),
+                Some(r) => Some(format!(
+                    "group {}: replica on node {:x} is not reachable",
+                    g.group_id, r.node_id
+                )),
                 None => (lag > most).then(|| format!("group {}: a replica is {lag} entries behind", g.group_id)),
             }
         })
@@ -55,9 +58,16 @@ pub fn not_converged(status: &GetClusterStatusResponse, shape: Shape) -> Option<
 
 fn group_not_converged(group: &GroupStatus, shape: Shape) -> Option<String> {
     let id = group.group_id;
-    let expected = if id == 0 { group.replicas.len().max(1) } else { shape.replication };
+    let expected = if id == 0 {
+        group.replicas.len().max(1)
+    } else {
+        shape.replication
+    };
     if group.replicas.len() != expected {
-        return Some(format!("group {id} has {} of {expected} replicas", group.replicas.len()));
+        return Some(format!(
+            "group {id} has {} of {expected} replicas",
+            group.replicas.len()
+        ));
     }
     if let Some(r) = group.replicas.iter().find(|r| !r.reachable) {
         return Some(format!("group {id}: replica on node {:x} is not reachable", r.node_id));
@@ -65,7 +75,10 @@ fn group_not_converged(group: &GroupStatus, shape: Shape) -> Option<String> {
     let first = group.replicas.first()?;
     for r in &group.replicas {
         if r.applied_index != first.applied_index {
-            return Some(format!("group {id}: applied {} and {}", r.applied_index, first.applied_index));
+            return Some(format!(
+                "group {id}: applied {} and {}",
+                r.applied_index, first.applied_index
+            ));
         }
         if (&r.digest, r.image_count) != (&first.digest, first.image_count) {
             return Some(format!(
@@ -79,12 +92,17 @@ fn group_not_converged(group: &GroupStatus, shape: Shape) -> Option<String> {
 
 /// Number of images in all shard groups, according to each group's first replica.
 pub fn image_count(status: &GetClusterStatusResponse) -> u64 {
-    shard_groups(status).filter_map(|g| g.replicas.first()).map(|r| r.image_count).sum()
+    shard_groups(status)
+        .filter_map(|g| g.replicas.first())
+        .map(|r| r.image_count)
+        .sum()
 }
 
 /// Id and digest of each shard group, according to its first replica.
 pub fn digests(status: &GetClusterStatusResponse) -> Vec<(u32, Vec<u8>)> {
-    shard_groups(status).filter_map(|g| Some((g.group_id, g.replicas.first()?.digest.clone()))).collect()
+    shard_groups(status)
+        .filter_map(|g| Some((g.group_id, g.replicas.first()?.digest.clone())))
+        .collect()
 }
 
 #[cfg(test)]
@@ -92,7 +110,11 @@ mod tests {
     use super::*;
     use omma_proto::v1::{NodeStatus, ReplicaStatus};
 
-    const SHAPE: Shape = Shape { nodes: 2, groups: 1, replication: 2 };
+    const SHAPE: Shape = Shape {
+        nodes: 2,
+        groups: 1,
+        replication: 2,
+    };
 
     fn equal() -> GetClusterStatusResponse {
         let replica = |node_id| ReplicaStatus {
@@ -110,7 +132,10 @@ mod tests {
             agreement: Agreement::Equal.into(),
             ..Default::default()
         };
-        let node = NodeStatus { reachable: true, ..Default::default() };
+        let node = NodeStatus {
+            reachable: true,
+            ..Default::default()
+        };
         GetClusterStatusResponse {
             nodes: vec![node.clone(), node],
             groups: vec![group(0), group(1)],

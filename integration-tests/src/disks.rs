@@ -23,7 +23,10 @@ pub struct Disk {
 pub fn can_mount() -> bool {
     let folder = std::env::temp_dir().join(format!("omma-mount-{}", std::process::id()));
     let mounted = std::fs::create_dir_all(&folder).is_ok()
-        && run(Command::new("mount").args(["-t", "tmpfs", "-o", "size=1m", "tmpfs"]).arg(&folder)).is_ok();
+        && run(Command::new("mount")
+            .args(["-t", "tmpfs", "-o", "size=1m", "tmpfs"])
+            .arg(&folder))
+        .is_ok();
     if mounted {
         let _ = run(Command::new("umount").arg(&folder));
     } else {
@@ -60,7 +63,10 @@ impl Disk {
         std::fs::rename(folder, &aside)?;
         std::fs::create_dir(folder)?;
         run(Command::new("mount").args(mount).arg(folder))?;
-        let disk = Self { folder: folder.to_owned(), image };
+        let disk = Self {
+            folder: folder.to_owned(),
+            image,
+        };
         run(Command::new("cp").arg("-a").arg(aside.join(".")).arg(folder))?;
         run(Command::new("sync").arg("-f").arg(folder))?;
         std::fs::remove_dir_all(&aside)?;
@@ -81,9 +87,15 @@ impl Disk {
     /// # Errors
     /// If `df` fails.
     pub fn used(&self) -> Result<u64> {
-        let output = Command::new("df").args(["-B1", "--output=used"]).arg(&self.folder).output()?;
+        let output = Command::new("df")
+            .args(["-B1", "--output=used"])
+            .arg(&self.folder)
+            .output()?;
         let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        said.lines().nth(1).and_then(|line| line.trim().parse().ok()).with_context(|| format!("df said {said:?}"))
+        said.lines()
+            .nth(1)
+            .and_then(|line| line.trim().parse().ok())
+            .with_context(|| format!("df said {said:?}"))
     }
 
     /// Simulates a power failure: unsynced data is lost. Kill the node afterwards, then call [`Disk::power_on`].
@@ -101,7 +113,10 @@ impl Disk {
     pub fn power_on(&self) -> Result<()> {
         let image = self.image.as_ref().context("a disk in memory has no power switch")?;
         run(Command::new("umount").arg(&self.folder))?;
-        run(Command::new("mount").args(["-t", "ext4", "-o", "loop"]).arg(image).arg(&self.folder))
+        run(Command::new("mount")
+            .args(["-t", "ext4", "-o", "loop"])
+            .arg(image)
+            .arg(&self.folder))
     }
 }
 

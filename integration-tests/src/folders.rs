@@ -12,7 +12,10 @@ pub use omma_test_support::{repository, shared_data};
 pub fn profile_folder() -> Result<PathBuf> {
     let exe = std::env::current_exe().context("where is the running test?")?;
     // target/<profile>/deps/<test>-<hash>
-    let folder = exe.parent().and_then(Path::parent).context("the test does not run from a target folder")?;
+    let folder = exe
+        .parent()
+        .and_then(Path::parent)
+        .context("the test does not run from a target folder")?;
     Ok(folder.to_owned())
 }
 
@@ -21,7 +24,10 @@ pub fn profile_folder() -> Result<PathBuf> {
 /// # Errors
 /// Like [`profile_folder`].
 pub fn target_folder() -> Result<PathBuf> {
-    Ok(profile_folder()?.parent().context("the test does not run from a target folder")?.to_owned())
+    Ok(profile_folder()?
+        .parent()
+        .context("the test does not run from a target folder")?
+        .to_owned())
 }
 
 /// Flags with which `cargo build` writes to [`profile_folder`].

@@ -75,9 +75,11 @@ impl Ingest {
             let ids = format!("{prefix}w{writer}");
             let written = write(client.clone(), options.clone(), writer as u64, ids, shared.clone());
             let shared = shared.clone();
-            writers.spawn(
-                async move { written.await.inspect_err(|error| drop(shared.refused.set(format!("{error:#}")))) },
-            );
+            writers.spawn(async move {
+                written
+                    .await
+                    .inspect_err(|error| drop(shared.refused.set(format!("{error:#}"))))
+            });
         }
         Self { shared, writers }
     }
@@ -135,10 +137,20 @@ async fn write(client: Client, options: IngestOptions, writer: u64, ids: String,
         }
         let id = format!("{ids}-{number}");
         let vector = unit_vector(&mut rng, options.dimension);
-        client.store(&options.collection, vec![vector_image(&id, vector.clone())], PATIENCE).await?;
+        client
+            .store(&options.collection, vec![vector_image(&id, vector.clone())], PATIENCE)
+            .await?;
         shared.count.fetch_add(1, Ordering::Relaxed);
-        let acknowledged = Acknowledged { id, vector, at: Instant::now() };
-        shared.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).push(acknowledged);
+        let acknowledged = Acknowledged {
+            id,
+            vector,
+            at: Instant::now(),
+        };
+        shared
+            .acknowledged
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(acknowledged);
     }
     Ok(())
 }

@@ -19,11 +19,23 @@ pub struct Probe {
 }
 
 const SECOND: Duration = Duration::from_secs(1);
-const STARTUP: Probe = Probe { path: "/startupz", period: SECOND.saturating_mul(2), ..LIVENESS };
-const LIVENESS: Probe =
-    Probe { path: "/livez", period: SECOND.saturating_mul(10), patience: SECOND.saturating_mul(5), threshold: 6 };
-const READINESS: Probe =
-    Probe { path: "/readyz", period: SECOND.saturating_mul(3), patience: SECOND.saturating_mul(3), threshold: 2 };
+const STARTUP: Probe = Probe {
+    path: "/startupz",
+    period: SECOND.saturating_mul(2),
+    ..LIVENESS
+};
+const LIVENESS: Probe = Probe {
+    path: "/livez",
+    period: SECOND.saturating_mul(10),
+    patience: SECOND.saturating_mul(5),
+    threshold: 6,
+};
+const READINESS: Probe = Probe {
+    path: "/readyz",
+    period: SECOND.saturating_mul(3),
+    patience: SECOND.saturating_mul(3),
+    threshold: 2,
+};
 
 impl Probe {
     /// Schedule of the calls. A slow call does not delay the next one.
@@ -71,7 +83,11 @@ impl Kubelet {
     pub fn watch(address: &str) -> Self {
         let seen = Arc::new(Mutex::new(Vec::new()));
         let (address, log, begun) = (address.to_owned(), seen.clone(), Instant::now());
-        let note = move |what| log.lock().unwrap_or_else(PoisonError::into_inner).push((begun.elapsed(), what));
+        let note = move |what| {
+            log.lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push((begun.elapsed(), what))
+        };
         let task = tokio::spawn(async move {
             let mut turns = STARTUP.turns();
             loop {

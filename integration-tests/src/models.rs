@@ -8,7 +8,9 @@ use omma_proto::v1::Model;
 
 /// The folder of a model with a few thousand random weights: `siglip` and `clip` have text towers, `dinov2` has none.
 pub fn tiny(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../shard/encoder/models/fixtures/publishers").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../shard/encoder/models/fixtures/publishers")
+        .join(name)
 }
 
 /// All files that are directly in `folder`, with their digests.
@@ -17,7 +19,10 @@ pub fn tiny(name: &str) -> PathBuf {
 /// If they cannot be read.
 pub fn files(folder: &Path) -> Result<ModelFolder> {
     let names = std::fs::read_dir(folder).with_context(|| format!("reading {}", folder.display()))?;
-    Ok(ModelFolder::read(folder, names.flatten().filter_map(|file| file.file_name().into_string().ok()))?)
+    Ok(ModelFolder::read(
+        folder,
+        names.flatten().filter_map(|file| file.file_name().into_string().ok()),
+    )?)
 }
 
 /// Uploads the model in `folder`, and waits until the cluster has it as `name`.

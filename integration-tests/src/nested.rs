@@ -20,7 +20,10 @@ const SEGMENT: usize = 0xFFFF;
 /// If a picture cannot be created.
 pub fn nested_profiles() -> Result<Vec<(&'static str, Bytes)>> {
     Ok(vec![
-        ("a PNG whose profile inflates three times over, to 256 MiB", packed_thrice()?),
+        (
+            "a PNG whose profile inflates three times over, to 256 MiB",
+            packed_thrice()?,
+        ),
         ("a PNG in the profile of a PNG, 40 deep", pictures_in_profiles()?),
         ("a PNG with 2,000 profiles and texts of 1 MiB", many_chunks()?),
         ("a JPEG whose profile is a chain of 230 segments", chain(230, SEGMENT)?),

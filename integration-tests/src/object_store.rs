@@ -42,9 +42,11 @@ impl ObjectStore {
         if tls {
             let authority = Authority::new(DAY)?;
             let issued = authority.issue("object store", None, &["127.0.0.1".to_owned()], SystemTime::now(), DAY)?;
-            for (name, text) in
-                [("ca.pem", authority.cert()), ("server.pem", &issued.cert), ("server.key", &issued.key)]
-            {
+            for (name, text) in [
+                ("ca.pem", authority.cert()),
+                ("server.pem", &issued.cert),
+                ("server.key", &issued.key),
+            ] {
                 std::fs::write(folder.join(name), text)?;
             }
         }
@@ -67,7 +69,11 @@ impl ObjectStore {
             tokio::time::sleep(Duration::from_millis(20)).await;
         };
         let endpoint = format!("{}://{address}", if tls { "https" } else { "http" });
-        Ok(Self { folder: folder.to_owned(), endpoint, process })
+        Ok(Self {
+            folder: folder.to_owned(),
+            endpoint,
+            process,
+        })
     }
 
     /// Folder with the objects under `prefix`.
@@ -86,7 +92,10 @@ impl ObjectStore {
         if self.endpoint.starts_with("https") {
             variables.push(("AWS_CA_BUNDLE", self.folder.join("ca.pem").display().to_string()));
         }
-        variables.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+        variables
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), value))
+            .collect()
     }
 
     fn number(&self, name: &str) -> Option<usize> {
@@ -104,7 +113,8 @@ impl ObjectStore {
 
     /// Whether a request is waiting for an answer.
     pub fn holds_requests(&self) -> bool {
-        self.number("answered").is_some_and(|answered| self.number("requests").unwrap_or(0) > answered)
+        self.number("answered")
+            .is_some_and(|answered| self.number("requests").unwrap_or(0) > answered)
     }
 
     /// Answers all requests from now on.

@@ -16,17 +16,24 @@ pub fn draw(seed: u64, width: u32, height: u32) -> RgbImage {
     let mut colour = || Rgb([rng.random::<u8>(), rng.random::<u8>(), rng.random::<u8>()]);
     let (from, to) = (colour(), colour());
     let shapes: Vec<_> = (0..6).map(|_| colour()).collect();
-    let places: Vec<(f32, f32, f32, bool)> =
-        (0..6).map(|_| (rng.random(), rng.random(), rng.random_range(0.05..0.35), rng.random())).collect();
+    let places: Vec<(f32, f32, f32, bool)> = (0..6)
+        .map(|_| (rng.random(), rng.random(), rng.random_range(0.05..0.35), rng.random()))
+        .collect();
     RgbImage::from_fn(width, height, |x, y| {
         let (u, v) = (x as f32 / width as f32, y as f32 / height as f32);
         let shape = places.iter().rposition(|&(cx, cy, size, round)| {
             let (dx, dy) = ((u - cx).abs(), (v - cy).abs());
-            if round { dx * dx + dy * dy < size * size } else { dx < size && dy < size * 0.6 }
+            if round {
+                dx * dx + dy * dy < size * size
+            } else {
+                dx < size && dy < size * 0.6
+            }
         });
         match shape {
             Some(i) => shapes[i],
-            None => Rgb(std::array::from_fn(|c| (f32::from(from.0[c]) * (1.0 - v) + f32::from(to.0[c]) * v) as u8)),
+            None => Rgb(std::array::from_fn(|c| {
+                (f32::from(from.0[c]) * (1.0 - v) + f32::from(to.0[c]) * v) as u8
+            })),
         }
     })
 }
@@ -35,7 +42,11 @@ pub fn draw(seed: u64, width: u32, height: u32) -> RgbImage {
 pub fn scene(seed: u64) -> RgbImage {
     let (mut rng, mut picture) = (generator(seed, 0xD0B1), draw(seed, 400, 300));
     for _ in 0..150 {
-        let (left, top, factor) = (rng.random_range(0..380), rng.random_range(0..280), rng.random_range(0.5..0.8));
+        let (left, top, factor) = (
+            rng.random_range(0..380),
+            rng.random_range(0..280),
+            rng.random_range(0.5..0.8),
+        );
         let (right, bottom) = (left + rng.random_range(6..20), top + rng.random_range(6..20));
         for (x, y) in (top..bottom).flat_map(|y| (left..right).map(move |x| (x, y))) {
             picture[(x, y)] = Rgb(picture[(x, y)].0.map(|level| (f32::from(level) * factor) as u8));
@@ -74,7 +85,10 @@ pub fn jpeg(picture: &RgbImage, quality: u8) -> Result<Bytes> {
 
 /// Cuts out the middle of a picture: `share` (0 to 1) of each side.
 pub fn crop(picture: &RgbImage, share: f32) -> RgbImage {
-    let (w, h) = ((picture.width() as f32 * share) as u32, (picture.height() as f32 * share) as u32);
+    let (w, h) = (
+        (picture.width() as f32 * share) as u32,
+        (picture.height() as f32 * share) as u32,
+    );
     imageops::crop_imm(picture, (picture.width() - w) / 2, (picture.height() - h) / 2, w, h).to_image()
 }
 
@@ -94,7 +108,9 @@ pub fn lying_png(width: u32, height: u32) -> Result<Bytes> {
 /// CRC-32 as in PNG (polynomial 0xEDB88320), bit by bit.
 fn crc32(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(!0u32, |crc, &b| {
-        (0..8).fold(crc ^ u32::from(b), |c, _| if c & 1 == 1 { (c >> 1) ^ 0xEDB8_8320 } else { c >> 1 })
+        (0..8).fold(crc ^ u32::from(b), |c, _| {
+            if c & 1 == 1 { (c >> 1) ^ 0xEDB8_8320 } else { c >> 1 }
+        })
     })
 }
 
@@ -107,8 +123,17 @@ mod tests {
         let picture = draw(5, 40, 30);
         assert_eq!(picture, draw(5, 40, 30));
         assert_ne!(picture, draw(6, 40, 30));
-        assert_eq!(image::load_from_memory(&png(&picture).unwrap()).unwrap().to_rgb8(), picture);
-        assert_eq!(image::load_from_memory(&jpeg(&picture, 80).unwrap()).unwrap().to_rgb8().dimensions(), (40, 30));
+        assert_eq!(
+            image::load_from_memory(&png(&picture).unwrap()).unwrap().to_rgb8(),
+            picture
+        );
+        assert_eq!(
+            image::load_from_memory(&jpeg(&picture, 80).unwrap())
+                .unwrap()
+                .to_rgb8()
+                .dimensions(),
+            (40, 30)
+        );
         assert_eq!(crop(&picture, 0.5).dimensions(), (20, 15));
     }
 

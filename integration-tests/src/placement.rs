@@ -11,7 +11,11 @@ use omma_proto::internal::v1::{Group, Metadata};
 pub fn group_of<'m>(metadata: &'m Metadata, id: &str) -> Result<&'m Group> {
     let slot = u32::from(slot_of(id));
     let owns = |g: &&Group| g.slots.iter().any(|r| (r.first..=r.last).contains(&slot));
-    metadata.groups.iter().find(owns).with_context(|| format!("no group owns slot {slot} of {id:?}"))
+    metadata
+        .groups
+        .iter()
+        .find(owns)
+        .with_context(|| format!("no group owns slot {slot} of {id:?}"))
 }
 
 #[cfg(test)]
@@ -21,9 +25,15 @@ mod tests {
 
     #[test]
     fn each_slot_has_its_group() {
-        let group =
-            |group_id, first, last| Group { group_id, slots: vec![SlotRange { first, last }], ..Group::default() };
-        let metadata = Metadata { groups: vec![group(1, 0, 2047), group(2, 2048, 4095)], ..Default::default() };
+        let group = |group_id, first, last| Group {
+            group_id,
+            slots: vec![SlotRange { first, last }],
+            ..Group::default()
+        };
+        let metadata = Metadata {
+            groups: vec![group(1, 0, 2047), group(2, 2048, 4095)],
+            ..Default::default()
+        };
         for i in 0..100 {
             let id = format!("image-{i}");
             let expected = if slot_of(&id) < 2048 { 1 } else { 2 };

@@ -64,7 +64,12 @@ async fn write_until_off(
     seed: u64,
     failure: usize,
 ) -> Result<Vec<String>> {
-    let options = IngestOptions { collection: COLLECTION.to_owned(), dimension: DIMENSION, writers: 4, seed };
+    let options = IngestOptions {
+        collection: COLLECTION.to_owned(),
+        dimension: DIMENSION,
+        writers: 4,
+        seed,
+    };
     let prefix = format!("f{failure}-");
     let ingest = Ingest::begin_named(client, &options, &prefix);
     ingest.wait_for(WRITES, PATIENCE).await?;

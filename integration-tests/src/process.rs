@@ -29,7 +29,16 @@ impl Process {
     pub fn new(name: String, binary: PathBuf, arguments: Vec<String>, log: PathBuf, run_folder: &Path) -> Self {
         let pid_file = run_folder.join(format!("{name}.pid"));
         let (environment, child, kills) = (Vec::new(), Mutex::new(None), AtomicUsize::new(0));
-        Self { name, binary, arguments, environment, log, pid_file, child, kills }
+        Self {
+            name,
+            binary,
+            arguments,
+            environment,
+            log,
+            pid_file,
+            child,
+            kills,
+        }
     }
 
     /// Adds environment variables.
@@ -117,7 +126,11 @@ impl Process {
         while begin.elapsed() < patience {
             if let Some(status) = self.ended() {
                 self.kill();
-                return if status.success() { Ok(()) } else { bail!("{} ended with {status}", self.name) };
+                return if status.success() {
+                    Ok(())
+                } else {
+                    bail!("{} ended with {status}", self.name)
+                };
             }
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -139,7 +152,9 @@ impl Process {
     pub fn signal(&self, signal: &str) -> Result<()> {
         let pid = self.pid().with_context(|| format!("{} does not run", self.name))?;
         // Uses the shell's `kill`: std can only send SIGKILL, and this crate forbids unsafe code.
-        let status = Command::new("sh").args(["-c", "kill -s \"$0\" \"$1\"", signal, &pid.to_string()]).status()?;
+        let status = Command::new("sh")
+            .args(["-c", "kill -s \"$0\" \"$1\"", signal, &pid.to_string()])
+            .status()?;
         if !status.success() {
             bail!("cannot send {signal} to {} (pid {pid})", self.name);
         }
@@ -191,7 +206,10 @@ fn parse_memory(status: &str) -> Option<Memory> {
         let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
         Some(kib << 10)
     };
-    Some(Memory { now: field("VmRSS:")?, peak: field("VmHWM:")? })
+    Some(Memory {
+        now: field("VmRSS:")?,
+        peak: field("VmHWM:")?,
+    })
 }
 
 #[cfg(test)]
@@ -201,13 +219,25 @@ mod tests {
     fn process(arguments: &[&str], folder: &Path) -> Process {
         std::fs::create_dir_all(folder).unwrap();
         let arguments = arguments.iter().map(|&a| a.to_owned()).collect();
-        Process::new("p".to_owned(), PathBuf::from("sh"), arguments, folder.join("p.log"), folder)
+        Process::new(
+            "p".to_owned(),
+            PathBuf::from("sh"),
+            arguments,
+            folder.join("p.log"),
+            folder,
+        )
     }
 
     #[test]
     fn reads_memory_from_proc() {
         let text = "Name:\tx\nVmHWM:\t   2048 kB\nVmRSS:\t   1024 kB\n";
-        assert_eq!(parse_memory(text), Some(Memory { now: 1 << 20, peak: 2 << 20 }));
+        assert_eq!(
+            parse_memory(text),
+            Some(Memory {
+                now: 1 << 20,
+                peak: 2 << 20
+            })
+        );
         assert_eq!(parse_memory("Name:\tx\n"), None);
     }
 

@@ -27,9 +27,18 @@ impl Refusal {
     /// # Errors
     /// If the status has no `ErrorInfo` from Omma.
     pub fn of(status: &Status) -> Result<Self> {
-        let info = status.get_details_error_info().with_context(|| format!("no ErrorInfo in {status:?}"))?;
-        ensure!(info.domain == DOMAIN, "ErrorInfo of domain {:?} in {status:?}", info.domain);
-        let fields = status.get_details_bad_request().map(|b| b.field_violations).unwrap_or_default();
+        let info = status
+            .get_details_error_info()
+            .with_context(|| format!("no ErrorInfo in {status:?}"))?;
+        ensure!(
+            info.domain == DOMAIN,
+            "ErrorInfo of domain {:?} in {status:?}",
+            info.domain
+        );
+        let fields = status
+            .get_details_bad_request()
+            .map(|b| b.field_violations)
+            .unwrap_or_default();
         Ok(Self {
             code: status.code(),
             reason: info.reason,
@@ -45,9 +54,18 @@ impl Refusal {
     /// If there is no error, or it has no `ErrorInfo` from Omma.
     pub fn of_part(error: Option<&RpcStatus>) -> Result<Self> {
         let error = error.filter(|e| e.code != 0).context("was not refused")?;
-        let info = error.get_details_error_info().with_context(|| format!("no ErrorInfo in {error:?}"))?;
-        ensure!(info.domain == DOMAIN, "ErrorInfo of domain {:?} in {error:?}", info.domain);
-        let fields = error.get_details_bad_request().map(|b| b.field_violations).unwrap_or_default();
+        let info = error
+            .get_details_error_info()
+            .with_context(|| format!("no ErrorInfo in {error:?}"))?;
+        ensure!(
+            info.domain == DOMAIN,
+            "ErrorInfo of domain {:?} in {error:?}",
+            info.domain
+        );
+        let fields = error
+            .get_details_bad_request()
+            .map(|b| b.field_violations)
+            .unwrap_or_default();
         Ok(Self {
             code: Code::from(error.code),
             reason: info.reason,
@@ -75,7 +93,11 @@ impl Refusal {
     /// If a check fails.
     pub fn is(&self, reason: Reason, field: &str) -> Result<()> {
         ensure!(self.reason == reason.name(), "{} expected: {self:?}", reason.name());
-        ensure!(self.code == reason.code(), "code {:?} expected: {self:?}", reason.code());
+        ensure!(
+            self.code == reason.code(),
+            "code {:?} expected: {self:?}",
+            reason.code()
+        );
         ensure!(self.message.len() > 8, "the message says nothing: {self:?}");
         let blamed = field.is_empty() || self.fields.iter().any(|f| f.contains(field));
         ensure!(blamed, "field {field:?} should be blamed: {self:?}");

@@ -37,7 +37,12 @@ pub fn node_status(cluster: &Cluster, status: &GetClusterStatusResponse, node: u
     let address = cluster.shard_address(node)?;
     // A replaced node stays in the list for a while, with the same address.
     let at = |n: &&NodeStatus| n.address == address && n.state() != NodeState::Replaced;
-    status.nodes.iter().find(at).cloned().with_context(|| format!("{address} is not in the status"))
+    status
+        .nodes
+        .iter()
+        .find(at)
+        .cloned()
+        .with_context(|| format!("{address} is not in the status"))
 }
 
 /// A node's copy of the metadata.
@@ -47,7 +52,9 @@ pub fn node_status(cluster: &Cluster, status: &GetClusterStatusResponse, node: u
 pub async fn metadata_of(cluster: &Cluster, node: usize) -> Result<Metadata> {
     let mut client = MetadataServiceClient::new(channel(cluster.shard_address(node)?)?);
     let answer = client.get_metadata(GetMetadataRequest::default()).await?.into_inner();
-    answer.metadata.with_context(|| format!("shard node {node} has no metadata"))
+    answer
+        .metadata
+        .with_context(|| format!("shard node {node} has no metadata"))
 }
 
 /// Those of `ids` that at least one replica lacks. Asks every replica of every group for what it has applied.
@@ -60,10 +67,19 @@ pub async fn missing(cluster: &Cluster, collection: &str, ids: &[String]) -> Res
     let by_group = grouped(&metadata, ids)?;
     let mut lost = Vec::new();
     for node in running {
-        let node_id = metadata.nodes.iter().find(|n| cluster.shard_address(node).is_ok_and(|a| a == n.address));
-        let node_id = node_id.with_context(|| format!("shard node {node} is not in the metadata"))?.node_id;
+        let node_id = metadata
+            .nodes
+            .iter()
+            .find(|n| cluster.shard_address(node).is_ok_and(|a| a == n.address));
+        let node_id = node_id
+            .with_context(|| format!("shard node {node} is not in the metadata"))?
+            .node_id;
         for (&group_id, ids) in &by_group {
-            let group = metadata.groups.iter().find(|g| g.group_id == group_id).context("a group vanished")?;
+            let group = metadata
+                .groups
+                .iter()
+                .find(|g| g.group_id == group_id)
+                .context("a group vanished")?;
             if !group.replicas.contains(&node_id) {
                 continue;
             }
@@ -84,9 +100,16 @@ pub async fn answers(cluster: &Cluster, node: usize, collection: &str, query: &G
     let (metadata, mut all) = (metadata_of(cluster, node).await?, Vec::new());
     let mut client = ShardServiceClient::new(channel(cluster.shard_address(node)?)?);
     for group in metadata.groups.iter().filter(|group| group.group_id != 0) {
-        let (header, queries) = (Some(header(&metadata, collection, group.group_id)?), vec![query.clone()]);
-        let request =
-            SearchGroupRequest { header, queries, consistency: Consistency::Any.into(), ..Default::default() };
+        let (header, queries) = (
+            Some(header(&metadata, collection, group.group_id)?),
+            vec![query.clone()],
+        );
+        let request = SearchGroupRequest {
+            header,
+            queries,
+            consistency: Consistency::Any.into(),
+            ..Default::default()
+        };
         all.extend(client.search_group(request).await?.into_inner().hits);
     }
     Ok(all)
@@ -101,11 +124,19 @@ fn grouped<'i>(metadata: &Metadata, ids: &'i [String]) -> Result<BTreeMap<u32, V
 }
 
 fn header(metadata: &Metadata, collection: &str, group_id: u32) -> Result<GroupRequestHeader> {
-    let entries = metadata.collections.iter().filter_map(|e| Some((e.collection.as_ref()?, e.last_field_id)));
+    let entries = metadata
+        .collections
+        .iter()
+        .filter_map(|e| Some((e.collection.as_ref()?, e.last_field_id)));
     let by_name: HashMap<_, _> = entries.map(|entry| (entry.0.name.as_str(), entry)).collect();
-    let (collection, last_field_id) =
-        by_name.get(collection).with_context(|| format!("no collection {collection} in the metadata"))?;
-    Ok(GroupRequestHeader { group_id, epoch: metadata.epoch, ..schema::header(collection, *last_field_id) })
+    let (collection, last_field_id) = by_name
+        .get(collection)
+        .with_context(|| format!("no collection {collection} in the metadata"))?;
+    Ok(GroupRequestHeader {
+        group_id,
+        epoch: metadata.epoch,
+        ..schema::header(collection, *last_field_id)
+    })
 }
 
 async fn held_by(
@@ -124,7 +155,10 @@ async fn held_by(
             consistency: Consistency::Any.into(),
             ..GetImagesRequest::default()
         };
-        let answer = client.get_images(request).await.with_context(|| format!("asking shard node {node}"))?;
+        let answer = client
+            .get_images(request)
+            .await
+            .with_context(|| format!("asking shard node {node}"))?;
         for image in answer.into_inner().images {
             for field in Schema::from(header).added().filter(|field| field.is_vector()) {
                 let numbers = schema::values::whole_embedding(&image.values, field.id).map(|embedding| embedding.len());

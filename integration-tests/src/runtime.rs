@@ -17,6 +17,8 @@ pub async fn onnxruntime() -> Result<PathBuf> {
         return Ok(given.into());
     }
     // May take minutes, because pip downloads it.
-    let fetched = tokio::task::spawn_blocking(fetch::onnxruntime).await.context("fetching panicked")?;
+    let fetched = tokio::task::spawn_blocking(fetch::onnxruntime)
+        .await
+        .context("fetching panicked")?;
     fetched.context("the ONNX Runtime library")
 }

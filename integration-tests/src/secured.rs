@@ -30,12 +30,19 @@ impl Secured {
         let key = |id: &str| new_key(id, &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None);
         let (made, other) = (key("test")?, key("other")?);
         let folder = folder.to_owned();
-        let secured = Self { folder, authority: Authority::new(DAY)?, key: made.key, other: other.key };
+        let secured = Self {
+            folder,
+            authority: Authority::new(DAY)?,
+            key: made.key,
+            other: other.key,
+        };
         std::fs::write(secured.file("ca.pem"), secured.authority.cert())?;
         std::fs::write(secured.file("keys"), format!("{}\n{}\n", made.line, other.line))?;
-        for (name, kind) in
-            [("shard", Some(PeerKind::Shard)), ("coordinator", Some(PeerKind::Coordinator)), ("public", None)]
-        {
+        for (name, kind) in [
+            ("shard", Some(PeerKind::Shard)),
+            ("coordinator", Some(PeerKind::Coordinator)),
+            ("public", None),
+        ] {
             secured.issue(name, kind)?;
         }
         secured.issue("encoder", Some(PeerKind::Encoder))?;
@@ -87,7 +94,10 @@ impl Secured {
     /// # Errors
     /// If the files cannot be written.
     pub fn issue_by(&self, authority: &Authority, name: &str, kind: Option<PeerKind>) -> Result<()> {
-        self.write(name, &authority.issue(name, kind, &["127.0.0.1".to_owned()], SystemTime::now(), DAY)?)
+        self.write(
+            name,
+            &authority.issue(name, kind, &["127.0.0.1".to_owned()], SystemTime::now(), DAY)?,
+        )
     }
 
     /// Copies the certificate `name` and the current authorities, as a thief might have them.
@@ -101,7 +111,11 @@ impl Secured {
             Ok(copy)
         };
         let (cert, key) = (taken(format!("{name}.pem"))?, taken(format!("{name}.key"))?);
-        Ok(PeerTls { cert, key, ca: taken("ca.pem".to_owned())? })
+        Ok(PeerTls {
+            cert,
+            key,
+            ca: taken("ca.pem".to_owned())?,
+        })
     }
 
     /// Like [`Secured::issue`], for another host, and valid for a day after `begin`.
@@ -121,20 +135,38 @@ impl Secured {
     /// TLS files of a peer with the certificate `name`.
     pub fn peer(&self, name: &str) -> PeerTls {
         let (cert, key) = (self.file(&format!("{name}.pem")), self.file(&format!("{name}.key")));
-        PeerTls { cert, key, ca: self.file("ca.pem") }
+        PeerTls {
+            cert,
+            key,
+            ca: self.file("ca.pem"),
+        }
     }
 
     /// Flags that let a process use the certificate `name` for connections to peers.
     pub fn peer_flags(&self, name: &str) -> Vec<String> {
         let files = self.peer(name);
-        let pairs = [("--peer-tls-cert", files.cert), ("--peer-tls-key", files.key), ("--peer-tls-ca", files.ca)];
-        pairs.iter().flat_map(|(flag, file)| [(*flag).to_owned(), file.display().to_string()]).collect()
+        let pairs = [
+            ("--peer-tls-cert", files.cert),
+            ("--peer-tls-key", files.key),
+            ("--peer-tls-ca", files.ca),
+        ];
+        pairs
+            .iter()
+            .flat_map(|(flag, file)| [(*flag).to_owned(), file.display().to_string()])
+            .collect()
     }
 
     /// Flags for the public port.
     pub fn public_flags(&self) -> Vec<String> {
-        let pairs = [("--tls-cert", "public.pem"), ("--tls-key", "public.key"), ("--api-keys", "keys")];
-        pairs.iter().flat_map(|(flag, name)| [(*flag).to_owned(), self.file(name).display().to_string()]).collect()
+        let pairs = [
+            ("--tls-cert", "public.pem"),
+            ("--tls-key", "public.key"),
+            ("--api-keys", "keys"),
+        ];
+        pairs
+            .iter()
+            .flat_map(|(flag, name)| [(*flag).to_owned(), self.file(name).display().to_string()])
+            .collect()
     }
 
     /// A channel to a coordinator. It trusts the cluster's authority.
@@ -150,9 +182,13 @@ impl Secured {
     /// # Errors
     /// If `address` is invalid.
     pub fn channel_with_window(&self, address: &str, window: Option<u32>) -> Result<Channel> {
-        let dialer = Dialer::client(&ServerTrust { ca: Some(self.file("ca.pem")) })?;
+        let dialer = Dialer::client(&ServerTrust {
+            ca: Some(self.file("ca.pem")),
+        })?;
         let endpoint = dialer.endpoint(address)?.initial_stream_window_size(window);
-        Ok(endpoint.connect_timeout(Duration::from_secs(2)).connect_with_connector_lazy(dialer))
+        Ok(endpoint
+            .connect_timeout(Duration::from_secs(2))
+            .connect_with_connector_lazy(dialer))
     }
 
     /// A channel to a shard node, as a peer with the certificate `name`.
@@ -169,6 +205,9 @@ impl Secured {
     /// If `address` is invalid, or the files cannot be used.
     pub fn peer_channel_with(files: &PeerTls, address: &str) -> Result<Channel> {
         let dialer = Dialer::peer(files)?;
-        Ok(dialer.endpoint(address)?.connect_timeout(Duration::from_secs(2)).connect_with_connector_lazy(dialer))
+        Ok(dialer
+            .endpoint(address)?
+            .connect_timeout(Duration::from_secs(2))
+            .connect_with_connector_lazy(dialer))
     }
 }

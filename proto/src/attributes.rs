@@ -35,17 +35,36 @@ pub fn timestamp(moment: Timestamp) -> AttributeValue {
 
 /// A list of strings.
 pub fn strings<S: Into<String>>(texts: impl IntoIterator<Item = S>) -> AttributeValue {
-    value(Kind::StringListValue(StringList { values: texts.into_iter().map(Into::into).collect() }))
+    value(Kind::StringListValue(StringList {
+        values: texts.into_iter().map(Into::into).collect(),
+    }))
 }
 
 /// Parses an RFC 3339 text: a date, which stands for its first moment in UTC, or a date with a time and an offset from
 /// UTC.
 pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
-    let complete = if text.len() == 10 { format!("{text}T00:00:00Z") } else { text.to_owned() };
+    let complete = if text.len() == 10 {
+        format!("{text}T00:00:00Z")
+    } else {
+        text.to_owned()
+    };
     let zoned = complete.ends_with(['Z', 'z']) || complete.get(19..).is_some_and(|rest| rest.contains(['+', '-']));
     let dated = matches!(
         complete.as_bytes(),
-        [b'0'..=b'9', b'0'..=b'9', b'0'..=b'9', b'0'..=b'9', b'-', _, _, b'-', _, _, b'T' | b't' | b' ', ..]
+        [
+            b'0'..=b'9',
+            b'0'..=b'9',
+            b'0'..=b'9',
+            b'0'..=b'9',
+            b'-',
+            _,
+            _,
+            b'-',
+            _,
+            _,
+            b'T' | b't' | b' ',
+            ..
+        ]
     );
     complete.parse().ok().filter(|_| zoned && dated)
 }
@@ -61,7 +80,15 @@ mod tests {
         assert_eq!(seconds("1970-01-01T00:00:01Z"), Some((1, 0)));
         assert_eq!(seconds("1970-01-01T01:00:00.5+01:00"), Some((0, 500_000_000)));
         assert_eq!(seconds("1969-12-31T23:59:59Z"), Some((-1, 0)));
-        for bad in ["", "1970", "1970-13-01", "1970-01-01T00:00:00", "01-01-1970", "tomorrow", "1970-01-01x00:00:00Z"] {
+        for bad in [
+            "",
+            "1970",
+            "1970-13-01",
+            "1970-01-01T00:00:00",
+            "01-01-1970",
+            "tomorrow",
+            "1970-01-01x00:00:00Z",
+        ] {
             assert_eq!(seconds(bad), None, "{bad:?}");
         }
     }

@@ -100,7 +100,9 @@ struct Size {
 
 fn measure(name: &str, request: &[u8]) -> Result<Size, DecodeError> {
     let mut size = Size::default();
-    let Some(message) = SCHEMA.by_name.get(&format!(".omma.v1.{name}")) else { return Ok(size) };
+    let Some(message) = SCHEMA.by_name.get(&format!(".omma.v1.{name}")) else {
+        return Ok(size);
+    };
     SCHEMA.count(*message, request, DEEPEST, &mut size).map(|()| size)
 }
 
@@ -108,7 +110,9 @@ fn measure(name: &str, request: &[u8]) -> Result<Size, DecodeError> {
 fn check(name: &str, request: &[u8]) -> Result<(), Status> {
     let fields = field_count(name, request).map_err(|error| Status::internal(error.to_string()))?;
     match fields > MAX_FIELDS {
-        true => Err(Status::resource_exhausted(format!("the message has more than {MAX_FIELDS} fields"))),
+        true => Err(Status::resource_exhausted(format!(
+            "the message has more than {MAX_FIELDS} fields"
+        ))),
         false => Ok(()),
     }
 }
@@ -136,8 +140,14 @@ struct Schema {
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     let files = FileDescriptorSet::decode(crate::DESCRIPTORS).unwrap_or_default().file;
     let mut found = Vec::new();
-    files.iter().for_each(|file| collect(&format!(".{}", file.package()), &file.message_type, &mut found));
-    let by_name: HashMap<String, usize> = found.iter().enumerate().map(|(i, (name, _))| (name.clone(), i)).collect();
+    files
+        .iter()
+        .for_each(|file| collect(&format!(".{}", file.package()), &file.message_type, &mut found));
+    let by_name: HashMap<String, usize> = found
+        .iter()
+        .enumerate()
+        .map(|(i, (name, _))| (name.clone(), i))
+        .collect();
     let parts = |message: &DescriptorProto| {
         let part = |field: &prost_types::FieldDescriptorProto| match field.r#type() {
             Type::Message => by_name.get(field.type_name()).copied().map(FieldKind::Message),
@@ -146,7 +156,11 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
             Type::String | Type::Bytes | Type::Float | Type::Double | Type::Fixed32 | Type::Fixed64 => None,
             _ => Some(FieldKind::Varints),
         };
-        message.field.iter().filter_map(|field| Some((field.number() as u32, part(field)?))).collect()
+        message
+            .field
+            .iter()
+            .filter_map(|field| Some((field.number() as u32, part(field)?)))
+            .collect()
     };
     let messages = found.iter().map(|(_, message)| parts(message)).collect();
     Schema { by_name, messages }
@@ -167,14 +181,18 @@ impl Schema {
         while !bytes.is_empty() && sum.fields <= MAX_FIELDS {
             sum.fields += 1;
             let (number, wire_type) = decode_key(&mut bytes)?;
-            let part = self.messages[message].get(&number).filter(|_| wire_type == WireType::LengthDelimited);
+            let part = self.messages[message]
+                .get(&number)
+                .filter(|_| wire_type == WireType::LengthDelimited);
             let Some(part) = part.filter(|_| depth > 0) else {
                 skip_field(wire_type, number, &mut bytes, DecodeContext::default())?;
                 continue;
             };
             let length = usize::try_from(decode_varint(&mut bytes)?).unwrap_or(usize::MAX);
             // Left to the decoder, which reports what is wrong.
-            let Some((inner, rest)) = bytes.split_at_checked(length) else { return Ok(()) };
+            let Some((inner, rest)) = bytes.split_at_checked(length) else {
+                return Ok(());
+            };
             match part {
                 FieldKind::Message(message) => self.count(*message, inner, depth - 1, sum)?,
                 FieldKind::Varints => sum.fields += inner.len(),
@@ -183,7 +201,11 @@ impl Schema {
                     // Each value and each condition has one of these signs, and is about two fields.
                     of_texts += 2 * inner.iter().filter(|byte| b",=<>($".contains(byte)).count()
                         + inner.len() / BYTES_PER_FIELD;
-                    copies = if of_texts > MAX_FIELDS { 1 } else { most_uses_of_a_parameter(inner) };
+                    copies = if of_texts > MAX_FIELDS {
+                        1
+                    } else {
+                        most_uses_of_a_parameter(inner)
+                    };
                 }
             }
             bytes = rest;
@@ -198,7 +220,9 @@ impl Schema {
 fn most_uses_of_a_parameter(text: &[u8]) -> usize {
     let mut uses = HashMap::<_, usize>::new();
     for rest in text.split(|byte| *byte == b'$').skip(1) {
-        *uses.entry(rest.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_').next()).or_default() += 1;
+        *uses
+            .entry(rest.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_').next())
+            .or_default() += 1;
     }
     uses.into_values().max().unwrap_or(1)
 }
@@ -211,12 +235,23 @@ mod tests {
     #[test]
     fn requests_of_too_many_parts_are_refused() {
         // An empty query, image or id, at different positions of a request.
-        for (name, number) in [("BatchSearchRequest", 2), ("PutImagesRequest", 2), ("BatchGetImagesRequest", 2)] {
+        for (name, number) in [
+            ("BatchSearchRequest", 2),
+            ("PutImagesRequest", 2),
+            ("BatchGetImagesRequest", 2),
+        ] {
             let request = [number << 3 | 2, 0].repeat(MAX_FIELDS + 1);
-            assert_eq!(check(name, &request).unwrap_err().code(), tonic::Code::ResourceExhausted, "{name}");
+            assert_eq!(
+                check(name, &request).unwrap_err().code(),
+                tonic::Code::ResourceExhausted,
+                "{name}"
+            );
             check(name, &request[..MAX_FIELDS]).unwrap();
         }
-        let image = pb::IngestImagesRequest { image: Some(pb::NewImage::default()), ..Default::default() };
+        let image = pb::IngestImagesRequest {
+            image: Some(pb::NewImage::default()),
+            ..Default::default()
+        };
         check("IngestImagesRequest", &image.encode_to_vec()).unwrap();
         let attributes = [0x22, 0].repeat(MAX_FIELDS);
         let mut nested = vec![3 << 3 | 2];
@@ -228,21 +263,46 @@ mod tests {
     #[test]
     fn bytes_of_pictures_do_not_count_but_packed_numbers_do() {
         let content = Some(pb::new_image::Content::Picture(vec![0x12, 0].repeat(MAX_FIELDS).into()));
-        let images = vec![pb::NewImage { content, ..Default::default() }];
-        check("PutImagesRequest", &pb::PutImagesRequest { images, ..Default::default() }.encode_to_vec()).unwrap();
-        let groups = pb::BeginBackupRequest { group_ids: vec![1; MAX_FIELDS + 1], ..Default::default() };
+        let images = vec![pb::NewImage {
+            content,
+            ..Default::default()
+        }];
+        check(
+            "PutImagesRequest",
+            &pb::PutImagesRequest {
+                images,
+                ..Default::default()
+            }
+            .encode_to_vec(),
+        )
+        .unwrap();
+        let groups = pb::BeginBackupRequest {
+            group_ids: vec![1; MAX_FIELDS + 1],
+            ..Default::default()
+        };
         assert!(check("BeginBackupRequest", &groups.encode_to_vec()).is_err());
     }
 
     #[test]
     fn embeddings_weigh_more_than_pictures_of_their_size() {
         use pb::new_image::Content;
-        let [picture, embedding] =
-            [Content::Picture(vec![1; 32 << 10].into()), Content::Embedding(pb::Embedding { values: vec![1.0; 8192] })]
-                .map(|content| {
-                    weight("NewImage", &pb::NewImage { content: Some(content), ..Default::default() }.encode_to_vec())
-                        .unwrap()
-                });
+        let [picture, embedding] = [
+            Content::Picture(vec![1; 32 << 10].into()),
+            Content::Embedding(pb::Embedding {
+                values: vec![1.0; 8192],
+            }),
+        ]
+        .map(|content| {
+            weight(
+                "NewImage",
+                &pb::NewImage {
+                    content: Some(content),
+                    ..Default::default()
+                }
+                .encode_to_vec(),
+            )
+            .unwrap()
+        });
         assert!(picture < 4 && embedding > 500, "{picture}, {embedding}");
     }
 
@@ -263,13 +323,28 @@ mod tests {
     fn each_copy_of_a_long_parameter_counts_with_its_bytes() {
         let parameters = [("x".to_owned(), crate::attributes::string("x".repeat(6400)))].into();
         let text = pb::filter::Condition::Text(format!("a in ({}$x)", "$x,".repeat(50)));
-        assert!(field_count("Filter", &pb::Filter { parameters, ..text.into() }.encode_to_vec()).unwrap() > 5000);
+        assert!(
+            field_count(
+                "Filter",
+                &pb::Filter {
+                    parameters,
+                    ..text.into()
+                }
+                .encode_to_vec()
+            )
+            .unwrap()
+                > 5000
+        );
     }
 
     #[test]
     fn damaged_messages_are_refused() {
         for bytes in [&[0xFF][..], &[0], &[0x12, 0x01, 0xFF]] {
-            assert_eq!(check("PutImagesRequest", bytes).unwrap_err().code(), tonic::Code::Internal, "{bytes:?}");
+            assert_eq!(
+                check("PutImagesRequest", bytes).unwrap_err().code(),
+                tonic::Code::Internal,
+                "{bytes:?}"
+            );
         }
     }
 }

@@ -7,7 +7,10 @@ use crate::v1::term::Target as Part;
 
 impl From<Condition> for Filter {
     fn from(condition: Condition) -> Self {
-        Self { condition: Some(condition), ..Self::default() }
+        Self {
+            condition: Some(condition),
+            ..Self::default()
+        }
     }
 }
 

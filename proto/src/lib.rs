@@ -55,6 +55,10 @@ mod tests {
             digest.update(&std::fs::read(file).unwrap());
         }
         let stale = "the protocol has changed: run scripts/generate-protos";
-        assert_eq!(digest.finalize().to_hex().as_str(), include_str!("generated/digest"), "{stale}");
+        assert_eq!(
+            digest.finalize().to_hex().as_str(),
+            include_str!("generated/digest"),
+            "{stale}"
+        );
     }
 }

@@ -41,7 +41,11 @@ fn put(first: u64, vectors: &[Vec<f32>]) -> Bytes {
         ..PutRecord::default()
     };
     let records = vectors.iter().enumerate().map(record).collect();
-    let put = PutRecords { schema: Some(one_vector(DIMENSION)), records, ..PutRecords::default() };
+    let put = PutRecords {
+        schema: Some(one_vector(DIMENSION)),
+        records,
+        ..PutRecords::default()
+    };
     command::encode(&format!("request-{first}"), UID, Command::Put(put))
 }
 
@@ -56,11 +60,18 @@ fn apply(c: &mut Criterion) {
             let chunk = || {
                 let entry = |_| {
                     (index, next) = (index + 1, next + images);
-                    CommittedEntry { index, command: Some(put(next, &vectors[..images as usize])) }
+                    CommittedEntry {
+                        index,
+                        command: Some(put(next, &vectors[..images as usize])),
+                    }
                 };
                 (0..entries).map(entry).collect::<Vec<_>>()
             };
-            b.iter_batched(chunk, |chunk| state.apply(chunk, Bytes::new()).expect("applied"), BatchSize::PerIteration);
+            b.iter_batched(
+                chunk,
+                |chunk| state.apply(chunk, Bytes::new()).expect("applied"),
+                BatchSize::PerIteration,
+            );
         });
     }
     group.finish();
@@ -70,7 +81,10 @@ fn search(c: &mut Criterion) {
     let folder = tempfile::tempdir().expect("a folder");
     let (state, vectors) = (open(folder.path()), clustered(4, IMAGES + 200, DIMENSION));
     for (i, chunk) in vectors[..IMAGES].chunks(100).enumerate() {
-        let entry = CommittedEntry { index: i as u64 + 1, command: Some(put(i as u64 * 100, chunk)) };
+        let entry = CommittedEntry {
+            index: i as u64 + 1,
+            command: Some(put(i as u64 * 100, chunk)),
+        };
         state.apply(vec![entry], Bytes::new()).expect("applied");
     }
     while state.stats().unindexed > 0 {
@@ -81,7 +95,17 @@ fn search(c: &mut Criterion) {
         b.iter(|| {
             at = (at + 1) % 200;
             let query = plan::single(plan::knn(FIELD, to_bytes(&vectors[IMAGES + at])), 10);
-            black_box(answer(&state, Reading { uid: UID, ..Reading::default() }, &query).expect("hits"))
+            black_box(
+                answer(
+                    &state,
+                    Reading {
+                        uid: UID,
+                        ..Reading::default()
+                    },
+                    &query,
+                )
+                .expect("hits"),
+            )
         });
     });
 }

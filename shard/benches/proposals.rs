@@ -49,13 +49,23 @@ async fn leader(host: &GroupHost, address: &str) -> Replica {
 
 fn proposals(c: &mut Criterion) {
     let folder = tempfile::tempdir().expect("a folder");
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .expect("a runtime");
     // Nobody calls it: there is no other member.
     let (address, addresses) = ("127.0.0.1:9", AddressBook::default());
     let timings = RaftTimings::default();
     let (host, replica) = runtime.block_on(async {
-        let host = GroupHost::open(folder.path(), 1, timings, addresses, Default::default(), DiskSpace::unchecked())
-            .expect("a host");
+        let host = GroupHost::open(
+            folder.path(),
+            1,
+            timings,
+            addresses,
+            Default::default(),
+            DiskSpace::unchecked(),
+        )
+        .expect("a host");
         let replica = leader(&host, address).await;
         (host, replica)
     });
@@ -74,7 +84,10 @@ async fn propose(replica: Replica, writers: usize) {
     let each = |i: usize| {
         let replica = replica.clone();
         tokio::spawn(async move {
-            replica.propose(Bytes::from(vec![i as u8; COMMAND]), Deadline::after(TIMEOUT)).await.expect("committed")
+            replica
+                .propose(Bytes::from(vec![i as u8; COMMAND]), Deadline::after(TIMEOUT))
+                .await
+                .expect("committed")
         })
     };
     futures::future::join_all((0..writers).map(each)).await;

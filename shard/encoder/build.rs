@@ -2,5 +2,8 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    println!("cargo::rustc-env=OMMA_PROFILE={}", std::env::var("PROFILE").unwrap_or_default());
+    println!(
+        "cargo::rustc-env=OMMA_PROFILE={}",
+        std::env::var("PROFILE").unwrap_or_default()
+    );
 }

@@ -47,10 +47,16 @@ fn record(n: u64, images: u64) -> PutRecord {
     let random = mixed(n);
     let number = random % images;
     let share = |name: &str, one_in: u64| {
-        (name.to_owned(), value(Kind::BoolValue(mixed(random + one_in).is_multiple_of(one_in))))
+        (
+            name.to_owned(),
+            value(Kind::BoolValue(mixed(random + one_in).is_multiple_of(one_in))),
+        )
     };
     let attributes = BTreeMap::from([
-        ("price".to_owned(), value(Kind::FloatValue((random % 100_000) as f64 / 100.0))),
+        (
+            "price".to_owned(),
+            value(Kind::FloatValue((random % 100_000) as f64 / 100.0)),
+        ),
         share("half", 2),
         share("hundredth", 100),
         share("rare", 300),
@@ -62,16 +68,27 @@ fn record(n: u64, images: u64) -> PutRecord {
     let embedding = Embeddings::from(vec![angle.cos(), angle.sin(), 0.0, 0.0]).to_value();
     PutRecord {
         id: format!("photos/{number:08}/{n}.jpg"),
-        values: [(FIELD, embedding), (ATTRIBUTES, values::of_attributes(attributes, Bytes::new()))].into(),
+        values: [
+            (FIELD, embedding),
+            (ATTRIBUTES, values::of_attributes(attributes, Bytes::new())),
+        ]
+        .into(),
         ..PutRecord::default()
     }
 }
 
 fn fill(state: &ImageState, images: u64) -> Result<(), StateError> {
     for index in state.stats().applied + 1..=images / PER_COMMAND {
-        let records = ((index - 1) * PER_COMMAND..index * PER_COMMAND).map(|n| record(n, images)).collect();
+        let records = ((index - 1) * PER_COMMAND..index * PER_COMMAND)
+            .map(|n| record(n, images))
+            .collect();
         let put_micros = 1_700_000_000_000_000 + index as i64 * 10_000;
-        let put = PutRecords { schema: Some(one_vector(DIMENSION)), records, put_micros, ..PutRecords::default() };
+        let put = PutRecords {
+            schema: Some(one_vector(DIMENSION)),
+            records,
+            put_micros,
+            ..PutRecords::default()
+        };
         let command = Some(command::encode("", UID, Command::Put(put)));
         state.apply(vec![CommittedEntry { index, command }], Bytes::new())?;
     }
@@ -82,11 +99,26 @@ fn fill(state: &ImageState, images: u64) -> Result<(), StateError> {
 fn page_starts(state: &ImageState, options: &ListOptions<'_>) -> Result<Vec<Vec<u8>>, StateError> {
     let (mut all, mut after) = (vec![Vec::new()], Vec::new());
     loop {
-        let page = state.list(UID, &ListOptions { after: &after, count: 1000, ..*options })?;
-        let last = page.images.last().map(|image| image.sort_key.to_vec()).unwrap_or_default();
+        let page = state.list(
+            UID,
+            &ListOptions {
+                after: &after,
+                count: 1000,
+                ..*options
+            },
+        )?;
+        let last = page
+            .images
+            .last()
+            .map(|image| image.sort_key.to_vec())
+            .unwrap_or_default();
         if !page.more {
             // The last full page, and the end.
-            let near_end = page.images.len().checked_sub(PAGE + 1).map(|at| page.images[at].sort_key.to_vec());
+            let near_end = page
+                .images
+                .len()
+                .checked_sub(PAGE + 1)
+                .map(|at| page.images[at].sort_key.to_vec());
             all.extend(near_end);
             let step = (all.len() / PAGES).max(1);
             let last = all.last().cloned();
@@ -103,13 +135,27 @@ fn measure(state: &ImageState, name: &str, options: ListOptions<'_>) -> Result<(
     for _ in 0..3 {
         for after in &starts {
             let begun = Instant::now();
-            let page = state.list(UID, &ListOptions { after, fields: &[ATTRIBUTES], ..options })?;
+            let page = state.list(
+                UID,
+                &ListOptions {
+                    after,
+                    fields: &[ATTRIBUTES],
+                    ..options
+                },
+            )?;
             times.push((begun.elapsed(), page.images.len()));
         }
     }
     times.sort_unstable();
-    let (median, most) = (times[times.len() / 2].0, times.last().map_or(Duration::ZERO, |last| last.0));
-    println!("| {name} | {:.2} ms | {:.2} ms |", median.as_secs_f64() * 1e3, most.as_secs_f64() * 1e3);
+    let (median, most) = (
+        times[times.len() / 2].0,
+        times.last().map_or(Duration::ZERO, |last| last.0),
+    );
+    println!(
+        "| {name} | {:.2} ms | {:.2} ms |",
+        median.as_secs_f64() * 1e3,
+        most.as_secs_f64() * 1e3
+    );
     Ok(())
 }
 
@@ -127,12 +173,22 @@ fn main() -> Result<(), Failure> {
     eprintln!("in the graph after {:.1?}", begun.elapsed());
     let images = state.stats().images;
     let is = |attribute: &str| {
-        let equals = EqualsCondition { attribute: attribute.to_owned(), value: Some(value(Kind::BoolValue(true))) };
+        let equals = EqualsCondition {
+            attribute: attribute.to_owned(),
+            value: Some(value(Kind::BoolValue(true))),
+        };
         Filter::from(Condition::Equals(equals))
     };
-    let order = |attribute: &str| ImageOrder { attribute: attribute.to_owned(), ..ImageOrder::default() };
+    let order = |attribute: &str| ImageOrder {
+        attribute: attribute.to_owned(),
+        ..ImageOrder::default()
+    };
     let by_price = order("price");
-    let newest = ImageOrder { descending: true, by_create_time: true, ..ImageOrder::default() };
+    let newest = ImageOrder {
+        descending: true,
+        by_create_time: true,
+        ..ImageOrder::default()
+    };
     let filters = [
         ("", None),
         (", half of the images", Some(is("half"))),
@@ -141,9 +197,18 @@ fn main() -> Result<(), Failure> {
         (", the last tenth by id", Some(is("last"))),
     ];
     println!("| page of {PAGE} out of {images} | median | slowest |\n|---|---|---|");
-    for (name, order) in [("by id", None), ("by a number", Some(&by_price)), ("newest first", Some(&newest))] {
+    for (name, order) in [
+        ("by id", None),
+        ("by a number", Some(&by_price)),
+        ("newest first", Some(&newest)),
+    ] {
         for (part, filter) in &filters {
-            let options = ListOptions { filter: filter.as_ref(), order, count: PAGE, ..ListOptions::default() };
+            let options = ListOptions {
+                filter: filter.as_ref(),
+                order,
+                count: PAGE,
+                ..ListOptions::default()
+            };
             measure(&state, &format!("{name}{part}"), options)?;
         }
     }

@@ -30,7 +30,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         if images == 0 {
             return Err("the group has no usable checkpoint of this version".into());
         }
-        println!("reading the checkpoints of {images} images from sled into memory: {:.2?}", begin.elapsed());
+        println!(
+            "reading the checkpoints of {images} images from sled into memory: {:.2?}",
+            begin.elapsed()
+        );
     }
     let begin = Instant::now();
     let state = ImageState::open(store, group, &ImagesConfig::default())?;
@@ -38,6 +41,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     while state.stats().unindexed > 0 {
         std::thread::sleep(Duration::from_millis(20));
     }
-    println!("until all of its {} images are in the graphs: {:.2?}", state.stats().images, begin.elapsed());
+    println!(
+        "until all of its {} images are in the graphs: {:.2?}",
+        state.stats().images,
+        begin.elapsed()
+    );
     Ok(())
 }

@@ -25,7 +25,12 @@ pub struct ShardArgs {
     #[arg(long = "data", env = "OMMA_DATA", value_name = "FOLDER")]
     pub data_dir: PathBuf,
     /// Address to listen on for coordinators and other shard nodes.
-    #[arg(long, env = "OMMA_LISTEN", default_value = "127.0.0.1:7701", value_name = "HOST:PORT")]
+    #[arg(
+        long,
+        env = "OMMA_LISTEN",
+        default_value = "127.0.0.1:7701",
+        value_name = "HOST:PORT"
+    )]
     pub listen: String,
     /// Address at which coordinators and other shard nodes reach this node; the --listen address if left out.
     #[arg(long, env = "OMMA_ADVERTISE", value_name = "HOST:PORT")]
@@ -244,12 +249,18 @@ impl ShardArgs {
     /// The configuration that these flags describe.
     pub fn config(self) -> ShardConfig {
         let advertise = self.advertise.clone().unwrap_or_else(|| self.listen.clone());
-        let peers = if self.peers.is_empty() { vec![advertise.clone()] } else { self.peers.clone() };
+        let peers = if self.peers.is_empty() {
+            vec![advertise.clone()]
+        } else {
+            self.peers.clone()
+        };
         let memory = MemoryShares::of(self.memory_limit_mib);
         let disk_space = DiskSpace::new(&self.data_dir, self.min_free_disk << 20);
         let gauge = Memory::new(self.max_memory_mib.map(|mib| mib << 20));
-        let affordable =
-            gauge.total().filter(|_| self.memory_limit_mib.is_none()).map_or(usize::MAX, |all| (all / 32) as usize);
+        let affordable = gauge
+            .total()
+            .filter(|_| self.memory_limit_mib.is_none())
+            .map_or(usize::MAX, |all| (all / 32) as usize);
         let cache_bytes = self.cache_mib.map_or(memory.cache.min(affordable), |mib| mib << 20);
         ShardConfig {
             advertise,
@@ -304,9 +315,19 @@ mod tests {
         assert!(usual.cache_bytes <= 512 << 20 && usual.encoder.decode_memory == 1 << 30);
         assert!(!cfg!(target_os = "linux") || config(&["--max-memory-mib", "640"]).cache_bytes == 20 << 20);
         assert_eq!(usual.encoder.max_picture_pixels, 64_000_000);
-        assert_eq!((small.cache_bytes, small.encoder.decode_memory), ((1 << 30) / 16, 512 << 20));
+        assert_eq!(
+            (small.cache_bytes, small.encoder.decode_memory),
+            ((1 << 30) / 16, 512 << 20)
+        );
         assert!(small.encoder.max_picture_pixels < 64_000_000 && small.encoder.waiting_bytes == 128 << 20);
-        let given = ["--memory-limit-mib", "1024", "--cache-mib", "5", "--max-decode-memory-mib", "7"];
+        let given = [
+            "--memory-limit-mib",
+            "1024",
+            "--cache-mib",
+            "5",
+            "--max-decode-memory-mib",
+            "7",
+        ];
         let given = config(&given);
         assert_eq!((given.cache_bytes, given.encoder.decode_memory), (5 << 20, 7 << 20));
         assert!(Cli::try_parse_from(["x", "--data", "d", "--memory-limit-mib", "511"]).is_err());
@@ -332,11 +353,16 @@ mod tests {
         for flag in <Cli as clap::CommandFactory>::command().get_arguments() {
             let long = flag.get_long().unwrap_or_default();
             // `--max-batch` refuses nothing: it is the batch size of an inference.
-            let bounds = ["max-", "idle-", "handshake-", "memory-", "min-free-"].iter().any(|s| long.starts_with(s));
+            let bounds = ["max-", "idle-", "handshake-", "memory-", "min-free-"]
+                .iter()
+                .any(|s| long.starts_with(s));
             if !bounds || long == "max-batch" {
                 continue;
             }
-            let unit = flag.get_value_names().map(|names| names[0].as_str()).unwrap_or_default();
+            let unit = flag
+                .get_value_names()
+                .map(|names| names[0].as_str())
+                .unwrap_or_default();
             assert!(UNITS.contains(&unit), "--{long} has the unit {unit:?}");
             // A limit without a default is computed from others. Only `--memory-limit-mib` has none: the machine's memory is it.
             let help = flag.get_help().map(ToString::to_string).unwrap_or_default();

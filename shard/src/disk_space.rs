@@ -39,7 +39,11 @@ pub struct DiskSpace {
 impl DiskSpace {
     /// For the disk of `folder`, of which `reserve` bytes must stay free; 0 turns the checks off.
     pub fn new(folder: &Path, reserve: u64) -> Self {
-        Self { folder: folder.to_owned(), reserve, pretended: None }
+        Self {
+            folder: folder.to_owned(),
+            reserve,
+            pretended: None,
+        }
     }
 
     /// Turns the checks off.
@@ -69,12 +73,20 @@ impl DiskSpace {
 
     /// Checks whether an optional file of `bytes` may be written, such as a checkpoint.
     pub(crate) fn check_for_file(&self, bytes: u64) -> Result<(), DiskFull> {
-        if self.reserve == 0 { Ok(()) } else { self.check_free(self.reserve / 2 + bytes) }
+        if self.reserve == 0 {
+            Ok(())
+        } else {
+            self.check_free(self.reserve / 2 + bytes)
+        }
     }
 
     /// Checks whether `bytes` of a model may be written. They must leave room for new images.
     pub(crate) fn check_for_model(&self, bytes: u64) -> Result<(), DiskFull> {
-        if self.reserve == 0 { Ok(()) } else { self.check_free(self.reserve.saturating_add(bytes)) }
+        if self.reserve == 0 {
+            Ok(())
+        } else {
+            self.check_free(self.reserve.saturating_add(bytes))
+        }
     }
 
     /// Checks whether the log may grow.
@@ -85,7 +97,11 @@ impl DiskSpace {
     /// Passes if the free space cannot be measured: the write itself then reports what is wrong.
     fn check_free(&self, wanted: u64) -> Result<(), DiskFull> {
         match self.free() {
-            Some(free) if free < wanted => Err(DiskFull { path: self.folder.clone(), free, wanted }),
+            Some(free) if free < wanted => Err(DiskFull {
+                path: self.folder.clone(),
+                free,
+                wanted,
+            }),
             _ => Ok(()),
         }
     }
@@ -97,7 +113,11 @@ mod tests {
 
     impl DiskSpace {
         pub(crate) fn with_free(reserve: u64, free: u64) -> Self {
-            Self { folder: "disk".into(), reserve, pretended: Some(free) }
+            Self {
+                folder: "disk".into(),
+                reserve,
+                pretended: Some(free),
+            }
         }
     }
 
@@ -105,7 +125,11 @@ mod tests {
     fn less_free_space_allows_fewer_writes() {
         let may = |free: u64| {
             let disk = DiskSpace::with_free(400, free);
-            [disk.check_for_images().is_ok(), disk.check_for_file(50).is_ok(), disk.check_for_log().is_ok()]
+            [
+                disk.check_for_images().is_ok(),
+                disk.check_for_file(50).is_ok(),
+                disk.check_for_log().is_ok(),
+            ]
         };
         assert_eq!(may(400), [true, true, true]);
         assert_eq!(may(399), [false, true, true]);
@@ -114,7 +138,12 @@ mod tests {
         let levels = [399, 400, 499, 500].map(|free| DiskSpace::with_free(400, free).assess());
         assert_eq!(
             levels,
-            [DiskSpaceLevel::None, DiskSpaceLevel::Little, DiskSpaceLevel::Little, DiskSpaceLevel::Ample]
+            [
+                DiskSpaceLevel::None,
+                DiskSpaceLevel::Little,
+                DiskSpaceLevel::Little,
+                DiskSpaceLevel::Ample
+            ]
         );
         let error = DiskSpace::with_free(400, 99).check_for_images().unwrap_err();
         assert_eq!((error.free, error.wanted), (99, 400));

@@ -8,7 +8,10 @@ const FORMAT: u8 = 1;
 const CRC_BYTES: usize = 4;
 
 pub(crate) fn damaged(what: &str, reason: impl Into<String>) -> StateError {
-    StateError::Damaged { what: what.to_owned(), reason: reason.into() }
+    StateError::Damaged {
+        what: what.to_owned(),
+        reason: reason.into(),
+    }
 }
 
 /// Encodes `payload` as a stored value.
@@ -31,13 +34,18 @@ pub(crate) fn message_with_checksum(message: &impl Message) -> Vec<u8> {
 
 /// The payload of a stored value. Errors name the value as `what`.
 pub(crate) fn open<'a>(what: &str, value: &'a [u8]) -> Result<&'a [u8], StateError> {
-    let (body, crc) = value.split_last_chunk::<CRC_BYTES>().ok_or_else(|| damaged(what, "too short"))?;
+    let (body, crc) = value
+        .split_last_chunk::<CRC_BYTES>()
+        .ok_or_else(|| damaged(what, "too short"))?;
     if crc32fast::hash(body) != u32::from_le_bytes(*crc) {
         return Err(damaged(what, "its checksum is wrong"));
     }
     match body.split_first().ok_or_else(|| damaged(what, "too short"))? {
         (&FORMAT, payload) => Ok(payload),
-        (other, _) => Err(damaged(what, format!("it has format {other}; this version reads format {FORMAT}"))),
+        (other, _) => Err(damaged(
+            what,
+            format!("it has format {other}; this version reads format {FORMAT}"),
+        )),
     }
 }
 
@@ -49,7 +57,10 @@ pub(crate) fn open_message<M: Message + Default>(what: &str, value: &[u8]) -> Re
 /// The number in a stored value.
 pub(crate) fn open_u64(what: &str, value: &[u8]) -> Result<u64, StateError> {
     let payload = open(what, value)?;
-    payload.try_into().map(u64::from_be_bytes).map_err(|_| damaged(what, "it is not a 64-bit number"))
+    payload
+        .try_into()
+        .map(u64::from_be_bytes)
+        .map_err(|_| damaged(what, "it is not a 64-bit number"))
 }
 
 #[cfg(test)]

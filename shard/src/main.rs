@@ -10,12 +10,21 @@ use omma_shard::{EncoderNodeArgs, ShardArgs};
 
 /// Runs a shard node of Omma: it stores, replicates and searches images, and turns pictures into embeddings.
 #[derive(Parser)]
-#[command(name = "omma-shard", version, after_help = "`omma-shard encoder` runs a node that only runs models.")]
+#[command(
+    name = "omma-shard",
+    version,
+    after_help = "`omma-shard encoder` runs a node that only runs models."
+)]
 struct Args {
     #[command(flatten)]
     shard: ShardArgs,
     /// Address for metrics and probes over HTTP, or off. Port 0 takes a free port.
-    #[arg(long, env = "OMMA_ADMIN_LISTEN", value_name = "HOST:PORT", default_value = "127.0.0.1:7711")]
+    #[arg(
+        long,
+        env = "OMMA_ADMIN_LISTEN",
+        value_name = "HOST:PORT",
+        default_value = "127.0.0.1:7711"
+    )]
     admin_listen: String,
     #[command(flatten)]
     telemetry: TelemetryArgs,
@@ -64,7 +73,10 @@ async fn run(args: Args) -> Result<(), Box<dyn std::error::Error>> {
         .await
         .map_err(|e| format!("cannot listen on {}: {e}", args.shard.listen))?;
     tracing::info!(address = %listener.local_addr()?, "listening");
-    let config = omma_shard::ShardConfig { probes, ..args.shard.config() };
+    let config = omma_shard::ShardConfig {
+        probes,
+        ..args.shard.config()
+    };
     omma_shard::run(listener, config, shutdown).await?;
     Ok(())
 }

@@ -74,24 +74,34 @@ impl StoreError {
         let path = path.to_owned();
         match source.kind() {
             // If one of its files is missing, fjall begins to create a store or a table, and finds that others exist.
-            ErrorKind::InvalidData | ErrorKind::UnexpectedEof | ErrorKind::AlreadyExists => {
-                Self::Damaged { path, reason: source.to_string() }
-            }
+            ErrorKind::InvalidData | ErrorKind::UnexpectedEof | ErrorKind::AlreadyExists => Self::Damaged {
+                path,
+                reason: source.to_string(),
+            },
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Self::Full { path },
-            _ => Self::Io { path, source: Arc::new(source) },
+            _ => Self::Io {
+                path,
+                source: Arc::new(source),
+            },
         }
     }
 
     fn of_engine(path: &Path, error: fjall::Error) -> Self {
         use fjall::Error as E;
-        let failed = |reason: &str| Self::Io { path: path.to_owned(), source: Arc::new(std::io::Error::other(reason)) };
+        let failed = |reason: &str| Self::Io {
+            path: path.to_owned(),
+            source: Arc::new(std::io::Error::other(reason)),
+        };
         match error {
             E::Io(source) => Self::of(path, source),
             E::Storage(ref failed) if let Some(source) = io_error_in(failed) => Self::of(path, source),
             E::Locked => failed("it is locked"),
             E::Poisoned => failed("it accepts nothing more, because an earlier write failed"),
             E::KeyspaceDeleted => failed("the table was dropped"),
-            damage => Self::Damaged { path: path.to_owned(), reason: damage.to_string() },
+            damage => Self::Damaged {
+                path: path.to_owned(),
+                reason: damage.to_string(),
+            },
         }
     }
 }
@@ -136,19 +146,28 @@ impl Store {
     pub fn open(path: &Path, cache_bytes: usize) -> Result<Self, StoreError> {
         let open = |path: &Path| {
             let builder = Database::builder(path).worker_threads(WORKERS);
-            builder.cache_size(cache_bytes as u64).max_journaling_size(JOURNAL_BYTES).open()
+            builder
+                .cache_size(cache_bytes as u64)
+                .max_journaling_size(JOURNAL_BYTES)
+                .open()
         };
         let opened = recovery::create_if_missing(path, open).and_then(|()| recovery::recover(path, open));
         let database = opened.map_err(|error| match StoreError::of_engine(path, error) {
             // fjall creates all files and folders that it needs, so a missing one is damage.
-            StoreError::Io { path, source } if source.kind() == ErrorKind::NotFound => {
-                StoreError::Damaged { path, reason: "one of its files is missing".to_owned() }
-            }
+            StoreError::Io { path, source } if source.kind() == ErrorKind::NotFound => StoreError::Damaged {
+                path,
+                reason: "one of its files is missing".to_owned(),
+            },
             StoreError::Io { path, source } => StoreError::Open { path, source },
             known => known,
         })?;
         let (fatal_error, loans) = Default::default();
-        let store = Self(Arc::new(StoreInner { database, path: path.to_owned(), fatal_error, loans }));
+        let store = Self(Arc::new(StoreInner {
+            database,
+            path: path.to_owned(),
+            fatal_error,
+            loans,
+        }));
         let written = recovery::skip_used_sequence_numbers(path, &store.0.database);
         if matches!(written, Err(fjall::Error::Poisoned)) {
             // A compaction that was due may have met damage already.
@@ -180,7 +199,11 @@ impl Store {
                 .filter_block_partitioning_policy(but_new_files())
         };
         let keyspace = self.0.database.keyspace(name, options).map_err(|e| self.0.error(e))?;
-        Ok(Table(TableView { moment: None, keyspace, inner: self.0.clone() }))
+        Ok(Table(TableView {
+            moment: None,
+            keyspace,
+            inner: self.0.clone(),
+        }))
     }
 
     /// Removes a table with all its entries, if it exists. Running reads of the table can continue.
@@ -237,7 +260,10 @@ impl Table {
     /// fill 30 memtables.
     pub fn compact(&self) -> Result<(), StoreError> {
         let TableView { keyspace, inner, .. } = &self.0;
-        keyspace.rotate_memtable_and_wait().and_then(|()| keyspace.major_compact()).map_err(|e| inner.error(e))?;
+        keyspace
+            .rotate_memtable_and_wait()
+            .and_then(|()| keyspace.major_compact())
+            .map_err(|e| inner.error(e))?;
         self.release_old_versions()
     }
 
@@ -245,7 +271,10 @@ impl Table {
     pub fn release_old_versions(&self) -> Result<(), StoreError> {
         // The engine does it when it replaces a memtable that has entries, such as the removal of a key that no table has.
         self.remove([0])?;
-        self.0.keyspace.rotate_memtable_and_wait().map_err(|e| self.0.inner.error(e))
+        self.0
+            .keyspace
+            .rotate_memtable_and_wait()
+            .map_err(|e| self.0.inner.error(e))
     }
 
     /// Makes all changes of `batch`, atomically even if the process crashes.

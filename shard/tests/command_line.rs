@@ -6,7 +6,10 @@
 use std::process::{Command, Output};
 
 fn run(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_omma-shard")).args(arguments).output().unwrap()
+    Command::new(env!("CARGO_BIN_EXE_omma-shard"))
+        .args(arguments)
+        .output()
+        .unwrap()
 }
 
 #[test]
@@ -14,9 +17,16 @@ fn help_names_the_flags() {
     let output = run(&["--help"]);
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{said}");
-    for flag in
-        ["--listen", "--advertise", "--data", "--peers", "--groups", "--replication", "--onnxruntime", "--device"]
-    {
+    for flag in [
+        "--listen",
+        "--advertise",
+        "--data",
+        "--peers",
+        "--groups",
+        "--replication",
+        "--onnxruntime",
+        "--device",
+    ] {
         assert!(said.contains(flag), "no {flag}: {said}");
     }
 }
@@ -31,7 +41,14 @@ fn an_unknown_flag_is_refused_with_a_hint() {
 
 #[test]
 fn a_port_for_other_machines_is_not_opened_without_tls() {
-    let output = run(&["--data", "/nonexistent/omma", "--admin-listen", "off", "--listen", "0.0.0.0:0"]);
+    let output = run(&[
+        "--data",
+        "/nonexistent/omma",
+        "--admin-listen",
+        "off",
+        "--listen",
+        "0.0.0.0:0",
+    ]);
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1), "{said}");
     for part in ["0.0.0.0", "-tls-cert", "-tls-key", "--insecure-plaintext"] {

@@ -92,11 +92,27 @@ impl DataArgs {
         ensure!(self.pictures.is_none(), "this command takes vectors, not pictures");
         let (Some(stored), Some(queries)) = (&self.vectors, &self.query_vectors) else {
             let (count, replaced) = (self.count.unwrap_or(100_000), self.replaced);
-            let generators =
-                Box::new([self.recipe, Recipe { seed: !self.recipe.seed, ..self.recipe }].map(Recipe::generator));
-            let queries =
-                (0..self.queries).map(|i| generators[usize::from(hundredth(i) < replaced)].query(i as u64)).collect();
-            return Ok((Rows::Generated { count, generators, replaced }, queries));
+            let generators = Box::new(
+                [
+                    self.recipe,
+                    Recipe {
+                        seed: !self.recipe.seed,
+                        ..self.recipe
+                    },
+                ]
+                .map(Recipe::generator),
+            );
+            let queries = (0..self.queries)
+                .map(|i| generators[usize::from(hundredth(i) < replaced)].query(i as u64))
+                .collect();
+            return Ok((
+                Rows::Generated {
+                    count,
+                    generators,
+                    replaced,
+                },
+                queries,
+            ));
         };
         let stored = Vectors::read(stored, self.count.unwrap_or(usize::MAX))?;
         Ok((Rows::Held(stored), Vectors::read(queries, self.queries)?))
@@ -108,7 +124,11 @@ fn pictures(folder: &Path, most: usize) -> Result<Vec<(String, Bytes)>> {
     for entry in WalkDir::new(folder).sort_by_file_name() {
         let entry = entry?;
         if entry.file_type().is_file() && pictures.len() < most {
-            let name = entry.path().strip_prefix(folder)?.to_str().context("a file's name is not UTF-8")?;
+            let name = entry
+                .path()
+                .strip_prefix(folder)?
+                .to_str()
+                .context("a file's name is not UTF-8")?;
             pictures.push((name.to_owned(), std::fs::read(entry.path())?.into()));
         }
     }

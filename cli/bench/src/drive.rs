@@ -30,7 +30,9 @@ impl Schedule {
     /// When request `i` is due; `None` if it is not part of the run. With a rate this does not depend on the answers,
     /// so that a slow cluster gets the same requests as a fast one.
     fn due(&self, i: u64, begun: Instant) -> Option<Instant> {
-        let due = self.rate.map_or_else(Instant::now, |rate| begun + Duration::from_secs_f64(i as f64 / rate));
+        let due = self
+            .rate
+            .map_or_else(Instant::now, |rate| begun + Duration::from_secs_f64(i as f64 / rate));
         let is_wanted = self.requests.is_none_or(|most| i < most) && self.lasts.is_none_or(|lasts| due - begun < lasts);
         is_wanted.then_some(due)
     }
@@ -72,7 +74,10 @@ where
     }
     running.join_all().await;
     let tally = std::mem::replace(&mut *tally.lock(), Tally::new()?);
-    Ok(Tally { took: begun.elapsed(), ..tally })
+    Ok(Tally {
+        took: begun.elapsed(),
+        ..tally
+    })
 }
 
 #[cfg(test)]
@@ -82,7 +87,11 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn each_request_is_sent_once() {
         let seen = Arc::new(Mutex::new(Vec::new()));
-        let schedule = Schedule { rate: None, requests: Some(50), lasts: None };
+        let schedule = Schedule {
+            rate: None,
+            requests: Some(50),
+            lasts: None,
+        };
         let request = {
             let seen = seen.clone();
             move |i, _| {
@@ -100,7 +109,11 @@ mod tests {
     /// One request stalls. The latencies of requests that were due meanwhile include their wait.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_rate_omits_nothing() {
-        let schedule = Schedule { rate: Some(100.0), requests: None, lasts: Some(Duration::from_secs(1)) };
+        let schedule = Schedule {
+            rate: Some(100.0),
+            requests: None,
+            lasts: Some(Duration::from_secs(1)),
+        };
         let request = |i, _| async move {
             if i == 20 {
                 tokio::time::sleep(Duration::from_millis(500)).await;
@@ -110,7 +123,11 @@ mod tests {
         let tally = drive(schedule, 1, request).await.unwrap();
         assert_eq!(tally.images, 100);
         // Requests 20 to 69 waited from 500 ms down to 0: half of all, with a median of 250 ms.
-        assert!(tally.latencies.value_at_quantile(0.9) >= 350_000, "{:?}", tally.latencies);
+        assert!(
+            tally.latencies.value_at_quantile(0.9) >= 350_000,
+            "{:?}",
+            tally.latencies
+        );
         assert!(tally.latest_start >= Duration::from_millis(400) && tally.took >= Duration::from_millis(980));
     }
 }

@@ -53,11 +53,27 @@ impl Generator {
     }
 
     pub(crate) fn row(&self, number: u64) -> Vec<f32> {
-        let Self { recipe: Recipe { seed, spread, rank, dimension, .. }, centres, directions } = self;
+        let Self {
+            recipe:
+                Recipe {
+                    seed,
+                    spread,
+                    rank,
+                    dimension,
+                    ..
+                },
+            centres,
+            directions,
+        } = self;
         let (mut stream, cluster) = (Stream::of(*seed, number), (number % centres.len() as u64) as usize);
         let all = if *rank == 0 { *spread } else { NOISE * spread };
         let mut row: Vec<f32> = centres[cluster].iter().map(|x| x + all * stream.bell()).collect();
-        for direction in directions.get(cluster).into_iter().flatten().chain(directions.last().into_iter().flatten()) {
+        for direction in directions
+            .get(cluster)
+            .into_iter()
+            .flatten()
+            .chain(directions.last().into_iter().flatten())
+        {
             let by = spread * stream.bell() / (*rank as f32).sqrt();
             row.iter_mut().zip(direction).for_each(|(x, y)| *x += by * y);
         }
@@ -78,8 +94,14 @@ impl Generator {
 impl Recipe {
     pub(crate) fn generator(self) -> Generator {
         let clusters = self.clusters.max(1) as u64;
-        let centres = (0..clusters).map(|c| Stream::of(self.seed, CENTRES + c).numbers(&self)).collect();
-        Generator { recipe: self, centres, directions: self.directions(clusters) }
+        let centres = (0..clusters)
+            .map(|c| Stream::of(self.seed, CENTRES + c).numbers(&self))
+            .collect();
+        Generator {
+            recipe: self,
+            centres,
+            directions: self.directions(clusters),
+        }
     }
 
     #[cfg(test)]
@@ -99,10 +121,16 @@ impl Recipe {
         let shared = self.rank / 2;
         let rows = |set: u64, count: usize| {
             let first = DIRECTIONS + (set << 20);
-            (first..first + count as u64).map(|i| Stream::of(self.seed, i).numbers(self)).collect()
+            (first..first + count as u64)
+                .map(|i| Stream::of(self.seed, i).numbers(self))
+                .collect()
         };
         let own = (0..clusters).map(|cluster| rows(cluster, self.rank - shared));
-        if self.rank == 0 { Vec::new() } else { own.chain([rows(clusters, shared)]).collect() }
+        if self.rank == 0 {
+            Vec::new()
+        } else {
+            own.chain([rows(clusters, shared)]).collect()
+        }
     }
 }
 
@@ -139,7 +167,13 @@ impl Stream {
 mod tests {
     use super::*;
 
-    const RECIPE: Recipe = Recipe { dimension: 64, clusters: 5, spread: 0.5, rank: 0, seed: 7 };
+    const RECIPE: Recipe = Recipe {
+        dimension: 64,
+        clusters: 5,
+        spread: 0.5,
+        rank: 0,
+        seed: 7,
+    };
 
     fn dot(a: &[f32], b: &[f32]) -> f32 {
         a.iter().zip(b).map(|(a, b)| a * b).sum()
@@ -161,11 +195,26 @@ mod tests {
     #[test]
     fn clusters_overlap_in_few_directions() {
         const ROWS: usize = 1_000;
-        let stored = Recipe { clusters: 100, rank: 16, spread: 2.0, ..RECIPE }.stored(ROWS);
+        let stored = Recipe {
+            clusters: 100,
+            rank: 16,
+            spread: 2.0,
+            ..RECIPE
+        }
+        .stored(ROWS);
         let score = |i: usize, j: usize| dot(stored.row(i), stored.row(j));
-        let nearest = |i| (0..ROWS).filter(|j| *j != i).max_by(|a, b| score(i, *a).total_cmp(&score(i, *b)));
-        let elsewhere = (0..200).filter(|i| nearest(*i).is_some_and(|j| j % 100 != i % 100)).count();
-        assert!((40..170).contains(&elsewhere), "{elsewhere} of 200 have their nearest neighbour in another cluster");
+        let nearest = |i| {
+            (0..ROWS)
+                .filter(|j| *j != i)
+                .max_by(|a, b| score(i, *a).total_cmp(&score(i, *b)))
+        };
+        let elsewhere = (0..200)
+            .filter(|i| nearest(*i).is_some_and(|j| j % 100 != i % 100))
+            .count();
+        assert!(
+            (40..170).contains(&elsewhere),
+            "{elsewhere} of 200 have their nearest neighbour in another cluster"
+        );
     }
 
     #[test]
@@ -174,8 +223,17 @@ mod tests {
         for i in 0..100 {
             assert!((dot(stored.row(i), stored.row(i)) - 1.0).abs() < 1e-5);
         }
-        let mean = |distance: usize| (0..50).map(|i| dot(stored.row(i), stored.row(i + distance))).sum::<f32>() / 50.0;
-        assert!((mean(5) - 0.8).abs() < 0.05, "1 / (1 + 0.5²) in one cluster: {}", mean(5));
+        let mean = |distance: usize| {
+            (0..50)
+                .map(|i| dot(stored.row(i), stored.row(i + distance)))
+                .sum::<f32>()
+                / 50.0
+        };
+        assert!(
+            (mean(5) - 0.8).abs() < 0.05,
+            "1 / (1 + 0.5²) in one cluster: {}",
+            mean(5)
+        );
         assert!(mean(1).abs() < 0.2, "nothing in common between two: {}", mean(1));
     }
 }

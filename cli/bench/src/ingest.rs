@@ -43,7 +43,10 @@ pub(crate) struct IngestArgs {
 
 pub(crate) async fn run(args: IngestArgs) -> Result<ExitCode> {
     let (IngestArgs { load, batch, .. }, (stored, _)) = (&args, args.data.load()?);
-    ensure!(load.rate.is_none() || batch.is_some(), "--rate counts requests: set the images per request with --batch");
+    ensure!(
+        load.rate.is_none() || batch.is_some(),
+        "--rate counts requests: set the images per request with --batch"
+    );
     let connections = load.connect(|builder| builder).await?;
     let omma = connections[0].clone();
     ensure_collection(&omma, &load.collection, &stored).await?;
@@ -68,7 +71,10 @@ async fn ensure_collection(omma: &Omma, name: &str, stored: &Stored) -> Result<(
         found => return found.map(drop),
     }
     let vector_space = match stored {
-        Stored::Vectors(vectors) => Some(VectorSpace { id: "bench".to_owned(), dimension: vectors.dimension() as u32 }),
+        Stored::Vectors(vectors) => Some(VectorSpace {
+            id: "bench".to_owned(),
+            dimension: vectors.dimension() as u32,
+        }),
         Stored::Pictures(_) => None,
     };
     omma.create_collection(name, vector_space).await.map(drop)
@@ -82,15 +88,26 @@ async fn by_requests(
     rows: Vec<usize>,
     batch: usize,
 ) -> Result<Tally> {
-    let schedule = Schedule { rate: load.rate, requests: Some(rows.len().div_ceil(batch) as u64), lasts: None };
+    let schedule = Schedule {
+        rate: load.rate,
+        requests: Some(rows.len().div_ceil(batch) as u64),
+        lasts: None,
+    };
     let (shared, collection) = (Arc::new((connections, stored, rows)), load.collection.clone());
     drive(schedule, load.clients, move |i, client| {
         let (shared, collection) = (shared.clone(), collection.clone());
         async move {
             let (connections, stored, rows) = &*shared;
             let first = i as usize * batch;
-            let images = rows.iter().skip(first).take(batch).map(|row| stored.image(*row)).collect();
-            let outcomes = connections[client % connections.len()].put_images(&collection, images).await?;
+            let images = rows
+                .iter()
+                .skip(first)
+                .take(batch)
+                .map(|row| stored.image(*row))
+                .collect();
+            let outcomes = connections[client % connections.len()]
+                .put_images(&collection, images)
+                .await?;
             let answered = (outcomes.len() as u64, Instant::now());
             outcomes.into_iter().try_for_each(|outcome| outcome.result.map(drop))?;
             Ok(answered)
@@ -111,7 +128,10 @@ async fn by_streams(load: &LoadArgs, connections: Vec<Omma>, stored: Stored, row
             begins.lock().push(Instant::now());
             stored.image(row)
         });
-        let options = IngestOptions { answer_timeout: ANSWER_TIMEOUT, ..IngestOptions::default() };
+        let options = IngestOptions {
+            answer_timeout: ANSWER_TIMEOUT,
+            ..IngestOptions::default()
+        };
         let omma = &connections[client % connections.len()];
         let mut outcomes = omma.ingest(&load.collection, futures::stream::iter(images), options);
         streams.spawn(async move {
@@ -126,14 +146,20 @@ async fn by_streams(load: &LoadArgs, connections: Vec<Omma>, stored: Stored, row
     }
     streams.join_all().await;
     let tally = std::mem::replace(&mut *tally.lock(), Tally::new()?);
-    Ok(Tally { took: begun.elapsed(), ..tally })
+    Ok(Tally {
+        took: begun.elapsed(),
+        ..tally
+    })
 }
 
 /// Waits until all images are in the graphs of all replicas.
 async fn settle(omma: &Omma, timeout: Duration) -> Result<()> {
     let begun = Instant::now();
     while !is_settled(&omma.status().await?) {
-        ensure!(begun.elapsed() < timeout, "after {timeout:?}, not all images are in the graphs of all replicas");
+        ensure!(
+            begun.elapsed() < timeout,
+            "after {timeout:?}, not all images are in the graphs of all replicas"
+        );
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     Ok(())
@@ -144,7 +170,10 @@ async fn settle(omma: &Omma, timeout: Duration) -> Result<()> {
 fn is_settled(status: &GetClusterStatusResponse) -> bool {
     status.groups.iter().filter(|group| group.group_id != 0).all(|group| {
         let newest = group.replicas.iter().map(|replica| replica.applied_index).max();
-        group.replicas.iter().all(|r| r.reachable && Some(r.applied_index) == newest && r.unindexed_count == 0)
+        group
+            .replicas
+            .iter()
+            .all(|r| r.reachable && Some(r.applied_index) == newest && r.unindexed_count == 0)
     })
 }
 
@@ -164,8 +193,15 @@ mod tests {
                 ..ReplicaStatus::default()
             };
             let replicas = replicas.iter().map(replica).collect();
-            let group = GroupStatus { group_id: 1, replicas, ..GroupStatus::default() };
-            is_settled(&GetClusterStatusResponse { groups: vec![GroupStatus::default(), group], ..Default::default() })
+            let group = GroupStatus {
+                group_id: 1,
+                replicas,
+                ..GroupStatus::default()
+            };
+            is_settled(&GetClusterStatusResponse {
+                groups: vec![GroupStatus::default(), group],
+                ..Default::default()
+            })
         };
         assert!(of(&[(true, 10, 0), (true, 10, 0)]));
         for other in [(true, 10, 3), (true, 8, 0), (false, 10, 0)] {

@@ -50,7 +50,12 @@ enum Command {
 #[derive(Debug, Clone, Args)]
 struct LoadArgs {
     /// URL of the coordinator.
-    #[arg(long, value_name = "URL", env = "OMMA_ENDPOINT", default_value = "http://127.0.0.1:7700")]
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "OMMA_ENDPOINT",
+        default_value = "http://127.0.0.1:7700"
+    )]
     endpoint: String,
     /// Certificate authorities to trust for an https endpoint, as a PEM file; those of the system if left out.
     #[arg(long, value_name = "FILE", env = "OMMA_CA")]
@@ -109,7 +114,10 @@ fn write(args: &WriteArgs) -> Result<ExitCode> {
     stored.write(&args.base)?;
     let queries = vectors::Rows::Held(queries);
     queries.write(&args.search_for)?;
-    println!("{}", json!({ "vectors": stored.len(), "queries": queries.len(), "dimension": stored.dimension() }));
+    println!(
+        "{}",
+        json!({ "vectors": stored.len(), "queries": queries.len(), "dimension": stored.dimension() })
+    );
     Ok(ExitCode::SUCCESS)
 }
 

@@ -40,10 +40,20 @@ impl Recall {
         });
         let least = |query: usize| {
             let mut best = TopK::new(k);
-            parts.iter().flat_map(|part| &part[query]).for_each(|row| best.push(*row));
+            parts
+                .iter()
+                .flat_map(|part| &part[query])
+                .for_each(|row| best.push(*row));
             best.into_sorted().last().map_or(f32::NEG_INFINITY, |(_, score)| *score)
         };
-        Self { k, least: (0..queries.len()).map(least).collect(), stored, allowed, queries, seen: Mutex::default() }
+        Self {
+            k,
+            least: (0..queries.len()).map(least).collect(),
+            stored,
+            allowed,
+            queries,
+            seen: Mutex::default(),
+        }
     }
 
     /// Takes the answer to a query. A hit that scores as high as the worst of the exact answer is correct.
@@ -67,7 +77,10 @@ impl Recall {
         let seen = self.seen.lock();
         let mean = seen.iter().sum::<f64>() / seen.len() as f64;
         let worst = seen.iter().copied().min_by(f64::total_cmp);
-        worst.map_or(Value::Null, |worst| json!({ "k": self.k, "mean": mean, "worst": worst, "answers": seen.len() }))
+        worst.map_or(
+            Value::Null,
+            |worst| json!({ "k": self.k, "mean": mean, "worst": worst, "answers": seen.len() }),
+        )
     }
 }
 
@@ -77,7 +90,9 @@ fn best_rows(stored: &Rows, rows: &[usize], queries: &Vectors, k: usize) -> Vec<
     for rows in rows.chunks(BLOCK) {
         let block: Vec<_> = rows.iter().map(|row| (*row as u32, stored.row(*row))).collect();
         for (query, best) in best.iter_mut().enumerate() {
-            block.iter().for_each(|(row, vector)| best.push((*row, dot(queries.row(query), vector))));
+            block
+                .iter()
+                .for_each(|(row, vector)| best.push((*row, dot(queries.row(query), vector))));
         }
     }
     best.into_iter().map(TopK::into_sorted).collect()
@@ -90,7 +105,13 @@ mod tests {
 
     #[test]
     fn recall_is_the_share_of_the_best() {
-        let recipe = Recipe { dimension: 16, clusters: 7, spread: 0.5, rank: 0, seed: 1 };
+        let recipe = Recipe {
+            dimension: 16,
+            clusters: 7,
+            spread: 0.5,
+            rank: 0,
+            seed: 1,
+        };
         let (stored, queries) = (recipe.stored(700), recipe.queries(9));
         let recall = Recall::new(Rows::Held(stored.clone()), (0..700).collect(), queries.clone(), 10);
         for query in 0..9 {
@@ -110,12 +131,21 @@ mod tests {
 
     #[test]
     fn ties_count_as_found_and_small_sets_can_be_complete() {
-        let stored = Vectors { dimension: 2, numbers: vec![1.0, 0.0, 1.0, 0.0, 0.0, 1.0] };
-        let query = Vectors { dimension: 2, numbers: vec![1.0, 0.0] };
+        let stored = Vectors {
+            dimension: 2,
+            numbers: vec![1.0, 0.0, 1.0, 0.0, 0.0, 1.0],
+        };
+        let query = Vectors {
+            dimension: 2,
+            numbers: vec![1.0, 0.0],
+        };
         let recall = Recall::new(Rows::Held(stored.clone()), vec![0, 1, 2], query.clone(), 1);
         recall.add(0, ["v1"].into_iter());
         recall.add(0, ["v2"].into_iter());
-        assert_eq!(recall.report(), json!({ "k": 1, "mean": 0.5, "worst": 0.0, "answers": 2 }));
+        assert_eq!(
+            recall.report(),
+            json!({ "k": 1, "mean": 0.5, "worst": 0.0, "answers": 2 })
+        );
         let recall = Recall::new(Rows::Held(stored.clone()), vec![0, 1, 2], query.clone(), 10);
         recall.add(0, ["v0", "v1", "v2", "v3", "unknown"].into_iter());
         assert_eq!(recall.report()["mean"], 1.0);

@@ -32,7 +32,13 @@ impl Tally {
     pub(crate) fn new() -> Result<Self> {
         let (latest_start, took) = Default::default();
         let latencies = Histogram::new_with_max(LONGEST.as_micros() as u64, 3)?;
-        Ok(Self { latencies, images: 0, errors: BTreeMap::new(), latest_start, took })
+        Ok(Self {
+            latencies,
+            images: 0,
+            errors: BTreeMap::new(),
+            latest_start,
+            took,
+        })
     }
 
     pub(crate) fn succeeded(&mut self, images: u64, latency: Duration) {

@@ -63,15 +63,34 @@ pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
     // Without retries, so that refused requests count as errors.
     let connections = args.load.connect(|builder| builder.retries(0)).await?;
     let (collection, batch) = (args.load.collection.clone(), args.batch);
-    let searches = Arc::new(Searches { connections, collection, batch, queries, recall });
+    let searches = Arc::new(Searches {
+        connections,
+        collection,
+        batch,
+        queries,
+        recall,
+    });
     let (rate, clients) = (args.load.rate, args.load.clients);
     if !args.warm_up.is_zero() {
-        search(Schedule { rate, requests: None, lasts: Some(args.warm_up) }, clients, searches.clone()).await?;
+        search(
+            Schedule {
+                rate,
+                requests: None,
+                lasts: Some(args.warm_up),
+            },
+            clients,
+            searches.clone(),
+        )
+        .await?;
         searches.recall.iter().for_each(Recall::clear);
     }
 
     let default = args.requests.is_none().then_some(Duration::from_secs(10));
-    let schedule = Schedule { rate, requests: args.requests, lasts: args.lasts.or(default) };
+    let schedule = Schedule {
+        rate,
+        requests: args.requests,
+        lasts: args.lasts.or(default),
+    };
     let before = args.load.servers.costs().await?;
     let tally = search(schedule, clients, searches.clone()).await?;
     let costs = args.load.servers.costs_since(&before).await?;
@@ -81,11 +100,17 @@ pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
 
 /// The queries, and what their answers are compared with.
 fn queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
-    let with_accuracy = |query| Query { accuracy: args.accuracy, ..query };
+    let with_accuracy = |query| Query {
+        accuracy: args.accuracy,
+        ..query
+    };
     let (stored, vectors) = match args.data.load()? {
         (Stored::Vectors(stored), vectors) => (stored, vectors),
         (Stored::Pictures(pictures), _) => {
-            let queries = pictures.into_iter().take(args.data.queries).map(|(_, bytes)| query::picture(bytes, args.k));
+            let queries = pictures
+                .into_iter()
+                .take(args.data.queries)
+                .map(|(_, bytes)| query::picture(bytes, args.k));
             return Ok((queries.map(with_accuracy).collect(), None));
         }
     };
@@ -95,7 +120,10 @@ fn queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
         allowed.retain(|row| hundredth(*row) < parts);
         filter = Some(filter::parse(&format!("{HUNDREDTH} < {parts}"))?);
     }
-    let query = |i| Query { filter: filter.clone(), ..query::embedding(vectors.row(i).to_vec(), args.k) };
+    let query = |i| Query {
+        filter: filter.clone(),
+        ..query::embedding(vectors.row(i).to_vec(), args.k)
+    };
     let queries = (0..vectors.len()).map(query).map(with_accuracy).collect();
     let recall = (!args.no_recall).then(|| Recall::new(stored, allowed, vectors, args.k as usize));
     Ok((queries, recall))
@@ -111,7 +139,10 @@ async fn search(schedule: Schedule, clients: usize, searches: Arc<Searches>) -> 
 
 impl Searches {
     async fn send(&self, i: usize, client: usize) -> Result<Answered, ClientError> {
-        let (omma, options) = (&self.connections[client % self.connections.len()], SearchOptions::default());
+        let (omma, options) = (
+            &self.connections[client % self.connections.len()],
+            SearchOptions::default(),
+        );
         let which = (i * self.batch..(i + 1) * self.batch).map(|query| query % self.queries.len());
         let queries: Vec<Query> = which.clone().map(|query| self.queries[query].clone()).collect();
         let answers = match <[Query; 1]>::try_from(queries) {

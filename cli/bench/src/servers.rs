@@ -37,7 +37,10 @@ impl ServerArgs {
         for address in &self.admin {
             let address = address.trim_start_matches("http://").trim_end_matches('/');
             let text = tokio::time::timeout(TIMEOUT, metrics(address)).await;
-            let text = text.map_err(Into::into).flatten().with_context(|| format!("no metrics at {address}"))?;
+            let text = text
+                .map_err(Into::into)
+                .flatten()
+                .with_context(|| format!("no metrics at {address}"))?;
             costs.push(Cost {
                 name: address.to_owned(),
                 cpu_seconds: sum(&text, "omma_process_cpu_seconds_total"),
@@ -67,10 +70,16 @@ impl ServerArgs {
 
 async fn metrics(address: &str) -> Result<String> {
     let mut stream = TcpStream::connect(address).await?;
-    stream.write_all(format!("GET /metrics HTTP/1.0\r\nhost: {address}\r\n\r\n").as_bytes()).await?;
+    stream
+        .write_all(format!("GET /metrics HTTP/1.0\r\nhost: {address}\r\n\r\n").as_bytes())
+        .await?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await?;
-    ensure!(answer.split(' ').nth(1) == Some("200"), "the answer is {:?}", answer.lines().next());
+    ensure!(
+        answer.split(' ').nth(1) == Some("200"),
+        "the answer is {:?}",
+        answer.lines().next()
+    );
     Ok(answer)
 }
 
@@ -78,7 +87,10 @@ async fn metrics(address: &str) -> Result<String> {
 fn sum(text: &str, name: &str) -> f64 {
     let value = |line: &str| {
         let (series, value) = line.rsplit_once(' ')?;
-        value.parse::<f64>().ok().filter(|_| series.split('{').next() == Some(name))
+        value
+            .parse::<f64>()
+            .ok()
+            .filter(|_| series.split('{').next() == Some(name))
     };
     text.lines().filter_map(value).sum()
 }
@@ -90,6 +102,9 @@ mod tests {
     #[test]
     fn samples_are_summed_over_labels() {
         let text = "# HELP omma_x X.\nomma_x{a=\"1 2\"} 3\nomma_x{a=\"b\"} 4.5\nomma_x_count 9\nomma_y 1e3\n";
-        assert_eq!((sum(text, "omma_x"), sum(text, "omma_y"), sum(text, "omma_z")), (7.5, 1000.0, 0.0));
+        assert_eq!(
+            (sum(text, "omma_x"), sum(text, "omma_y"), sum(text, "omma_z")),
+            (7.5, 1000.0, 0.0)
+        );
     }
 }

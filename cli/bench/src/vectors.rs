@@ -42,10 +42,18 @@ impl Vectors {
             input.read_exact(&mut dimension)?;
             let dimension = u32::from_le_bytes(dimension) as usize;
             let first = if read.dimension == 0 { dimension } else { read.dimension };
-            ensure!(dimension == first, "it has vectors of dimension {first} and {dimension}");
+            ensure!(
+                dimension == first,
+                "it has vectors of dimension {first} and {dimension}"
+            );
             let mut bytes = Vec::new();
             input.by_ref().take(4 * dimension as u64).read_to_end(&mut bytes)?;
-            let mut row: Vec<f32> = bytes.as_chunks::<4>().0.iter().map(|&number| f32::from_le_bytes(number)).collect();
+            let mut row: Vec<f32> = bytes
+                .as_chunks::<4>()
+                .0
+                .iter()
+                .map(|&number| f32::from_le_bytes(number))
+                .collect();
             normalise(&mut row, dimension).with_context(|| format!("vector {}", read.len()))?;
             read.dimension = dimension;
             read.numbers.append(&mut row);
@@ -96,9 +104,9 @@ impl Rows {
     pub(crate) fn row(&self, i: usize) -> Vec<f32> {
         match self {
             Self::Held(vectors) => vectors.row(i).to_vec(),
-            Self::Generated { generators, replaced, .. } => {
-                generators[usize::from(hundredth(i) < *replaced)].row(i as u64)
-            }
+            Self::Generated {
+                generators, replaced, ..
+            } => generators[usize::from(hundredth(i) < *replaced)].row(i as u64),
         }
     }
 
@@ -106,7 +114,8 @@ impl Rows {
         let writing = || format!("cannot write {}", path.display());
         let mut file = BufWriter::with_capacity(1 << 20, File::create(path).with_context(writing)?);
         for i in 0..self.len() {
-            file.write_all(&(self.dimension() as u32).to_le_bytes()).with_context(writing)?;
+            file.write_all(&(self.dimension() as u32).to_le_bytes())
+                .with_context(writing)?;
             file.write_all(&to_bytes(&self.row(i))).with_context(writing)?;
         }
         file.flush().with_context(writing)
@@ -122,7 +131,13 @@ mod tests {
         let row = |dimension: i32, numbers: &[f32]| [&dimension.to_le_bytes()[..], &to_bytes(numbers)].concat();
         let whole = [row(2, &[3.0, 4.0]), row(2, &[0.0, 2.0])].concat();
         let read = |bytes: &[u8], most| Vectors::read_rows(bytes, most);
-        assert_eq!(read(&whole, 9).unwrap(), Vectors { dimension: 2, numbers: vec![0.6, 0.8, 0.0, 1.0] });
+        assert_eq!(
+            read(&whole, 9).unwrap(),
+            Vectors {
+                dimension: 2,
+                numbers: vec![0.6, 0.8, 0.0, 1.0]
+            }
+        );
         assert_eq!((read(&whole, 1).unwrap().len(), read(&[], 1).unwrap().len()), (1, 0));
         assert!(read(&whole[..whole.len() - 1], 9).is_err() && read(&whole[..14], 9).is_err());
         let error = read(&[&whole[..], &row(3, &[1.0; 3])].concat(), 9).unwrap_err();

@@ -2,7 +2,10 @@
 
 /// The innermost cause. The outer errors only say that there is one.
 pub fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
-    std::iter::successors(Some(error), |&error| error.source()).last().unwrap_or(error).to_string()
+    std::iter::successors(Some(error), |&error| error.source())
+        .last()
+        .unwrap_or(error)
+        .to_string()
 }
 
 /// The outermost error of this type among `error` and its causes.

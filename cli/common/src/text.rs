@@ -46,7 +46,15 @@ pub fn proto_duration(d: Option<&prost_types::Duration>) -> Duration {
 /// Replaces characters that move the cursor or change the reading direction: file names may contain anything.
 pub fn printable(text: &str) -> String {
     let turns = |c| matches!(c, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}');
-    text.chars().map(|c| if (c.is_control() && c != '\n') || turns(c) { '\u{fffd}' } else { c }).collect()
+    text.chars()
+        .map(|c| {
+            if (c.is_control() && c != '\n') || turns(c) {
+                '\u{fffd}'
+            } else {
+                c
+            }
+        })
+        .collect()
 }
 
 /// Lower-case hexadecimal.
@@ -70,14 +78,23 @@ mod tests {
 
     #[test]
     fn names_cannot_disguise_themselves() {
-        assert_eq!(printable("a\u{1b}[2J\u{202e}gpj.exe\nb"), "a\u{fffd}[2J\u{fffd}gpj.exe\nb");
+        assert_eq!(
+            printable("a\u{1b}[2J\u{202e}gpj.exe\nb"),
+            "a\u{fffd}[2J\u{fffd}gpj.exe\nb"
+        );
         assert_eq!(printable("Ωμμα 写真 👩\u{200d}🚀"), "Ωμμα 写真 👩\u{200d}🚀");
     }
 
     #[test]
     fn numbers_read_well() {
-        assert_eq!([0, 999, 1000, 1234567].map(thousands), ["0", "999", "1,000", "1,234,567"]);
-        assert_eq!((count(1, "image", "images"), count(0, "image", "images")), ("1 image".into(), "0 images".into()));
+        assert_eq!(
+            [0, 999, 1000, 1234567].map(thousands),
+            ["0", "999", "1,000", "1,234,567"]
+        );
+        assert_eq!(
+            (count(1, "image", "images"), count(0, "image", "images")),
+            ("1 image".into(), "0 images".into())
+        );
         let texts = [420, 31_000, 310_000, 1_240_000, 200_000_000].map(|us| duration(Duration::from_micros(us)));
         assert_eq!(texts, ["0.42 ms", "31.0 ms", "310 ms", "1.2 s", "3 min 20 s"]);
         assert_eq!(hex(&[0, 171]), "00ab");

@@ -19,7 +19,9 @@ pub(super) async fn with_models(
 ) -> Result<BackupMetadata, CliError> {
     let (mut known, mut metadata) = (omma.list_models().await?.models, metadata.clone());
     let saved = collection_of(Some(&metadata)).clone();
-    for (was, field) in Schema::from(&saved).added().zip(metadata.collection.iter_mut().flat_map(|own| &mut own.fields))
+    for (was, field) in Schema::from(&saved)
+        .added()
+        .zip(metadata.collection.iter_mut().flat_map(|own| &mut own.fields))
     {
         if was.is_text() {
             field.model = reader(omma, &was.model, &mut known, without_models).await?;
@@ -33,7 +35,12 @@ pub(super) async fn with_models(
             _ if !was.has_model() => {}
             Some(model) => field.model.clone_from(&model.name),
             None => {
-                let source = if was.is_regions() { source::REGIONS } else { source::SUPPLIED }.to_owned();
+                let source = if was.is_regions() {
+                    source::REGIONS
+                } else {
+                    source::SUPPLIED
+                }
+                .to_owned();
                 *field = Field {
                     source,
                     model: String::new(),
@@ -52,7 +59,11 @@ async fn reader(omma: &Omma, name: &str, known: &mut Vec<Model>, without_models:
     if !name.is_empty() && !without_models && !known.iter().any(reads_text) {
         known.extend(handover::if_at_hand(omma, name, name).await?);
     }
-    match known.iter().filter(|model| reads_text(model)).max_by_key(|model| model.name == name) {
+    match known
+        .iter()
+        .filter(|model| reads_text(model))
+        .max_by_key(|model| model.name == name)
+    {
         Some(model) if !name.is_empty() => Ok(model.name.clone()),
         None if !name.is_empty() && !without_models => Err(CliError::Failed(format!(
             "the backup needs a model that reads text, like {name}. Nothing was restored. Run `omma model add ocr` first, or \
@@ -105,7 +116,9 @@ pub(super) fn tell_of_lost_models(saved: &Collection, restored: &Collection) {
 pub(super) async fn backfill(omma: &Omma, name: &str) -> Result<Vec<(String, u64)>, CliError> {
     let (collection, mut jobs) = (omma.get_collection(name).await?, Vec::new());
     for field in Schema::from(&collection).added().filter(|field| field.is_computed()) {
-        let possible = field.computed_from().map_or(collection.image_count(), |input| input.image_count());
+        let possible = field
+            .computed_from()
+            .map_or(collection.image_count(), |input| input.image_count());
         if !field.is_ready() || field.image_count() < possible {
             let mut again = field.settings().clone();
             if let Some(projection) = &mut again.projection {

@@ -91,8 +91,12 @@ pub(crate) async fn finished(store: &Store) -> Result<Option<Finished>, CliError
 
 /// Reads a manifest; `None` if there is none.
 pub(crate) async fn read<T: DeserializeOwned>(store: &Store, name: &str) -> Result<Option<T>, CliError> {
-    let Some(bytes) = store.read(name, LARGEST).await? else { return Ok(None) };
-    decode(&bytes).map(Some).map_err(|problem| CliError::Failed(format!("{} {problem}", store.location.of(name))))
+    let Some(bytes) = store.read(name, LARGEST).await? else {
+        return Ok(None);
+    };
+    decode(&bytes)
+        .map(Some)
+        .map_err(|problem| CliError::Failed(format!("{} {problem}", store.location.of(name))))
 }
 
 /// Writes a manifest atomically. It is durable when this returns.
@@ -102,11 +106,16 @@ pub(crate) async fn write(store: &Store, name: &str, manifest: &impl Serialize) 
 
 /// Writes the manifest of a whole backup. Of two runs in one place, only the first to get here succeeds.
 pub(crate) async fn finish(store: &Store, manifest: &impl Serialize) -> Result<(), CliError> {
-    if store.create(MANIFEST, encode(manifest).map_err(CliError::Failed)?).await? {
+    if store
+        .create(MANIFEST, encode(manifest).map_err(CliError::Failed)?)
+        .await?
+    {
         return Ok(());
     }
     let place = &store.location;
-    Err(CliError::Failed(format!("another backup was finished in {place} meanwhile: choose another destination")))
+    Err(CliError::Failed(format!(
+        "another backup was finished in {place} meanwhile: choose another destination"
+    )))
 }
 
 /// Encodes a manifest as JSON, after a line with its checksum.
@@ -138,7 +147,9 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 /// An empty one if the metadata lack it, which the cluster then refuses.
 pub(super) fn collection_of(metadata: Option<&BackupMetadata>) -> &Collection {
     static NONE: LazyLock<Collection> = LazyLock::new(Collection::default);
-    metadata.and_then(|metadata| metadata.collection.as_ref()).unwrap_or(&NONE)
+    metadata
+        .and_then(|metadata| metadata.collection.as_ref())
+        .unwrap_or(&NONE)
 }
 
 #[cfg(test)]
@@ -176,14 +187,24 @@ mod tests {
     #[tokio::test]
     async fn only_the_first_of_two_runs_finishes() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(BackupLocation::Folder(dir.path().to_owned()), Purpose::Writing).await.unwrap();
+        let store = Store::open(BackupLocation::Folder(dir.path().to_owned()), Purpose::Writing)
+            .await
+            .unwrap();
         let first: Manifest = serde_json::from_value(example()).unwrap();
-        let runs = [1, 2].map(|images| Manifest { images, ..first.clone() });
+        let runs = [1, 2].map(|images| Manifest {
+            images,
+            ..first.clone()
+        });
         let (a, b) = tokio::join!(finish(&store, &runs[0]), finish(&store, &runs[1]));
         let winner = &runs[usize::from(b.is_ok())];
         assert!(a.and(b).unwrap_err().to_string().contains("another backup"));
-        assert_eq!(finished(&store).await.unwrap(), Some(Finished::Collection(winner.clone().into())));
-        finish(&store, winner).await.expect("a request whose answer was lost is repeated");
+        assert_eq!(
+            finished(&store).await.unwrap(),
+            Some(Finished::Collection(winner.clone().into()))
+        );
+        finish(&store, winner)
+            .await
+            .expect("a request whose answer was lost is repeated");
     }
 
     #[test]

@@ -54,16 +54,30 @@ fn parse_keep(text: &str) -> Result<NonZeroUsize, &'static str> {
 }
 
 pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliError> {
-    let place = Store::open(BackupLocation::parse(&args.to).map_err(CliError::Usage)?, Purpose::Writing).await?;
+    let place = Store::open(
+        BackupLocation::parse(&args.to).map_err(CliError::Usage)?,
+        Purpose::Writing,
+    )
+    .await?;
     // With --keep, each backup has a folder of its own.
     let _lock = if args.keep.is_none() { place.lock()? } else { None };
     if manifest::finished(&place).await?.is_some() {
-        let text = format!("{} already has a finished backup: choose another destination", place.location);
+        let text = format!(
+            "{} already has a finished backup: choose another destination",
+            place.location
+        );
         return Err(CliError::Failed(text));
     }
     // A manifest here would block all later backups of the series.
-    if args.keep.is_none() && series::newest_finished(&place).await.is_ok_and(|newest| newest.is_some()) {
-        let text = format!("{} has a series of backups: add --keep, or choose another destination", place.location);
+    if args.keep.is_none()
+        && series::newest_finished(&place)
+            .await
+            .is_ok_and(|newest| newest.is_some())
+    {
+        let text = format!(
+            "{} has a series of backups: add --keep, or choose another destination",
+            place.location
+        );
         return Err(CliError::Failed(text));
     }
     let omma = context.connect().await?;
@@ -97,7 +111,12 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
 }
 
 fn summary(store: &Store, manifest: &Manifest) -> Summary {
-    let (Manifest { images, digest, groups, .. }, collection) = (manifest, &manifest.collection().name);
+    let (
+        Manifest {
+            images, digest, groups, ..
+        },
+        collection,
+    ) = (manifest, &manifest.collection().name);
     let group = |g: &GroupManifest| json!({ "group_id": g.group_id, "applied_index": g.applied_index });
     let groups: Vec<_> = groups.iter().map(group).collect();
     Summary {

@@ -33,7 +33,10 @@ pub(crate) struct SetDigest(u128);
 impl SetDigest {
     pub(crate) fn add(&mut self, encoded: &[u8]) {
         let hash = blake3::hash(encoded);
-        let half = hash.as_bytes().first_chunk().map_or(0, |half| u128::from_le_bytes(*half));
+        let half = hash
+            .as_bytes()
+            .first_chunk()
+            .map_or(0, |half| u128::from_le_bytes(*half));
         self.0 = self.0.wrapping_add(half);
     }
 
@@ -55,8 +58,17 @@ pub(crate) struct PartWriter {
 impl PartWriter {
     pub(crate) async fn create(store: &Store, name: String) -> Result<Self, CliError> {
         let upload = store.upload(&name).await?;
-        let part = Part { file: name, images: 0, bytes: 0, blake3: String::new() };
-        let mut writer = Self { upload, hash: blake3::Hasher::new(), part };
+        let part = Part {
+            file: name,
+            images: 0,
+            bytes: 0,
+            blake3: String::new(),
+        };
+        let mut writer = Self {
+            upload,
+            hash: blake3::Hasher::new(),
+            part,
+        };
         writer.write(MAGIC).await?;
         Ok(writer)
     }
@@ -122,7 +134,9 @@ pub(crate) fn images(
     mut bytes: Bytes,
 ) -> Result<impl Iterator<Item = Result<BackupImage, CliError>>, CliError> {
     if bytes.len() < MAGIC.len() || bytes.split_to(MAGIC.len()) != MAGIC[..] {
-        return Err(CliError::Failed(format!("{name} is not a part of a backup of this version")));
+        return Err(CliError::Failed(format!(
+            "{name} is not a part of a backup of this version"
+        )));
     }
     Ok((0..part.images).map(move |_| {
         let short = || CliError::Failed(format!("{name} has fewer images than its manifest says"));
@@ -140,7 +154,11 @@ mod tests {
     use crate::store::{BackupLocation, Purpose};
 
     fn image(n: u8) -> BackupImage {
-        BackupImage { id: format!("i{n}"), content_digest: vec![n; 8], ..BackupImage::default() }
+        BackupImage {
+            id: format!("i{n}"),
+            content_digest: vec![n; 8],
+            ..BackupImage::default()
+        }
     }
 
     #[tokio::test]
@@ -154,20 +172,49 @@ mod tests {
         }
         let part = writer.finish().await.unwrap();
         let whole = load(&store, &part).await.unwrap();
-        let read: Vec<_> = images("p".into(), &part, whole.clone()).unwrap().map(Result::unwrap).collect();
+        let read: Vec<_> = images("p".into(), &part, whole.clone())
+            .unwrap()
+            .map(Result::unwrap)
+            .collect();
         assert_eq!(read, (0..9).map(image).collect::<Vec<_>>());
         assert_eq!(whole.len() as u64, part.bytes);
         for at in 0..whole.len() {
             let mut flipped = whole.to_vec();
             flipped[at] ^= 1;
             std::fs::write(dir.path().join("p"), flipped).unwrap();
-            assert!(load(&store, &part).await.unwrap_err().to_string().contains("p is damaged"), "byte {at}");
+            assert!(
+                load(&store, &part)
+                    .await
+                    .unwrap_err()
+                    .to_string()
+                    .contains("p is damaged"),
+                "byte {at}"
+            );
         }
         std::fs::write(dir.path().join("p"), &whole[..whole.len() - 1]).unwrap();
         assert!(load(&store, &part).await.is_err());
-        let short = Part { images: 10, ..part.clone() };
-        assert_eq!(images("p".into(), &short, whole.clone()).unwrap().filter(Result::is_err).count(), 1);
-        assert!(load(&store, &Part { bytes: u64::MAX, ..part }).await.is_err());
+        let short = Part {
+            images: 10,
+            ..part.clone()
+        };
+        assert_eq!(
+            images("p".into(), &short, whole.clone())
+                .unwrap()
+                .filter(Result::is_err)
+                .count(),
+            1
+        );
+        assert!(
+            load(
+                &store,
+                &Part {
+                    bytes: u64::MAX,
+                    ..part
+                }
+            )
+            .await
+            .is_err()
+        );
     }
 
     #[test]

@@ -37,7 +37,9 @@ impl Source<'_> {
         };
         let checking = async {
             let found = manifest::read::<GroupManifest>(self.store, &layout::group_manifest(group)).await?;
-            let Some(found) = found.filter(fits) else { return Ok(None) };
+            let Some(found) = found.filter(fits) else {
+                return Ok(None);
+            };
             for part in &found.parts {
                 part::load(self.store, part).await?;
             }
@@ -69,7 +71,10 @@ impl Source<'_> {
                 }
                 // Its token is of the deleted collection. Another one may have the name by now.
                 Err(CliError::Client(error)) if error.reason() == Some(Reason::CollectionNotFound) => {
-                    return self.new_snapshot(snapshot.group_id).await.and(Err(CliError::Client(error)));
+                    return self
+                        .new_snapshot(snapshot.group_id)
+                        .await
+                        .and(Err(CliError::Client(error)));
                 }
                 read => return read,
             }
@@ -85,18 +90,32 @@ impl Source<'_> {
         check_same(&begun, self.cluster_id, self.collection)?;
         // A name may stand for another model by now.
         if field_ids(collection_of(begun.metadata.as_ref())) != field_ids(self.collection) {
-            return Err(CliError::Failed("the collection's fields have changed: run the backup again".into()));
+            return Err(CliError::Failed(
+                "the collection's fields have changed: run the backup again".into(),
+            ));
         }
-        let snapshot = begun.group_backups.into_iter().next().filter(|_| begun.map_epoch == self.map_epoch);
+        let snapshot = begun
+            .group_backups
+            .into_iter()
+            .next()
+            .filter(|_| begun.map_epoch == self.map_epoch);
         snapshot.ok_or_else(|| CliError::Failed("the cluster map has changed: run the backup again".into()))
     }
 
     /// `writer`: the part that is being written.
     async fn read(&self, snapshot: &GroupBackup, writer: &mut Option<PartWriter>) -> Result<GroupManifest, CliError> {
-        let GroupBackup { group_id, applied_index, image_count, .. } = *snapshot;
+        let GroupBackup {
+            group_id,
+            applied_index,
+            image_count,
+            ..
+        } = *snapshot;
         let (mut images, mut digest, mut parts, mut page_token) = (0, SetDigest::default(), Vec::new(), String::new());
         loop {
-            let page = self.omma.read_backup(&self.collection.name, &snapshot.backup_token, &page_token).await?;
+            let page = self
+                .omma
+                .read_backup(&self.collection.name, &snapshot.backup_token, &page_token)
+                .await?;
             for image in &page.images {
                 let encoded = image.encode_to_vec();
                 digest.add(&encoded);
@@ -153,5 +172,8 @@ pub(super) fn check_same(
     if begun.cluster_id == cluster_id && collection_of(begun.metadata.as_ref()).uid == collection.uid {
         return Ok(());
     }
-    Err(CliError::Failed(format!("{:?} is no longer the collection that the backup began with", collection.name)))
+    Err(CliError::Failed(format!(
+        "{:?} is no longer the collection that the backup began with",
+        collection.name
+    )))
 }

@@ -50,8 +50,14 @@ struct Flags {
 }
 
 pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliError> {
-    let store = Store::open(BackupLocation::parse(&args.from).map_err(CliError::Usage)?, Purpose::Reading).await?;
-    let Some(finished) = manifest::finished(&store).await? else { return Err(no_backup(&store).await) };
+    let store = Store::open(
+        BackupLocation::parse(&args.from).map_err(CliError::Usage)?,
+        Purpose::Reading,
+    )
+    .await?;
+    let Some(finished) = manifest::finished(&store).await? else {
+        return Err(no_backup(&store).await);
+    };
     let Summary { json, text } = match (finished, args.name) {
         (Finished::Collection(manifest), name) => {
             let name = name.as_ref().unwrap_or(&manifest.collection().name);
@@ -59,7 +65,10 @@ pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliE
         }
         (Finished::Cluster(whole), None) => all(&context.connect().await?, &store, &whole, args.flags).await?,
         (Finished::Cluster(_), Some(_)) => {
-            let (place, one) = (&store.location, store.location.of(&format!("{}NAME", layout::COLLECTIONS)));
+            let (place, one) = (
+                &store.location,
+                store.location.of(&format!("{}NAME", layout::COLLECTIONS)),
+            );
             let text = format!("{place} is a backup of all collections, and --as names one: use --from {one}");
             return Err(CliError::Usage(text));
         }
@@ -71,9 +80,15 @@ pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliE
 async fn no_backup(store: &Store) -> CliError {
     CliError::Failed(match series::newest_finished(store).await {
         Ok(Some(newest)) => {
-            format!("{} has a series of backups: choose one, such as the newest with --from {newest}", store.location)
+            format!(
+                "{} has a series of backups: choose one, such as the newest with --from {newest}",
+                store.location
+            )
         }
-        _ => format!("there is no {}: the place is wrong, or the backup was not finished", store.location.of(MANIFEST)),
+        _ => format!(
+            "there is no {}: the place is wrong, or the backup was not finished",
+            store.location.of(MANIFEST)
+        ),
     })
 }
 
@@ -113,7 +128,12 @@ async fn all(omma: &Omma, store: &Store, whole: &ClusterManifest, flags: Flags) 
     }
     check_aliases(omma, &whole.aliases).await?;
     for (name, digest) in &whole.collections {
-        fields::with_models(omma, &member(store, name, digest).await?.1.metadata, flags.without_models).await?;
+        fields::with_models(
+            omma,
+            &member(store, name, digest).await?.1.metadata,
+            flags.without_models,
+        )
+        .await?;
     }
     let (mut collections, mut lines): (Vec<Value>, Vec<String>) = Default::default();
     for (name, digest) in &whole.collections {
@@ -132,7 +152,10 @@ async fn all(omma: &Omma, store: &Store, whole: &ClusterManifest, flags: Flags) 
         count(collections.len() as u64, "collection", "collections"),
         count(whole.aliases.len() as u64, "alias", "aliases")
     ));
-    Ok(Summary { json: json!({ "collections": collections, "aliases": whole.aliases }), text: lines.join("\n") })
+    Ok(Summary {
+        json: json!({ "collections": collections, "aliases": whole.aliases }),
+        text: lines.join("\n"),
+    })
 }
 
 /// Opens the backup of one collection in a backup of all.
@@ -142,14 +165,25 @@ async fn member(all: &Store, name: &str, digest: &str) -> Result<(Store, Manifes
         Some(Finished::Collection(found)) if found.collection().name == name && found.digest == digest => {
             Ok((store, *found))
         }
-        _ => Err(CliError::Failed(format!("{} is missing, or of another backup", store.location.of(MANIFEST)))),
+        _ => Err(CliError::Failed(format!(
+            "{} is missing, or of another backup",
+            store.location.of(MANIFEST)
+        ))),
     }
 }
 
 /// Checks that no alias would be taken away from another collection, and that no collection has its name.
 async fn check_aliases(omma: &Omma, wanted: &BTreeMap<String, String>) -> Result<(), CliError> {
-    let aliases = omma.list_aliases().await?.into_iter().map(|alias| (alias.name, alias.collection));
-    let collections = omma.list_collections().await?.into_iter().map(|found| (found.name.clone(), found.name));
+    let aliases = omma
+        .list_aliases()
+        .await?
+        .into_iter()
+        .map(|alias| (alias.name, alias.collection));
+    let collections = omma
+        .list_collections()
+        .await?
+        .into_iter()
+        .map(|found| (found.name.clone(), found.name));
     for (name, now) in aliases.chain(collections) {
         if let Some(collection) = wanted.get(&name).filter(|collection| **collection != now) {
             return Err(CliError::Failed(format!(
@@ -165,7 +199,9 @@ async fn check_aliases(omma: &Omma, wanted: &BTreeMap<String, String>) -> Result
 async fn check_target(omma: &Omma, name: &str, manifest: &Manifest, resume: bool) -> Result<(), CliError> {
     match omma.get_collection(name).await {
         Ok(there) => may_fill(name, &there, manifest, resume).map_err(|problem| {
-            CliError::Failed(format!("{problem}. With --as, the backup of one collection can get another name"))
+            CliError::Failed(format!(
+                "{problem}. With --as, the backup of one collection can get another name"
+            ))
         }),
         Err(error) if error.reason() == Some(Reason::CollectionNotFound) => Ok(()),
         Err(error) => Err(error.into()),
@@ -183,11 +219,16 @@ fn may_fill(name: &str, there: &Collection, manifest: &Manifest, resume: bool) -
     }
     let differences = schema::differences(there, manifest.collection());
     if !differences.is_empty() {
-        return Err(format!("the collection {name:?} exists with other settings: {}", differences.join(", ")));
+        return Err(format!(
+            "the collection {name:?} exists with other settings: {}",
+            differences.join(", ")
+        ));
     }
     let images = count(there.image_count(), "image", "images");
     if there.image_count() > manifest.images {
-        return Err(format!("the collection {name:?} exists and has {images}, which is more than the backup has"));
+        return Err(format!(
+            "the collection {name:?} exists and has {images}, which is more than the backup has"
+        ));
     }
     if there.image_count() > 0 && !resume {
         return Err(format!(
@@ -206,11 +247,31 @@ mod tests {
 
     #[test]
     fn restore_needs_an_empty_collection_or_resume() {
-        let empty = Collection { name: "photos".into(), ..Collection::default() };
-        let metadata = BackupMetadata { collection: Some(empty.clone()), subscriptions: Vec::new() };
-        let manifest = Manifest { format: 1, metadata, images: 1_000, digest: String::new(), groups: Vec::new() };
+        let empty = Collection {
+            name: "photos".into(),
+            ..Collection::default()
+        };
+        let metadata = BackupMetadata {
+            collection: Some(empty.clone()),
+            subscriptions: Vec::new(),
+        };
+        let manifest = Manifest {
+            format: 1,
+            metadata,
+            images: 1_000,
+            digest: String::new(),
+            groups: Vec::new(),
+        };
         let may = |image_count, resume| {
-            may_fill("photos", &Collection { image_count: Some(image_count), ..empty.clone() }, &manifest, resume)
+            may_fill(
+                "photos",
+                &Collection {
+                    image_count: Some(image_count),
+                    ..empty.clone()
+                },
+                &manifest,
+                resume,
+            )
         };
         assert!(may(0, false).is_ok() && may(0, true).is_ok() && may(900, true).is_ok() && may(1_000, true).is_ok());
         for there in [1, 900, 1_000] {
@@ -218,25 +279,61 @@ mod tests {
         }
         assert!(may(1_001, true).unwrap_err().contains("more than the backup"));
         for resume in [false, true] {
-            assert!(may_fill("live", &empty, &manifest, resume).unwrap_err().contains("is an alias"));
-            let other = Collection { without_thumbnails: true, ..empty.clone() };
-            assert!(may_fill("photos", &other, &manifest, resume).unwrap_err().contains("without_thumbnails"));
+            assert!(
+                may_fill("live", &empty, &manifest, resume)
+                    .unwrap_err()
+                    .contains("is an alias")
+            );
+            let other = Collection {
+                without_thumbnails: true,
+                ..empty.clone()
+            };
+            assert!(
+                may_fill("photos", &other, &manifest, resume)
+                    .unwrap_err()
+                    .contains("without_thumbnails")
+            );
         }
     }
 
     #[test]
     fn embeddings_are_never_restored_into_another_field() {
         let with = |name: &str, space: &str, dimension| {
-            let vector_space = Some(VectorSpace { id: space.into(), dimension });
-            let field = Field { name: name.into(), kind: FieldKind::Vector.into(), vector_space, ..Field::default() };
-            Collection { name: "photos".into(), fields: vec![field], ..Collection::default() }
+            let vector_space = Some(VectorSpace {
+                id: space.into(),
+                dimension,
+            });
+            let field = Field {
+                name: name.into(),
+                kind: FieldKind::Vector.into(),
+                vector_space,
+                ..Field::default()
+            };
+            Collection {
+                name: "photos".into(),
+                fields: vec![field],
+                ..Collection::default()
+            }
         };
-        let metadata = BackupMetadata { collection: Some(with("own", "s", 2)), subscriptions: Vec::new() };
-        let manifest =
-            Manifest { format: manifest::FORMAT, metadata, images: 1, digest: String::new(), groups: Vec::new() };
+        let metadata = BackupMetadata {
+            collection: Some(with("own", "s", 2)),
+            subscriptions: Vec::new(),
+        };
+        let manifest = Manifest {
+            format: manifest::FORMAT,
+            metadata,
+            images: 1,
+            digest: String::new(),
+            groups: Vec::new(),
+        };
         assert_eq!(may_fill("photos", &with("own", "s", 2), &manifest, true), Ok(()));
         for other in [with("other", "s", 2), with("own", "t", 2), with("own", "s", 3)] {
-            assert!(may_fill("photos", &other, &manifest, true).unwrap_err().contains("its schema"), "{other:?}");
+            assert!(
+                may_fill("photos", &other, &manifest, true)
+                    .unwrap_err()
+                    .contains("its schema"),
+                "{other:?}"
+            );
         }
     }
 }

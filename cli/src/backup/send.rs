@@ -48,7 +48,13 @@ pub(super) async fn images(
     into: &Collection,
 ) -> Result<u64, CliError> {
     let bar = progress::bar(manifest.images, "restore").with_message(into.name.clone());
-    let mut sender = Sender { omma, store, into, bar, call_bytes: CALL_BYTES };
+    let mut sender = Sender {
+        omma,
+        store,
+        into,
+        bar,
+        call_bytes: CALL_BYTES,
+    };
     let mut tally = Tally::default();
     for part in manifest.parts() {
         tally = sender.part(part, tally).await?;
@@ -56,7 +62,9 @@ pub(super) async fn images(
     sender.bar.finish_and_clear();
     if tally.digest.to_hex() != manifest.digest {
         let path = store.location.of(MANIFEST);
-        return Err(CliError::Failed(format!("the images of the backup do not match the digest in {path}")));
+        return Err(CliError::Failed(format!(
+            "the images of the backup do not match the digest in {path}"
+        )));
     }
     let found = omma.count_images(&into.name, None, Vec::new(), 0).await?.image_count;
     // The cluster's clock decides what has expired, so any image with an expiry time may be missing.
@@ -104,7 +112,8 @@ impl Sender<'_> {
             (!call.is_empty()).then_some(Ok(call))
         });
         let calls = stream::iter(calls).try_for_each_concurrent(CONCURRENT_REQUESTS, |call| async move {
-            self.bar.inc(u64::from(self.omma.restore_images(self.into, call).await?));
+            self.bar
+                .inc(u64::from(self.omma.restore_images(self.into, call).await?));
             Ok(())
         });
         calls.await?;
@@ -113,10 +122,15 @@ impl Sender<'_> {
 }
 
 fn has_time(image: &BackupImage, attribute: &str) -> bool {
-    let own = image.values.iter().find(|value| value.field == built_in::ATTRIBUTES_NAME);
+    let own = image
+        .values
+        .iter()
+        .find(|value| value.field == built_in::ATTRIBUTES_NAME);
     let own = own
         .filter(|_| !attribute.is_empty())
         .and_then(|own| AttributesValue::decode(own.value.clone()).ok())
         .unwrap_or_default();
-    own.attributes.get(attribute).is_some_and(|value| matches!(value.kind, Some(Kind::TimestampValue(_))))
+    own.attributes
+        .get(attribute)
+        .is_some_and(|value| matches!(value.kind, Some(Kind::TimestampValue(_))))
 }

@@ -28,12 +28,18 @@ pub(super) struct Origin {
 
 impl Origin {
     pub(super) fn cluster(cluster_id: String) -> Self {
-        Self { cluster_id, collection_uid: None }
+        Self {
+            cluster_id,
+            collection_uid: None,
+        }
     }
 
     pub(super) fn collection(begun: &BeginBackupResponse) -> Self {
         let uid = collection_of(begun.metadata.as_ref()).uid;
-        Self { cluster_id: begun.cluster_id.clone(), collection_uid: Some(uid) }
+        Self {
+            cluster_id: begun.cluster_id.clone(),
+            collection_uid: Some(uid),
+        }
     }
 }
 
@@ -65,10 +71,16 @@ impl Newest {
     /// Creates the backup's folder in `place`.
     pub(super) async fn begin(place: &Store, origin: &Origin, keep: NonZeroUsize) -> Result<Self, CliError> {
         if origin.cluster_id.is_empty() {
-            return Err(CliError::Failed("the server is too old for --keep: upgrade it, or leave the flag out".into()));
+            return Err(CliError::Failed(
+                "the server is too old for --keep: upgrade it, or leave the flag out".into(),
+            ));
         }
         let folder = layout::time_folder(SystemTime::now());
-        let record = Record { format: FORMAT, folder, origin: origin.clone() };
+        let record = Record {
+            format: FORMAT,
+            folder,
+            origin: origin.clone(),
+        };
         let store = Store::open(place.location.join(&record.folder), Purpose::Writing).await?;
         manifest::write(&store, ORIGIN, &record).await?;
         Ok(Self { store, record, keep })
@@ -79,7 +91,11 @@ impl Newest {
         // Ages are measured by the store's clock, which may differ from this machine's.
         let now = last_write(&self.store.files().await?);
         let mut to_keep = self.keep.get() - 1;
-        for folder in folders(place).await?.iter().filter(|folder| **folder < self.record.folder) {
+        for folder in folders(place)
+            .await?
+            .iter()
+            .filter(|folder| **folder < self.record.folder)
+        {
             let left = |why: &str| note(format!("{} is kept: {why}.", place.location.of(folder)));
             match self.older(place, folder).await {
                 Ok(None) => left("it is not a backup that --keep made of the same collections"),
@@ -96,12 +112,20 @@ impl Newest {
     /// The backup in `folder`, if it belongs to the same series.
     async fn older(&self, place: &Store, folder: &str) -> Result<Option<Older>, CliError> {
         let store = Store::open(place.location.join(folder), Purpose::Reading).await?;
-        let expected = Record { folder: folder.to_owned(), ..self.record.clone() };
+        let expected = Record {
+            folder: folder.to_owned(),
+            ..self.record.clone()
+        };
         if manifest::read(&store, ORIGIN).await? != Some(expected) {
             return Ok(None);
         }
         let finished = manifest::finished(&store).await?.is_some();
-        let files = store.files().await?.into_iter().filter(|file| layout::is_written(&file.name)).collect();
+        let files = store
+            .files()
+            .await?
+            .into_iter()
+            .filter(|file| layout::is_written(&file.name))
+            .collect();
         Ok(Some(Older { store, files, finished }))
     }
 }
@@ -138,17 +162,28 @@ fn last_write(files: &[ObjectInfo]) -> u64 {
 
 /// The folders in `place` that are named after a time, the newest first.
 async fn folders(place: &Store) -> Result<Vec<String>, CliError> {
-    let mut folders: Vec<_> = place.folders().await?.into_iter().filter(|name| layout::is_time_folder(name)).collect();
+    let mut folders: Vec<_> = place
+        .folders()
+        .await?
+        .into_iter()
+        .filter(|name| layout::is_time_folder(name))
+        .collect();
     folders.sort_unstable_by(|a, b| b.cmp(a));
     Ok(folders)
 }
 
 /// Checks that `place` is not an unfinished backup of another series, which would later delete what is written there.
 pub(super) async fn check_origin(place: &Store, origin: &Origin) -> Result<(), CliError> {
-    if manifest::read::<Record>(place, ORIGIN).await?.is_none_or(|record| record.origin == *origin) {
+    if manifest::read::<Record>(place, ORIGIN)
+        .await?
+        .is_none_or(|record| record.origin == *origin)
+    {
         return Ok(());
     }
-    let text = format!("{} is in a series of backups of other collections: choose another destination", place.location);
+    let text = format!(
+        "{} is in a series of backups of other collections: choose another destination",
+        place.location
+    );
     Err(CliError::Failed(text))
 }
 

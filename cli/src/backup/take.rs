@@ -27,7 +27,9 @@ pub(super) async fn begin(omma: &Omma, name: &str) -> Result<BeginBackupResponse
     let mut begun = after_moves(WAIT_FOR_MOVES, async || omma.begin_backup(name, &[]).await).await?;
     for Collection { name, fields, .. } in begun.metadata.iter_mut().flat_map(|metadata| &mut metadata.collection) {
         for field in fields {
-            let Some(projection) = &mut field.projection else { continue };
+            let Some(projection) = &mut field.projection else {
+                continue;
+            };
             let read = omma.get_projection(name, &field.name).await?;
             if read.digest != projection.digest {
                 return Err(CliError::Failed(format!(
@@ -58,16 +60,32 @@ async fn after_moves<T>(patience: Duration, call: impl AsyncFn() -> Result<T, Cl
 
 /// Backs up the collection whose snapshots have `begun`. Keeps the groups that an interrupted run has finished.
 pub(super) async fn collection(omma: &Omma, store: &Store, begun: BeginBackupResponse) -> Result<Manifest, CliError> {
-    let BeginBackupResponse { metadata, map_epoch, group_backups, cluster_id } = begun;
+    let BeginBackupResponse {
+        metadata,
+        map_epoch,
+        group_backups,
+        cluster_id,
+    } = begun;
     let collection = collection_of(metadata.as_ref()).clone();
     let bar = progress::bar(group_backups.iter().map(|group| group.image_count).sum(), "backup");
     bar.set_message(collection.name.clone());
-    let source = &Source { omma, store, cluster_id: &cluster_id, collection: &collection, map_epoch, bar: &bar };
+    let source = &Source {
+        omma,
+        store,
+        cluster_id: &cluster_id,
+        collection: &collection,
+        map_epoch,
+        bar: &bar,
+    };
     let mut tasks = Vec::new();
     for snapshot in group_backups {
         let kept = source.kept(snapshot.group_id).await?;
         if let Some(kept) = &kept {
-            note(format!("group {}: {} are there already", kept.group_id, count(kept.images, "image", "images")));
+            note(format!(
+                "group {}: {} are there already",
+                kept.group_id,
+                count(kept.images, "image", "images")
+            ));
             bar.inc(snapshot.image_count);
         }
         tasks.push(async move {
@@ -104,7 +122,12 @@ pub(super) async fn all(
     store: &Store,
     cluster_id: &str,
 ) -> Result<(ClusterManifest, Vec<Manifest>), CliError> {
-    let aliases = omma.list_aliases().await?.into_iter().map(|alias| (alias.name, alias.collection)).collect();
+    let aliases = omma
+        .list_aliases()
+        .await?
+        .into_iter()
+        .map(|alias| (alias.name, alias.collection))
+        .collect();
     let mut taken = Vec::new();
     for listed in omma.list_collections().await? {
         match member(omma, store, cluster_id, &listed).await {
@@ -118,10 +141,21 @@ pub(super) async fn all(
             Err(error) => return Err(error),
         }
     }
-    let collections = taken.iter().map(|taken| (taken.collection().name.clone(), taken.digest.clone())).collect();
-    let whole = ClusterManifest { format: FORMAT, collections, aliases };
+    let collections = taken
+        .iter()
+        .map(|taken| (taken.collection().name.clone(), taken.digest.clone()))
+        .collect();
+    let whole = ClusterManifest {
+        format: FORMAT,
+        collections,
+        aliases,
+    };
     // Such an alias was switched, perhaps to a new collection. The backup would have neither the old images nor the new.
-    if let Some((alias, name)) = whole.aliases.iter().find(|(_, name)| !whole.collections.contains_key(*name)) {
+    if let Some((alias, name)) = whole
+        .aliases
+        .iter()
+        .find(|(_, name)| !whole.collections.contains_key(*name))
+    {
         let text = format!("{name:?}, which had the alias {alias:?}, was deleted meanwhile: run the backup again");
         return Err(CliError::Failed(text));
     }
@@ -149,7 +183,11 @@ async fn member(omma: &Omma, all: &Store, cluster_id: &str, listed: &Collection)
     if let Some(found) = &found
         && is_intact(&store, found).await?
     {
-        note(format!("{}: {} are there already", listed.name, count(found.images, "image", "images")));
+        note(format!(
+            "{}: {} are there already",
+            listed.name,
+            count(found.images, "image", "images")
+        ));
         return Ok(found.clone());
     }
     let begun = begin(omma, &listed.name).await?;
@@ -179,7 +217,9 @@ async fn is_intact(store: &Store, manifest: &Manifest) -> Result<bool, CliError>
 
 /// Whether the cluster says that it no longer has the collection.
 async fn is_deleted(omma: &Omma, collection: &Collection) -> bool {
-    omma.list_collections().await.is_ok_and(|all| all.iter().all(|other| other.uid != collection.uid))
+    omma.list_collections()
+        .await
+        .is_ok_and(|all| all.iter().all(|other| other.uid != collection.uid))
 }
 
 #[cfg(test)]

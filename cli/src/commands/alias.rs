@@ -57,8 +57,13 @@ pub(crate) async fn run(context: &Context, command: AliasCommand) -> Result<(), 
                 || json!({ "aliases": all }),
                 || {
                     let mut table = Table::new(&["alias", "collection"]);
-                    all.iter().for_each(|alias| table.row([alias.name.clone(), alias.collection.clone()]));
-                    if all.is_empty() { "There are no aliases.".into() } else { table.render() }
+                    all.iter()
+                        .for_each(|alias| table.row([alias.name.clone(), alias.collection.clone()]));
+                    if all.is_empty() {
+                        "There are no aliases.".into()
+                    } else {
+                        table.render()
+                    }
                 },
             )
         }

@@ -24,7 +24,12 @@ pub(crate) struct CertsArgs {
     /// Folder for the files.
     folder: PathBuf,
     /// Host names and addresses of the servers. Each certificate is valid for all of them.
-    #[arg(long, value_name = "HOST,…", value_delimiter = ',', default_value = "localhost,127.0.0.1,::1")]
+    #[arg(
+        long,
+        value_name = "HOST,…",
+        value_delimiter = ',',
+        default_value = "localhost,127.0.0.1,::1"
+    )]
     hosts: Vec<String>,
     /// Lifetime of the certificates.
     #[arg(long, value_name = "DAYS", default_value_t = 90, value_parser = clap::value_parser!(u64).range(1..=3650))]
@@ -35,13 +40,26 @@ pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
     let failed = |e: IssueError| CliError::Failed(e.to_string());
     std::fs::create_dir_all(&args.folder).map_err(CliError::writing(&args.folder))?;
     let authority = authority(&args.folder)?;
-    let peers = [("shard", PeerKind::Shard), ("coordinator", PeerKind::Coordinator), ("encoder", PeerKind::Encoder)];
-    let kinds = peers.map(|(name, kind)| (name, Some(kind))).into_iter().chain([("public", None)]);
+    let peers = [
+        ("shard", PeerKind::Shard),
+        ("coordinator", PeerKind::Coordinator),
+        ("encoder", PeerKind::Encoder),
+    ];
+    let kinds = peers
+        .map(|(name, kind)| (name, Some(kind)))
+        .into_iter()
+        .chain([("public", None)]);
     let life = Duration::from_hours(24 * args.days);
     for (name, kind) in kinds {
         // An encoder node serves nothing, and must not be able to pose as the public port.
-        let hosts = if kind == Some(PeerKind::Encoder) { &[][..] } else { &args.hosts };
-        let issued = authority.issue(name, kind, hosts, SystemTime::now(), life).map_err(failed)?;
+        let hosts = if kind == Some(PeerKind::Encoder) {
+            &[][..]
+        } else {
+            &args.hosts
+        };
+        let issued = authority
+            .issue(name, kind, hosts, SystemTime::now(), life)
+            .map_err(failed)?;
         // The key is written first: a server that watches the files sees a new certificate only after its key.
         replace(&args.folder.join(format!("{name}.key")), &issued.key, SECRET)?;
         replace(&args.folder.join(format!("{name}.pem")), &issued.cert, PUBLIC)?;
@@ -55,7 +73,10 @@ pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
             args.days
         )
     };
-    context.output.result(|| json!({ "folder": folder, "hosts": args.hosts, "days": args.days }), text)
+    context.output.result(
+        || json!({ "folder": folder, "hosts": args.hosts, "days": args.days }),
+        text,
+    )
 }
 
 /// Opens the authority of the folder, or creates one.
@@ -109,8 +130,15 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
         let global = <crate::command_line::Cli as clap::Parser>::parse_from(["omma", "status"]).global;
-        let context = Context { global, output: Output { json: false } };
-        let args = || CertsArgs { folder: folder.path().to_owned(), hosts: vec!["localhost".into()], days: 1 };
+        let context = Context {
+            global,
+            output: Output { json: false },
+        };
+        let args = || CertsArgs {
+            folder: folder.path().to_owned(),
+            hosts: vec!["localhost".into()],
+            days: 1,
+        };
         run(&context, args()).unwrap();
         let ca = std::fs::read_to_string(path("ca.pem")).unwrap();
         let first = std::fs::read_to_string(path("shard.pem")).unwrap();
@@ -119,7 +147,11 @@ mod tests {
         assert_ne!(std::fs::read_to_string(path("shard.pem")).unwrap(), first);
         for name in ["shard", "coordinator"] {
             let (cert, key) = (path(&format!("{name}.pem")), path(&format!("{name}.key")));
-            let files = PeerTls { cert, key, ca: path("ca.pem") };
+            let files = PeerTls {
+                cert,
+                key,
+                ca: path("ca.pem"),
+            };
             peer_dialer(Some(&files), Plaintext::Loopback, &[]).unwrap();
             peer_port(Some(&files), Plaintext::Loopback, ([0, 0, 0, 0], 1).into()).unwrap();
         }

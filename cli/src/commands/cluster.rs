@@ -72,7 +72,10 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
         }
         ClusterCommand::Undrain { node } => {
             let id = omma.undrain_node(&node).await?;
-            output.result(|| node_json(id, NodeState::Active), || format!("{node} may hold replicas again."))
+            output.result(
+                || node_json(id, NodeState::Active),
+                || format!("{node} may hold replicas again."),
+            )
         }
         ClusterCommand::Remove { node } => {
             let id = omma.remove_node(&node).await?;
@@ -86,13 +89,19 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             }
             let text = || match no_wait {
                 true => "The number of groups is changing; `omma cluster moves` shows the progress.".to_owned(),
-                false => format!("The cluster has {}.", count(groups.into(), "shard group", "shard groups")),
+                false => format!(
+                    "The cluster has {}.",
+                    count(groups.into(), "shard group", "shard groups")
+                ),
             };
             output.result(|| json!({ "groups": groups, "done": !no_wait }), text)
         }
         ClusterCommand::Pause => {
             omma.pause_moves().await?;
-            output.result(|| json!({ "paused": true }), || "Moves are paused until `omma cluster resume`.".into())
+            output.result(
+                || json!({ "paused": true }),
+                || "Moves are paused until `omma cluster resume`.".into(),
+            )
         }
         ClusterCommand::Resume => {
             omma.resume_moves().await?;
@@ -103,7 +112,13 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             let slot_moves = omma.slot_moves().await?;
             let status = omma.status().await?;
             let all = || json!({ "paused": paused, "moves": moves, "slot_moves": slot_moves });
-            let human = || format!("{}\n{}", replica_table(&moves, paused, &status), slot_table(&slot_moves));
+            let human = || {
+                format!(
+                    "{}\n{}",
+                    replica_table(&moves, paused, &status),
+                    slot_table(&slot_moves)
+                )
+            };
             output.result(all, human)
         }
     }
@@ -136,7 +151,9 @@ async fn wait(progress: impl AsyncFn() -> Result<Option<String>, CliError>) -> R
 async fn draining(omma: &Omma, node_id: u64) -> Result<Option<String>, CliError> {
     let status = omma.status().await?;
     let Some(node) = status.nodes.iter().find(|n| n.node_id == node_id) else {
-        return Err(CliError::Failed("the node was removed from the cluster meanwhile".into()));
+        return Err(CliError::Failed(
+            "the node was removed from the cluster meanwhile".into(),
+        ));
     };
     match node.state() {
         NodeState::Draining => {}
@@ -160,9 +177,16 @@ async fn regrouping(omma: &Omma, groups: u32) -> Result<Option<String>, CliError
     let status = omma.status().await?;
     if status.wanted_group_count != groups {
         let other = status.wanted_group_count;
-        return Err(CliError::Failed(format!("another command has set the number of shard groups to {other}")));
+        return Err(CliError::Failed(format!(
+            "another command has set the number of shard groups to {other}"
+        )));
     }
-    let slots: Vec<u32> = status.groups.iter().filter(|g| g.group_id != 0).map(|g| g.slot_count).collect();
+    let slots: Vec<u32> = status
+        .groups
+        .iter()
+        .filter(|g| g.group_id != 0)
+        .map(|g| g.slot_count)
+        .collect();
     let even = slots.iter().max().unwrap_or(&0) - slots.iter().min().unwrap_or(&0) <= 1;
     let moves = omma.slot_moves().await?;
     if slots.len() == groups as usize && even && moves.is_empty() {
@@ -172,13 +196,21 @@ async fn regrouping(omma: &Omma, groups: u32) -> Result<Option<String>, CliError
         let groups = format!("group {} to {}", m.from_group_id, m.to_group_id);
         progress(&groups, &json::name(m.phase()), m.done, m.total, m.remaining.as_ref())
     });
-    let there_are = format!("{} of {groups}", count(slots.len() as u64, "shard group", "shard groups"));
+    let there_are = format!(
+        "{} of {groups}",
+        count(slots.len() as u64, "shard group", "shard groups")
+    );
     Ok(Some(progress_line(there_are, moves, status.moves_paused)))
 }
 
 fn progress_line(first: String, moves: impl Iterator<Item = String>, paused: bool) -> String {
     let paused = paused.then(|| "moves are paused: `omma cluster resume` resumes them".to_owned());
-    [first].into_iter().chain(moves).chain(paused).collect::<Vec<_>>().join("; ")
+    [first]
+        .into_iter()
+        .chain(moves)
+        .chain(paused)
+        .collect::<Vec<_>>()
+        .join("; ")
 }
 
 /// "group 2: copying, 40 of 1,200 images, about 29.0 s left"
@@ -218,7 +250,9 @@ fn slot_table(moves: &[SlotMove]) -> String {
 }
 
 fn replica_table(moves: &[Move], paused: bool, status: &GetClusterStatusResponse) -> String {
-    let mut table = Table::new(&["group", "from", "to", "reason", "phase", ">images", ">of", ">for", ">left"]);
+    let mut table = Table::new(&[
+        "group", "from", "to", "reason", "phase", ">images", ">of", ">for", ">left",
+    ]);
     for m in moves {
         table.row([
             m.group_id.to_string(),
@@ -232,7 +266,11 @@ fn replica_table(moves: &[Move], paused: bool, status: &GetClusterStatusResponse
             time(m.remaining.as_ref()),
         ]);
     }
-    let state = if paused { "Moves are paused: `omma cluster resume` resumes them.\n" } else { "" };
+    let state = if paused {
+        "Moves are paused: `omma cluster resume` resumes them.\n"
+    } else {
+        ""
+    };
     match moves.is_empty() {
         true => format!("{state}No replica is moving."),
         false => format!("{state}{}", table.render()),

@@ -46,7 +46,11 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliEr
         let deleted = u64::from(omma.delete_images(collection, args.ids).await?);
         (deleted, asked.saturating_sub(deleted))
     };
-    let absent = if absent > 0 { format!("; {absent} did not exist") } else { String::new() };
+    let absent = if absent > 0 {
+        format!("; {absent} did not exist")
+    } else {
+        String::new()
+    };
     let sentence = || format!("Deleted {}{absent}.", count(deleted, "image", "images"));
     context.output.result(|| json!({ "deleted_count": deleted }), sentence)
 }

@@ -28,19 +28,28 @@ pub(crate) struct EmbedArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: EmbedArgs) -> Result<(), CliError> {
-    let mut input = EmbedInput { text: args.text.unwrap_or_default(), ..EmbedInput::default() };
+    let mut input = EmbedInput {
+        text: args.text.unwrap_or_default(),
+        ..EmbedInput::default()
+    };
     if let Some(path) = &args.picture {
         let whole = tokio::fs::read(path).await.map_err(CliError::reading(path))?;
         input.picture = scale_to_fit(whole.into(), &Limits::default());
     }
-    let (field, mut outcomes) =
-        context.connect().await?.embed(&args.within.collection, vec![input], &args.field.unwrap_or_default()).await?;
+    let (field, mut outcomes) = context
+        .connect()
+        .await?
+        .embed(&args.within.collection, vec![input], &args.field.unwrap_or_default())
+        .await?;
     let result = outcomes.pop().transpose()?.unwrap_or_default();
-    let embedding =
-        result.embedding.ok_or_else(|| CliError::Usage(format!("{field} knows nothing that these words name")))?;
+    let embedding = result
+        .embedding
+        .ok_or_else(|| CliError::Usage(format!("{field} knows nothing that these words name")))?;
     if !result.unknown_words.is_empty() {
         crate::output::note(format!("Unknown words, ignored: {}.", result.unknown_words.join(", ")));
     }
     let for_programs = || json!({ "embedding": embedding, "field": field, "unknown_words": result.unknown_words });
-    context.output.result(for_programs, || format!("{:?}\n", embedding.values))
+    context
+        .output
+        .result(for_programs, || format!("{:?}\n", embedding.values))
 }

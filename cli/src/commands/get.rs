@@ -43,31 +43,51 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
         include_thumbnail: args.thumbnail.is_some(),
         ..ReadOptions::default()
     };
-    let images = omma.batch_get_images(&args.within.collection, args.ids.clone(), &options).await?;
+    let images = omma
+        .batch_get_images(&args.within.collection, args.ids.clone(), &options)
+        .await?;
     if let (Some(file), Some(image)) = (&args.thumbnail, images.first()) {
         if image.thumbnail.is_empty() {
             return Err(CliError::Failed(format!("the image {:?} has no thumbnail", image.id)));
         }
         std::fs::write(file, &image.thumbnail).map_err(CliError::writing(file))?;
     }
-    let missing: Vec<&String> = args.ids.iter().filter(|id| !images.iter().any(|i| i.id == **id)).collect();
+    let missing: Vec<&String> = args
+        .ids
+        .iter()
+        .filter(|id| !images.iter().any(|i| i.id == **id))
+        .collect();
     context.output.result(
         || json!({ "images": images, "missing": missing }),
-        || if images.is_empty() { String::new() } else { table(&images) + &of_files(&images) },
+        || {
+            if images.is_empty() {
+                String::new()
+            } else {
+                table(&images) + &of_files(&images)
+            }
+        },
     )?;
     for Image { id, .. } in images.iter().filter(|image| image.needs_picture) {
-        note(format!("omma: a model has not seen {id:?}, which has no thumbnail: index its picture again"));
+        note(format!(
+            "omma: a model has not seen {id:?}, which has no thumbnail: index its picture again"
+        ));
     }
     for id in &missing {
         note(format!("omma: there is no image {id:?} in {}", args.within.collection));
     }
-    if missing.is_empty() { Ok(()) } else { Err(CliError::Some(missing.len())) }
+    if missing.is_empty() {
+        Ok(())
+    } else {
+        Err(CliError::Some(missing.len()))
+    }
 }
 
 /// A line for each image whose file knows something.
 fn of_files(images: &[Image]) -> String {
     let known = images.iter().filter(|image| !image.file_attributes.is_empty());
-    known.map(|image| format!("\nThe file of {} says: {}", image.id, json!(image.file_attributes))).collect()
+    known
+        .map(|image| format!("\nThe file of {} says: {}", image.id, json!(image.file_attributes)))
+        .collect()
 }
 
 pub(super) fn table(images: &[Image]) -> String {
@@ -77,7 +97,10 @@ pub(super) fn table(images: &[Image]) -> String {
             [] => "(put as an embedding)".to_owned(),
             digest => hex(&digest[..digest.len().min(8)]) + "…",
         };
-        let added = image.fields.iter().filter(|(name, _)| !name.starts_with(built_in::PREFIX));
+        let added = image
+            .fields
+            .iter()
+            .filter(|(name, _)| !name.starts_with(built_in::PREFIX));
         let known = BTreeMap::from_iter(added.chain(&image.attributes));
         table.row([image.id.clone(), digest, json!(known).to_string()]);
     }

@@ -16,7 +16,11 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
     columns.extend(has_boxes.then_some("where"));
     let has_matches = hits.iter().any(|hit| !hit.matches.is_empty());
     columns.extend(has_matches.then_some("matched"));
-    columns.extend(hits.iter().any(|hit| !hit.attributes.is_empty()).then_some("attributes"));
+    columns.extend(
+        hits.iter()
+            .any(|hit| !hit.attributes.is_empty())
+            .then_some("attributes"),
+    );
     let mut table = Table::new(&columns);
     for (i, hit) in hits.iter().enumerate() {
         let attributes = json!(hit.attributes).to_string();
@@ -40,13 +44,16 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
 
 fn matched(hit: &Hit) -> String {
     let shown = |one: &TextMatch| format!("{}: {}", one.attribute, one.words.join(" "));
-    Vec::from_iter(hit.matches.iter().map(shown)).join("; ").replace(char::is_control, " ")
+    Vec::from_iter(hit.matches.iter().map(shown))
+        .join("; ")
+        .replace(char::is_control, " ")
 }
 
 /// The box of a hit, as `--box` takes it.
 fn place(hit: &Hit) -> String {
     let Some(part) = hit.r#box else { return String::new() };
-    let numbers =
-        boxes::to_array(part).map(|number| format!("{:.2}", (number * 100.0 + 0.01).floor() / 100.0)).join(",");
+    let numbers = boxes::to_array(part)
+        .map(|number| format!("{:.2}", (number * 100.0 + 0.01).floor() / 100.0))
+        .join(",");
     format!("{} {numbers}", if hit.verified { "exactly" } else { "around" })
 }

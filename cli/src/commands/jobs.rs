@@ -48,7 +48,13 @@ pub(crate) async fn run(context: &Context, args: JobsArgs) -> Result<(), CliErro
     let job = match args.command {
         None => {
             let jobs = omma.list_jobs(args.collection.as_deref()).await?;
-            let for_people = || if jobs.is_empty() { "There are no jobs.".into() } else { table(&jobs) };
+            let for_people = || {
+                if jobs.is_empty() {
+                    "There are no jobs.".into()
+                } else {
+                    table(&jobs)
+                }
+            };
             return context.output.result(|| json!({ "jobs": jobs }), for_people);
         }
         Some(JobCommand::Wait(JobId { job })) => {
@@ -62,7 +68,9 @@ pub(crate) async fn run(context: &Context, args: JobsArgs) -> Result<(), CliErro
         Some(JobCommand::Resume(JobId { job })) => omma.resume_job(job).await?,
         Some(JobCommand::Cancel(JobId { job })) => omma.cancel_job(job).await?,
     };
-    context.output.result(|| json!(job), || table(std::slice::from_ref(&job)))
+    context
+        .output
+        .result(|| json!(job), || table(std::slice::from_ref(&job)))
 }
 
 async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(), CliError> {
@@ -77,18 +85,37 @@ async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(),
         for image in &images {
             table.row([image.id.clone(), json::name(image.reason()).replace('_', " ")]);
         }
-        if images.is_empty() { format!("Job {job_id} has no skipped images.") } else { table.render() }
+        if images.is_empty() {
+            format!("Job {job_id} has no skipped images.")
+        } else {
+            table.render()
+        }
     };
     context.output.result(|| json!({ "images": images }), for_people)
 }
 
 /// A row for each job, and below them what keeps jobs from getting on.
 fn table(jobs: &[Job]) -> String {
-    let mut table =
-        Table::new(&[">job", "collection", "work", "state", ">done", ">to do", ">skipped", ">rate", ">time left"]);
+    let mut table = Table::new(&[
+        ">job",
+        "collection",
+        "work",
+        "state",
+        ">done",
+        ">to do",
+        ">skipped",
+        ">rate",
+        ">time left",
+    ]);
     let mut notes = String::new();
     for job in jobs {
-        let Job { job_id, collection, field, last_error: problem, .. } = job;
+        let Job {
+            job_id,
+            collection,
+            field,
+            last_error: problem,
+            ..
+        } = job;
         let has_ended = matches!(job.state(), JobState::Done | JobState::Cancelled);
         table.row([
             job_id.to_string(),
@@ -101,8 +128,16 @@ fn table(jobs: &[Job]) -> String {
             },
             json::name(job.state()),
             thousands(job.done_count),
-            if has_ended { String::new() } else { thousands(job.remaining_count) },
-            if job.skipped_count == 0 { String::new() } else { thousands(job.skipped_count) },
+            if has_ended {
+                String::new()
+            } else {
+                thousands(job.remaining_count)
+            },
+            if job.skipped_count == 0 {
+                String::new()
+            } else {
+                thousands(job.skipped_count)
+            },
             rate(job).unwrap_or_default(),
             time_left(job).unwrap_or_default(),
         ]);

@@ -32,7 +32,13 @@ pub(crate) enum KeysCommand {
 }
 
 pub(crate) fn run(context: &Context, command: KeysCommand) -> Result<(), CliError> {
-    let KeysCommand::New { id, roles, collections, days, tenant } = command;
+    let KeysCommand::New {
+        id,
+        roles,
+        collections,
+        days,
+        tenant,
+    } = command;
     let expires = days.map(|days| SystemTime::now() + Duration::from_hours(24 * days));
     let made = new_key(&id, &roles, &collections, expires).and_then(|key| match &tenant {
         Some(tenant) => key.of_tenant(tenant),
@@ -46,5 +52,7 @@ pub(crate) fn run(context: &Context, command: KeysCommand) -> Result<(), CliErro
             made.key, made.line
         )
     };
-    context.output.result(|| json!({ "key": made.key, "line": made.line }), text)
+    context
+        .output
+        .result(|| json!({ "key": made.key, "line": made.line }), text)
 }

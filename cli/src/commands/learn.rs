@@ -52,7 +52,10 @@ pub(crate) struct LearnArgs {
 
 pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliError> {
     let (labels, label_attribute) = match args.file {
-        Some(path) => (subsample(read_labels(path, args.label, &args.prefix).await?), String::new()),
+        Some(path) => (
+            subsample(read_labels(path, args.label, &args.prefix).await?),
+            String::new(),
+        ),
         None => (BTreeMap::new(), args.label.unwrap_or_default()),
     };
     let request = LearnProjectionRequest {
@@ -71,7 +74,10 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
     let last = match learned.job_id {
         0 if args.dry_run => "Nothing was added, as this is a dry run.".to_owned(),
         0 => "Nothing was added.".to_owned(),
-        id if args.no_wait => format!("Job {id} backfills {}. `omma jobs wait {id}` follows it.", learned.field),
+        id if args.no_wait => format!(
+            "Job {id} backfills {}. `omma jobs wait {id}` follows it.",
+            learned.field
+        ),
         id => outcome(&omma, &follow(&omma, id).await?).await?,
     };
     context.output.result(|| json!(learned), || last)
@@ -91,17 +97,30 @@ fn subsample(all: HashMap<String, String>) -> BTreeMap<String, String> {
 }
 
 fn report(learned: &LearnProjectionResponse) -> String {
-    let (images, classes) =
-        (count(learned.image_count.into(), "image", "images"), count(learned.class_count.into(), "class", "classes"));
+    let (images, classes) = (
+        count(learned.image_count.into(), "image", "images"),
+        count(learned.class_count.into(), "class", "classes"),
+    );
     let mut out = format!("Learned from {images} in {classes}, with {}.\n", learned.input);
     if let Some(first) = learned.unknown_ids.first() {
-        out +=
-            &format!("Left out {} of no image, such as {first}.\n", count(learned.unknown_count.into(), "id", "ids"));
+        out += &format!(
+            "Left out {} of no image, such as {first}.\n",
+            count(learned.unknown_count.into(), "id", "ids")
+        );
     }
     if learned.single_count > 0 {
-        out += &format!("Left out {} with only one image.\n", count(learned.single_count.into(), "class", "classes"));
+        out += &format!(
+            "Left out {} with only one image.\n",
+            count(learned.single_count.into(), "class", "classes")
+        );
     }
-    let mut table = Table::new(&["", ">known classes: precision@1", ">mAP", ">new classes: precision@1", ">mAP"]);
+    let mut table = Table::new(&[
+        "",
+        ">known classes: precision@1",
+        ">mAP",
+        ">new classes: precision@1",
+        ">mAP",
+    ]);
     let cells = |quality: Option<Quality>| match quality {
         Some(own) => [own.precision_at_1, own.mean_average_precision].map(|share| format!("{share:.3}")),
         None => ["-", "-"].map(str::to_owned),

@@ -73,7 +73,12 @@ fn order(text: &str) -> Result<ImageOrder, String> {
     let (attribute, descending) = text.strip_prefix('-').map_or((text, false), |name| (name, true));
     match attribute {
         "" => Err("name an attribute".to_owned()),
-        name => Ok(ImageOrder { attribute: name.to_owned(), descending, by_create_time: false, shuffled: false }),
+        name => Ok(ImageOrder {
+            attribute: name.to_owned(),
+            descending,
+            by_create_time: false,
+            shuffled: false,
+        }),
     }
 }
 
@@ -81,7 +86,12 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
     let omma = context.connect().await?;
     let limit = if args.limit == 0 { usize::MAX } else { args.limit };
     let (by_create_time, shuffled) = (args.newest || args.oldest, args.shuffled);
-    let other_order = ImageOrder { attribute: String::new(), descending: args.newest, by_create_time, shuffled };
+    let other_order = ImageOrder {
+        attribute: String::new(),
+        descending: args.newest,
+        by_create_time,
+        shuffled,
+    };
     let options = ListOptions {
         filter: args.filter,
         id_prefix: args.prefix,
@@ -109,7 +119,9 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
     }
     match args.paths {
         true => print_paths(&omma, collection, images.into_iter().map(|image| image.id).collect()).await?,
-        false => context.output.result(|| json!({ "images": images, "more": more }), || table(&images))?,
+        false => context
+            .output
+            .result(|| json!({ "images": images, "more": more }), || table(&images))?,
     }
     if more {
         note(format!(
@@ -123,22 +135,35 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
 pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
     let collection = &args.within.collection;
-    let period =
-        args.per.and_then(|name| Period::from_str_name(&format!("PERIOD_{}", name.to_uppercase()))).unwrap_or_default();
-    let counts = omma.count_by_period(collection, args.filter.clone(), args.by, period, args.limit).await?;
+    let period = args
+        .per
+        .and_then(|name| Period::from_str_name(&format!("PERIOD_{}", name.to_uppercase())))
+        .unwrap_or_default();
+    let counts = omma
+        .count_by_period(collection, args.filter.clone(), args.by, period, args.limit)
+        .await?;
     if counts.image_count == 0 {
         tell_wrong_name(&omma, collection, args.filter.iter().flat_map(compared).collect()).await?;
     }
     for cut in counts.attributes.iter().filter(|counts| counts.truncated) {
         let (attribute, n) = (&cut.attribute, cut.values.len());
-        let hint = if n < MAX_VALUES as usize { format!(" (-n {MAX_VALUES} shows more)") } else { String::new() };
-        note(format!("omma: {attribute} has more values than these {n}, which have the most images{hint}"));
+        let hint = if n < MAX_VALUES as usize {
+            format!(" (-n {MAX_VALUES} shows more)")
+        } else {
+            String::new()
+        };
+        note(format!(
+            "omma: {attribute} has more values than these {n}, which have the most images{hint}"
+        ));
     }
     context.output.result(
         || json!(counts),
         || {
             let tables = counts.attributes.iter().map(|one| values(one, period));
-            std::iter::once(format!("{}\n", counts.image_count)).chain(tables).collect::<Vec<_>>().join("\n")
+            std::iter::once(format!("{}\n", counts.image_count))
+                .chain(tables)
+                .collect::<Vec<_>>()
+                .join("\n")
         },
     )
 }
@@ -152,7 +177,12 @@ fn values(counts: &AttributeCounts, period: Period) -> String {
         (Some(Kind::TimestampValue(time)), Period::Year) => format!("{:.4}", time.to_string()),
         _ => json!(value.value).to_string(),
     };
-    let mut rows = Vec::from_iter(counts.values.iter().map(|value| [name(value), value.image_count.to_string()]));
+    let mut rows = Vec::from_iter(
+        counts
+            .values
+            .iter()
+            .map(|value| [name(value), value.image_count.to_string()]),
+    );
     if period != Period::Unspecified {
         rows.sort();
     }

@@ -74,7 +74,9 @@ pub(crate) async fn run(context: &Context, command: ModelCommand) -> Result<(), 
         ModelCommand::Test(args) => super::model_test::run(context, args).await,
         ModelCommand::Add { model, name } => {
             let model = handover::model(&context.connect().await?, &model, name.as_deref()).await?;
-            context.output.result(|| json!(model), || format!("The cluster has the model {}.", model.name))
+            context
+                .output
+                .result(|| json!(model), || format!("The cluster has the model {}.", model.name))
         }
         ModelCommand::Delete { name } => {
             context.connect().await?.delete_model(&name).await?;
@@ -89,7 +91,11 @@ pub(crate) async fn run(context: &Context, command: ModelCommand) -> Result<(), 
 pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
     // The files of a model that is there are checked when it is loaded.
     let is_missing = |name: &&str| !model.exists() && !models::folder(name).is_some_and(|folder| folder.exists());
-    if let Some(name) = model.to_str().filter(|name| models::recommended(name).is_some()).filter(is_missing) {
+    if let Some(name) = model
+        .to_str()
+        .filter(|name| models::recommended(name).is_some())
+        .filter(is_missing)
+    {
         fetch_named(name).await?;
     }
     Ok(())
@@ -98,8 +104,17 @@ pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
 /// Does what `omma model get NAME` does. Returns the model's folder.
 pub(crate) async fn fetch_named(name: &str) -> Result<PathBuf, CliError> {
     let hub = std::env::var(hub::URL_VARIABLE).unwrap_or_else(|_| hub::DEFAULT_URL.to_owned());
-    let args = GetArgs { name: name.to_owned(), to: None, revision: None, hub };
-    if name == ocr::NAME { fetch_ocr(&args).await } else { Ok(fetch(&args).await?.0) }
+    let args = GetArgs {
+        name: name.to_owned(),
+        to: None,
+        revision: None,
+        hub,
+    };
+    if name == ocr::NAME {
+        fetch_ocr(&args).await
+    } else {
+        Ok(fetch(&args).await?.0)
+    }
 }
 
 fn no_cache() -> CliError {
@@ -108,10 +123,14 @@ fn no_cache() -> CliError {
 
 async fn fetch_ocr(args: &GetArgs) -> Result<PathBuf, CliError> {
     if args.revision.is_some() {
-        return Err(CliError::Usage("--revision does not fit this model, which is in two repositories".into()));
+        return Err(CliError::Usage(
+            "--revision does not fit this model, which is in two repositories".into(),
+        ));
     }
     let folder = args.to.clone().or_else(ocr::folder).ok_or_else(no_cache)?;
-    ocr::fetch(&args.hub, hub::cache_folder().as_deref(), &folder).await.map(|()| folder)
+    ocr::fetch(&args.hub, hub::cache_folder().as_deref(), &folder)
+        .await
+        .map(|()| folder)
 }
 
 /// Fetches the model, or checks its files if it is there. Returns its folder.
@@ -119,17 +138,31 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
     let name = args.name.as_str();
     let repository = models::repository(name).ok_or_else(|| {
         let names = RECOMMENDED.map(|model| model.name).join(", ");
-        CliError::Usage(format!("there is no model {name:?}; `omma model list` shows {names} and more. {OTHER_MODELS}"))
+        CliError::Usage(format!(
+            "there is no model {name:?}; `omma model list` shows {names} and more. {OTHER_MODELS}"
+        ))
     })?;
     let folder = args.to.clone().or_else(|| models::folder(name)).ok_or_else(no_cache)?;
     let hub = || Repository::new(&args.hub, repository, hub::cache_folder().as_deref());
-    if let Some(side) = models::recommended(name).and_then(|model| model.side).filter(|_| !folder.exists()) {
-        let original = GetArgs { name: repository.to_owned(), to: None, ..args.clone() };
+    if let Some(side) = models::recommended(name)
+        .and_then(|model| model.side)
+        .filter(|_| !folder.exists())
+    {
+        let original = GetArgs {
+            name: repository.to_owned(),
+            to: None,
+            ..args.clone()
+        };
         let (original, record) = Box::pin(fetch(&original)).await?;
-        return hub::resized(&original, record, side, &folder).await.map(|record| (folder, record));
+        return hub::resized(&original, record, side, &folder)
+            .await
+            .map(|record| (folder, record));
     }
     if !folder.exists() {
-        let revision = args.revision.as_deref().or(models::recommended(name).map(|model| model.commit));
+        let revision = args
+            .revision
+            .as_deref()
+            .or(models::recommended(name).map(|model| model.commit));
         let record = hub()?.fetch(revision.unwrap_or("main"), &folder).await?;
         return Ok((folder, record));
     }
@@ -138,7 +171,10 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
         None => None,
     };
     let record = existing(Record::read(&folder), repository, commit.as_deref()).map_err(|content| {
-        CliError::Usage(format!("{} exists, and has {content}; name a new folder with --to", folder.display()))
+        CliError::Usage(format!(
+            "{} exists, and has {content}; name a new folder with --to",
+            folder.display()
+        ))
     })?;
     note(format!("Checking the files of {name} …"));
     let check = move || match omma_encoder::check_fetched_model(&folder) {
@@ -162,11 +198,17 @@ async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
     if args.name == ocr::NAME {
         let folder = fetch_ocr(&args).await?;
         let human = || format!("PP-OCR is in {}.\nLicence: Apache-2.0.", folder.display());
-        return context
-            .output
-            .result(|| json!({ "name": ocr::NAME, "folder": folder, "licence": "Apache-2.0" }), human);
+        return context.output.result(
+            || json!({ "name": ocr::NAME, "folder": folder, "licence": "Apache-2.0" }),
+            human,
+        );
     }
-    let (folder, Record { repository, revision, .. }) = fetch(&args).await?;
+    let (
+        folder,
+        Record {
+            repository, revision, ..
+        },
+    ) = fetch(&args).await?;
     let (name, licence) = (&args.name, models::recommended(&args.name).map(|model| model.licence));
     let json = || json!({ "name": name, "folder": folder, "repository": repository, "revision": revision, "licence": licence });
     let human = || {
@@ -196,7 +238,10 @@ async fn list(context: &Context) -> Result<(), CliError> {
                 "folder": fetched(model),
             })
         };
-        let of_cluster = cluster.as_ref().and_then(|answer| answer.as_ref().ok()).map(|(models, _)| models);
+        let of_cluster = cluster
+            .as_ref()
+            .and_then(|answer| answer.as_ref().ok())
+            .map(|(models, _)| models);
         json!({ "models": RECOMMENDED.iter().map(model).collect::<Vec<_>>(), "cluster": of_cluster })
     };
     let human = || {
@@ -205,7 +250,15 @@ async fn list(context: &Context) -> Result<(), CliError> {
         for model in &RECOMMENDED {
             let size = thousands(model.megabytes.into());
             let (measured, there) = (yes_or_no(model.is_measured), yes_or_no(fetched(model).is_some()));
-            let cells = [model.name, model.purpose, model.repository, &size, model.licence, measured, there];
+            let cells = [
+                model.name,
+                model.purpose,
+                model.repository,
+                &size,
+                model.licence,
+                measured,
+                there,
+            ];
             table.row(cells.map(str::to_owned));
         }
         let built_in = "The built-in efficientnet-lite0 needs no download; it finds things by their English names, not scenes.\n\
@@ -227,9 +280,19 @@ fn cluster_table(listed: &ListModelsResponse, collections: &[Collection]) -> Str
     for model in &listed.models {
         let space = model.vector_space.clone().unwrap_or_default();
         let uses = |collection: &&Collection| collection.fields.iter().any(|field| field.model == model.name);
-        let users = collections.iter().filter(uses).map(|collection| collection.name.as_str());
-        let users: Vec<_> = users.chain((model.name == listed.default_model).then_some("new collections")).collect();
-        table.row([model.name.clone(), space.id, space.dimension.to_string(), users.join(", ")]);
+        let users = collections
+            .iter()
+            .filter(uses)
+            .map(|collection| collection.name.as_str());
+        let users: Vec<_> = users
+            .chain((model.name == listed.default_model).then_some("new collections"))
+            .collect();
+        table.row([
+            model.name.clone(),
+            space.id,
+            space.dimension.to_string(),
+            users.join(", "),
+        ]);
     }
     table.render()
 }
@@ -240,7 +303,11 @@ mod tests {
 
     #[test]
     fn a_folder_with_something_else_does_not_count_as_fetched() {
-        let record = Record { repository: "a/b".into(), revision: "c0".into(), files: Default::default() };
+        let record = Record {
+            repository: "a/b".into(),
+            revision: "c0".into(),
+            files: Default::default(),
+        };
         let accepts = |repository, revision| existing(Some(record.clone()), repository, revision).is_ok();
         assert!(accepts("a/b", None) && accepts("a/b", Some("c0")));
         assert!(!accepts("a/x", None) && !accepts("a/b", Some("c1")) && existing(None, "a/b", None).is_err());

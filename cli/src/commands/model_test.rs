@@ -45,20 +45,40 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
     if let Some(model) = &args.model {
         super::model::fetch_if_recommended(model).await?;
     }
-    let (model, driver) = (args.model.map(ModelSource::named).unwrap_or_default(), driver(Path::new(DRIVER_FOLDER)));
+    let (model, driver) = (
+        args.model.map(ModelSource::named).unwrap_or_default(),
+        driver(Path::new(DRIVER_FOLDER)),
+    );
     let (precision, max_batch) = (args.model_precision, args.max_batch.map_or(0, usize::from));
-    let config =
-        EncoderConfig { model, device: args.device, precision, max_batch, runtime_library, ..EncoderConfig::default() };
+    let config = EncoderConfig {
+        model,
+        device: args.device,
+        precision,
+        max_batch,
+        runtime_library,
+        ..EncoderConfig::default()
+    };
     let failed = |error: ApiError| {
         let advice = advice(&error.message).filter(|_| error.message.contains("cannot run on"));
-        CliError::Failed(format!("{}{}", error.message, advice.map_or(String::new(), |text| format!("\n{text}"))))
+        CliError::Failed(format!(
+            "{}{}",
+            error.message,
+            advice.map_or(String::new(), |text| format!("\n{text}"))
+        ))
     };
-    let encoder = blocking("loading the model", || Encoder::start(config)).await?.map_err(failed)?;
+    let encoder = blocking("loading the model", || Encoder::start(config))
+        .await?
+        .map_err(failed)?;
     let rate = pictures_per_second(&encoder, picture()?).await.map_err(failed)?;
     let (info, device) = (encoder.default_model().info(), encoder.default_model().device());
-    let gpu = encoder.default_model().gpu_failure().map_or_else(|| info.gpu.clone(), Err);
+    let gpu = encoder
+        .default_model()
+        .gpu_failure()
+        .map_or_else(|| info.gpu.clone(), Err);
     if let (Err(problem), Device::Cuda(_)) = (&gpu, args.device) {
-        return Err(CliError::Failed(format!("the GPU has failed after its test: {problem}")));
+        return Err(CliError::Failed(format!(
+            "the GPU has failed after its test: {problem}"
+        )));
     }
     let json = || {
         let test = info.gpu.as_ref().ok();
@@ -71,21 +91,37 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
     };
     let human = || {
         let driver_text = driver.as_deref().unwrap_or("none of NVIDIA's");
-        let head = format!("model      {}\nlibrary    {}\ndriver     {driver_text}", info.model, info.runtime);
-        let speed = format!("speed      {rate:.1} pictures a second, of {} × {} pixels", SIZE.0, SIZE.1);
+        let head = format!(
+            "model      {}\nlibrary    {}\ndriver     {driver_text}",
+            info.model, info.runtime
+        );
+        let speed = format!(
+            "speed      {rate:.1} pictures a second, of {} × {} pixels",
+            SIZE.0, SIZE.1
+        );
         match &gpu {
             Ok(test) => format!("{head}\n{}\n{speed}", on_gpu(device, test)),
             Err(_) if args.device == Device::Cpu => format!("{head}\ndevice     cpu\n{speed}"),
             Err(problem) => {
                 let advice = advice(problem).map_or(String::new(), |text| format!("\n{text}"));
-                format!("{head}\ndevice     cpu\n{speed}\n\nNo GPU is used: {}.{advice}", problem.trim_end_matches('.'))
+                format!(
+                    "{head}\ndevice     cpu\n{speed}\n\nNo GPU is used: {}.{advice}",
+                    problem.trim_end_matches('.')
+                )
             }
         }
     };
     context.output.result(json, human)
 }
 
-fn on_gpu(device: Device, GpuTest { precision, agreement, batch }: &GpuTest) -> String {
+fn on_gpu(
+    device: Device,
+    GpuTest {
+        precision,
+        agreement,
+        batch,
+    }: &GpuTest,
+) -> String {
     let precision = precision.map_or(String::new(), |own| format!(", in {own}"));
     format!("device     {device}{precision}, {batch} pictures at once\nagreement  cosine {agreement:.5} to the CPU")
 }
@@ -93,7 +129,9 @@ fn on_gpu(device: Device, GpuTest { precision, agreement, batch }: &GpuTest) -> 
 /// What is missing, in plain words.
 fn advice(problem: &str) -> Option<&'static str> {
     // A container sees the driver's folder even without a card. The second file is that of Linux on Windows.
-    let has_driver = ["/dev/nvidiactl", "/dev/dxg"].iter().any(|file| Path::new(file).exists());
+    let has_driver = ["/dev/nvidiactl", "/dev/dxg"]
+        .iter()
+        .any(|file| Path::new(file).exists());
     if problem.contains("cannot open shared object file") && !problem.contains("libcuda.so") {
         Some("A library of CUDA 12 or cuDNN 9 is missing: install it, and add its folder to LD_LIBRARY_PATH.")
     } else if !has_driver {
@@ -113,16 +151,32 @@ fn advice(problem: &str) -> Option<&'static str> {
 fn driver(folder: &Path) -> Option<String> {
     let text = std::fs::read_to_string(folder.join("version")).ok()?;
     let is_version = |word: &&str| word.contains('.') && word.split('.').all(|part| part.parse::<u32>().is_ok());
-    let version = format!("NVIDIA {}", text.split_whitespace().find(is_version).unwrap_or("of an unknown version"));
-    let cards = std::fs::read_dir(folder.join("gpus")).into_iter().flatten().flatten().filter_map(|card| {
-        let text = std::fs::read_to_string(card.path().join("information")).ok()?;
-        Some(text.lines().find_map(|line| line.strip_prefix("Model:"))?.trim().to_owned())
-    });
+    let version = format!(
+        "NVIDIA {}",
+        text.split_whitespace()
+            .find(is_version)
+            .unwrap_or("of an unknown version")
+    );
+    let cards = std::fs::read_dir(folder.join("gpus"))
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(|card| {
+            let text = std::fs::read_to_string(card.path().join("information")).ok()?;
+            Some(
+                text.lines()
+                    .find_map(|line| line.strip_prefix("Model:"))?
+                    .trim()
+                    .to_owned(),
+            )
+        });
     Some(Vec::from_iter(std::iter::once(version).chain(cards)).join(", "))
 }
 
 fn picture() -> Result<Bytes, CliError> {
-    let pixels = RgbImage::from_fn(SIZE.0, SIZE.1, |x, y| Rgb([x / 3, y / 2, (x ^ y) / 4].map(|value| value as u8)));
+    let pixels = RgbImage::from_fn(SIZE.0, SIZE.1, |x, y| {
+        Rgb([x / 3, y / 2, (x ^ y) / 4].map(|value| value as u8))
+    });
     let mut jpeg = Cursor::new(Vec::new());
     pixels
         .write_to(&mut jpeg, ImageFormat::Jpeg)
@@ -133,12 +187,24 @@ fn picture() -> Result<Bytes, CliError> {
 /// With decoding, and with enough pictures at once to keep the device busy.
 async fn pictures_per_second(encoder: &Encoder, picture: Bytes) -> Result<f64, ApiError> {
     let models = [encoder.default_model().framed(Framing::Whole)];
-    let encode =
-        || encoder.encode(picture.clone(), &models, Flow::COMMON, Deadline::after(Duration::from_mins(5)), false);
+    let encode = || {
+        encoder.encode(
+            picture.clone(),
+            &models,
+            Flow::COMMON,
+            Deadline::after(Duration::from_mins(5)),
+            false,
+        )
+    };
     // The first picture starts a decoder.
     encode().await?;
-    let (cores, begun) = (std::thread::available_parallelism().map_or(1, usize::from), Instant::now());
-    let at_once = (2 * cores).max(models[0].info().gpu.as_ref().map_or(0, |test| 3 * test.batch)).min(256);
+    let (cores, begun) = (
+        std::thread::available_parallelism().map_or(1, usize::from),
+        Instant::now(),
+    );
+    let at_once = (2 * cores)
+        .max(models[0].info().gpu.as_ref().map_or(0, |test| 3 * test.batch))
+        .min(256);
     let send = async |_| {
         let mut count = 0;
         while begun.elapsed() < MEASURED_TIME {
@@ -161,8 +227,11 @@ mod tests {
         let card = folder.path().join("gpus/0000:00:04.0");
         std::fs::create_dir_all(&card).unwrap();
         std::fs::write(card.join("information"), "Model: \t\t Tesla T4\nIRQ:   \t\t 35\n").unwrap();
-        std::fs::write(folder.path().join("version"), "NVRM version: NVIDIA UNIX x86_64 Kernel Module  550.54.15  Tue")
-            .unwrap();
+        std::fs::write(
+            folder.path().join("version"),
+            "NVRM version: NVIDIA UNIX x86_64 Kernel Module  550.54.15  Tue",
+        )
+        .unwrap();
         assert_eq!(driver(folder.path()).unwrap(), "NVIDIA 550.54.15, Tesla T4");
     }
 }

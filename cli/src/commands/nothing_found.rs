@@ -24,10 +24,19 @@ pub(super) async fn reason(omma: &Omma, collection: &str, query: &Query, options
 
 async fn explain(omma: &Omma, collection: &str, query: &Query, options: &SearchOptions) -> Result<String, ClientError> {
     if omma.get_collection(collection).await?.image_count() == 0 {
-        return Ok(format!("The collection {collection} is empty: `omma index` adds pictures."));
+        return Ok(format!(
+            "The collection {collection} is empty: `omma index` adds pictures."
+        ));
     }
     let search = async |k: u32, filter: Option<Filter>| {
-        let query = Query { k, filter, min_score: None, min_relevance: None, group_by: None, ..query.clone() };
+        let query = Query {
+            k,
+            filter,
+            min_score: None,
+            min_relevance: None,
+            group_by: None,
+            ..query.clone()
+        };
         omma.search(collection, query, options).await.map(|answer| answer.hits)
     };
     if (query.min_score.is_some() || query.min_relevance.is_some())
@@ -38,11 +47,18 @@ async fn explain(omma: &Omma, collection: &str, query: &Query, options: &SearchO
             _ => ("score", nearest.score, query.min_score.unwrap_or(-1.0)),
         };
         let id = &nearest.id;
-        return Ok(format!("No image is similar enough: the best, {id}, has a {what} of {has:.4}, less than {asked}."));
+        return Ok(format!(
+            "No image is similar enough: the best, {id}, has a {what} of {has:.4}, less than {asked}."
+        ));
     }
     let Some(wanted) = &query.filter else {
         let has_words = matches!(query.target, Some(Target::Text(_)));
-        return Ok(if has_words { "No image fits these words." } else { "There is no other image." }.into());
+        return Ok(if has_words {
+            "No image fits these words."
+        } else {
+            "There is no other image."
+        }
+        .into());
     };
     let why = wrong_name(omma, collection, compared(wanted)).await?;
     Ok(why.unwrap_or_else(|| "No other image satisfies the filter.".into()))
@@ -67,7 +83,11 @@ async fn wrong_name(
     names: Vec<(&str, Option<&AttributeValue>)>,
 ) -> Result<Option<String>, ClientError> {
     let some = async |filter: Option<Filter>| {
-        let options = ListOptions { filter, page_size: SAMPLE, ..ListOptions::default() };
+        let options = ListOptions {
+            filter,
+            page_size: SAMPLE,
+            ..ListOptions::default()
+        };
         omma.list_images(collection, &options, "").await.map(|page| page.images)
     };
     for (attribute, value) in names.into_iter().take(ATTRIBUTES) {
@@ -75,7 +95,9 @@ async fn wrong_name(
         if having.is_empty() {
             let described = omma.get_collection(collection).await?;
             if Schema::from(&described).with_attribute(attribute).is_some() {
-                return Ok(Some(format!("No image has a value of {attribute} yet: see `omma jobs`.")));
+                return Ok(Some(format!(
+                    "No image has a value of {attribute} yet: see `omma jobs`."
+                )));
             }
             return Ok(Some(no_such_attribute(attribute, &some(None).await?)));
         }
@@ -114,21 +136,27 @@ fn no_such_attribute(attribute: &str, others: &[Image]) -> String {
     if attribute == PLACE {
         return "No image has a place. Places are only kept after `omma collection update --keep-gps`.".to_owned();
     }
-    let all = others.iter().flat_map(|image| image.attributes.keys().chain(image.file_attributes.keys()));
+    let all = others
+        .iter()
+        .flat_map(|image| image.attributes.keys().chain(image.file_attributes.keys()));
     let mut names: Vec<&str> = all.map(String::as_str).collect();
     names.sort_unstable();
     names.dedup();
     match names.as_slice() {
         [] => format!("No image has an attribute {attribute}, and the first {SAMPLE} have none at all."),
-        names => format!("No image has an attribute {attribute}. There are: {}.", names.join(", ")),
+        names => format!(
+            "No image has an attribute {attribute}. There are: {}.",
+            names.join(", ")
+        ),
     }
 }
 
 /// Explains a comparison that never holds, because the attribute has another type in all images of `having`.
 fn other_type(attribute: &str, value: &AttributeValue, having: &[Image]) -> Option<String> {
     let wanted = class(value)?;
-    let mut stored =
-        having.iter().filter_map(|image| image.attributes.get(attribute).or(image.file_attributes.get(attribute)));
+    let mut stored = having
+        .iter()
+        .filter_map(|image| image.attributes.get(attribute).or(image.file_attributes.get(attribute)));
     let example = stored.clone().next()?;
     let other = stored.all(|stored| class(stored) != Some(wanted));
     let (is, example) = (class(example)?, serde_json::json!(example));
@@ -144,17 +172,29 @@ mod tests {
     #[test]
     fn a_filter_needs_certain_attributes_and_types() {
         let filter = filter::parse("price < 10 and not sold = true and (colour = 'red' or exists(size))").unwrap();
-        let names: Vec<_> = compared(&filter).iter().map(|(name, value)| (*name, value.and_then(class))).collect();
-        assert_eq!(names, [("price", Some("a number")), ("colour", Some("a text")), ("size", None)]);
+        let names: Vec<_> = compared(&filter)
+            .iter()
+            .map(|(name, value)| (*name, value.and_then(class)))
+            .collect();
+        assert_eq!(
+            names,
+            [("price", Some("a number")), ("colour", Some("a text")), ("size", None)]
+        );
     }
 
     #[test]
     fn wrong_types_and_unknown_attributes_are_named() {
-        let hit = |value| Image { attributes: [("price".to_owned(), value)].into(), ..Image::default() };
+        let hit = |value| Image {
+            attributes: [("price".to_owned(), value)].into(),
+            ..Image::default()
+        };
         let ten = integer(10);
         let expected = "price is a text here, such as \"5,99\", which cannot be compared with a number.";
         assert_eq!(other_type("price", &ten, &[hit(string("5,99"))]), Some(expected.into()));
-        assert_eq!(other_type("price", &ten, &[hit(string("5,99")), hit(float(5.99))]), None);
+        assert_eq!(
+            other_type("price", &ten, &[hit(string("5,99")), hit(float(5.99))]),
+            None
+        );
         let expected = "No image has an attribute prize. There are: price.";
         assert_eq!(no_such_attribute("prize", &[hit(ten.clone()), hit(ten)]), expected);
     }

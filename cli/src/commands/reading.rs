@@ -2,7 +2,11 @@
 
 use omma_client::proto::Reading;
 
-pub(super) fn explained(Reading { date, filter, negated, .. }: &Reading) -> String {
+pub(super) fn explained(
+    Reading {
+        date, filter, negated, ..
+    }: &Reading,
+) -> String {
     let of_date = match (date.as_str(), filter.as_str()) {
         ("", _) => String::new(),
         (_, "") => format!("\nNo picture was taken at the time that {date:?} names, so that was searched as words.\n"),

@@ -89,7 +89,10 @@ fn human(answer: &RecommendResponse) -> String {
     }
     if let Some(first) = answer.unknown_ids.first() {
         let unknown = count(answer.unknown_ids.len() as u64, "id", "ids");
-        out += &format!("\nIgnored {unknown} of no image that {} has seen, such as {first}.\n", answer.field);
+        out += &format!(
+            "\nIgnored {unknown} of no image that {} has seen, such as {first}.\n",
+            answer.field
+        );
     }
     out += &super::search::missing(&answer.missing_counts);
     out

@@ -148,9 +148,18 @@ struct TargetArgs {
 /// Reads a consistency level by its name in the protocol.
 pub(super) fn consistency() -> impl TypedValueParser<Value = Consistency> {
     let levels = [
-        ("any", "Reads from any replica, even one that lags behind. Works while a group has no leader"),
-        ("session", "Sees the writes of this session. A single command has none, so this is the same as `any`"),
-        ("linearizable", "Sees every write that was acknowledged before the request"),
+        (
+            "any",
+            "Reads from any replica, even one that lags behind. Works while a group has no leader",
+        ),
+        (
+            "session",
+            "Sees the writes of this session. A single command has none, so this is the same as `any`",
+        ),
+        (
+            "linearizable",
+            "Sees every write that was acknowledged before the request",
+        ),
     ];
     PossibleValuesParser::new(levels.map(|(name, help)| PossibleValue::new(name).help(help)))
         .map(|name| Consistency::from_str_name(&format!("CONSISTENCY_{}", name.to_uppercase())).unwrap_or_default())
@@ -181,7 +190,10 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         text_weight: args.text_weight,
         filter: args.filter,
         fields: args.fields,
-        group_by: args.group_by.map(|attribute| GroupBy { attribute, max_hits: args.group_size }),
+        group_by: args.group_by.map(|attribute| GroupBy {
+            attribute,
+            max_hits: args.group_size,
+        }),
         ..target(parts.clone(), args.crop, args.k)?
     };
     let omma = context.connect().await?;
@@ -198,7 +210,11 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         && error.reason() == Some(Reason::PictureTooLarge)
     {
         fit(&mut parts, Limits::from_errors(std::iter::once(error))).await;
-        Query { target: query.target, terms: query.terms, .. } = target(parts, args.crop, args.k)?;
+        Query {
+            target: query.target,
+            terms: query.terms,
+            ..
+        } = target(parts, args.crop, args.k)?;
         answer = omma.search_page(collection, query.clone(), &options, token).await;
     }
     let answer = answer?;
@@ -206,7 +222,10 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         return print_paths(&omma, collection, answer.hits.into_iter().map(|hit| hit.id).collect()).await;
     }
     if answer.hits.is_empty() {
-        let why = match (token.is_empty(), answer.fields.is_empty() && !answer.unknown_words.is_empty()) {
+        let why = match (
+            token.is_empty(),
+            answer.fields.is_empty() && !answer.unknown_words.is_empty(),
+        ) {
             (false, _) => "There are no more hits.".to_owned(),
             (true, true) => {
                 "The model knows nothing that these words name, and no hit has them in its texts.".to_owned()
@@ -218,7 +237,9 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
             value["nothing_found"] = json!(why);
             value
         };
-        return context.output.result(for_programs, || human(collection, &answer, format!("{why}\n")));
+        return context
+            .output
+            .result(for_programs, || human(collection, &answer, format!("{why}\n")));
     }
     if let Some(GroupBy { attribute, .. }) = &query.group_by
         && !answer
@@ -228,7 +249,9 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     {
         nothing_found::tell_wrong_name(&omma, collection, vec![(attribute.as_str(), None)]).await?;
     }
-    context.output.result(|| json!(answer), || human(collection, &answer, hit_table(&answer.hits)))
+    context
+        .output
+        .result(|| json!(answer), || human(collection, &answer, hit_table(&answer.hits)))
 }
 
 /// The query for `parts`, of which `crop` is for the only picture or stored image that is wanted.
@@ -253,13 +276,23 @@ pub(super) fn crop(text: &str) -> Result<BoundingBox, String> {
 async fn read_parts(args: TargetArgs) -> Result<Vec<(Part, f32)>, CliError> {
     let less = -args.less_weight;
     let mut parts = Vec::new();
-    for (path, weight) in args.picture.iter().map(|path| (path, 1.0)).chain(args.less.iter().map(|path| (path, less))) {
+    for (path, weight) in args
+        .picture
+        .iter()
+        .map(|path| (path, 1.0))
+        .chain(args.less.iter().map(|path| (path, less)))
+    {
         let bytes = tokio::fs::read(path).await.map_err(CliError::reading(path))?;
         parts.push((Part::Picture(bytes.into()), weight));
     }
     for path in &args.embedding {
         let text = tokio::fs::read_to_string(path).await.map_err(CliError::reading(path))?;
-        parts.push((Part::Embedding(Embedding { values: parse_embedding(&text, path)? }), 1.0));
+        parts.push((
+            Part::Embedding(Embedding {
+                values: parse_embedding(&text, path)?,
+            }),
+            1.0,
+        ));
     }
     parts.extend(args.text.into_iter().map(|text| (Part::Text(text), 1.0)));
     parts.extend(args.id.into_iter().map(|id| (Part::ImageId(id), 1.0)));
@@ -283,20 +316,35 @@ async fn fit(parts: &mut [(Part, f32)], limits: Limits) {
 /// Parses numbers in a JSON array, or separated by spaces, commas and line breaks.
 fn parse_embedding(text: &str, path: &Path) -> Result<Vec<f32>, CliError> {
     let number = |word: &str| {
-        word.parse::<f32>().map_err(|_| CliError::Usage(format!("{}: {word:?} is not a number", path.display())))
+        word.parse::<f32>()
+            .map_err(|_| CliError::Usage(format!("{}: {word:?} is not a number", path.display())))
     };
     let inner = text.trim().trim_start_matches('[').trim_end_matches(']');
-    let words = inner.split(|c: char| c.is_whitespace() || c == ',').filter(|word| !word.is_empty());
+    let words = inner
+        .split(|c: char| c.is_whitespace() || c == ',')
+        .filter(|word| !word.is_empty());
     let values = words.map(number).collect::<Result<Vec<f32>, _>>()?;
-    if values.is_empty() { Err(CliError::Usage(format!("{} holds no numbers", path.display()))) } else { Ok(values) }
+    if values.is_empty() {
+        Err(CliError::Usage(format!("{} holds no numbers", path.display())))
+    } else {
+        Ok(values)
+    }
 }
 
 /// Reads `NAME` or `NAME:WEIGHT`.
 pub(crate) fn weighted(text: &str) -> Result<WeightedField, String> {
-    let (name, weight) = text.split_once(':').map_or((text, None), |(name, weight)| (name, Some(weight)));
+    let (name, weight) = text
+        .split_once(':')
+        .map_or((text, None), |(name, weight)| (name, Some(weight)));
     check_collection_name(name).map_err(|problem| format!("the name {problem}"))?;
-    let weight = weight.map(number(0.001, 100.0)).transpose().map_err(|problem| format!("the weight {problem}"))?;
-    Ok(WeightedField { name: name.to_owned(), weight })
+    let weight = weight
+        .map(number(0.001, 100.0))
+        .transpose()
+        .map_err(|problem| format!("the weight {problem}"))?;
+    Ok(WeightedField {
+        name: name.to_owned(),
+        weight,
+    })
 }
 
 pub(crate) fn number(least: f32, most: f32) -> impl Fn(&str) -> Result<f32, String> + Clone {
@@ -311,7 +359,10 @@ fn human(collection: &str, answer: &SearchResponse, found: String) -> String {
     let mut out = found;
     if !answer.unknown_words.is_empty() {
         let advice = SENTENCES_ADVICE.replace("COLLECTION", collection);
-        out.push_str(&format!("\nUnknown words, ignored: {}.\n{advice}.\n", answer.unknown_words.join(", ")));
+        out.push_str(&format!(
+            "\nUnknown words, ignored: {}.\n{advice}.\n",
+            answer.unknown_words.join(", ")
+        ));
     }
     out.extend(answer.reading.as_ref().map(super::reading::explained));
     out.push_str(&missing(&answer.missing_counts));
@@ -336,12 +387,25 @@ pub(crate) fn where_time_went(t: &SearchTimings) -> String {
     };
     let list = |steps: &[Option<String>], begin: &str, end: &str| {
         let steps = steps.iter().flatten().cloned().collect::<Vec<_>>().join(", ");
-        if steps.is_empty() { steps } else { format!("{begin}{steps}{end}") }
+        if steps.is_empty() {
+            steps
+        } else {
+            format!("{begin}{steps}{end}")
+        }
     };
-    let of_encode = [step("decode", &t.decode), step("wait", &t.encode_queue), step("model", &t.inference)];
+    let of_encode = [
+        step("decode", &t.decode),
+        step("wait", &t.encode_queue),
+        step("model", &t.inference),
+    ];
     let encode = step("encode", &t.encode).map(|text| text + &list(&of_encode, " (", ")"));
     let steps = list(
-        &[encode, step("shard groups", &t.fan_out), step("merge", &t.merge), step("verification", &t.rerank)],
+        &[
+            encode,
+            step("shard groups", &t.fan_out),
+            step("merge", &t.merge),
+            step("verification", &t.rerank),
+        ],
         ": ",
         "",
     );
@@ -374,7 +438,12 @@ mod tests {
 
     #[test]
     fn only_slow_steps_are_named() {
-        let ms = |n: i32| Some(prost_types::Duration { seconds: 0, nanos: n * 1_000_000 });
+        let ms = |n: i32| {
+            Some(prost_types::Duration {
+                seconds: 0,
+                nanos: n * 1_000_000,
+            })
+        };
         let timings = SearchTimings {
             total: ms(12),
             encode: ms(10),
@@ -383,6 +452,9 @@ mod tests {
             ..SearchTimings::default()
         };
         let text = where_time_went(&timings);
-        assert_eq!(text, "Took 12.0 ms: encode 10.0 ms (model 9.00 ms), shard groups 2.00 ms.");
+        assert_eq!(
+            text,
+            "Took 12.0 ms: encode 10.0 ms (model 9.00 ms), shard groups 2.00 ms."
+        );
     }
 }

@@ -41,7 +41,12 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "DIR", env = "OMMA_DATA", default_value = "omma-data")]
     data: PathBuf,
     /// Address of the public gRPC API.
-    #[arg(long, value_name = "HOST:PORT", env = "OMMA_LISTEN", default_value = "127.0.0.1:7700")]
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        env = "OMMA_LISTEN",
+        default_value = "127.0.0.1:7700"
+    )]
     listen: String,
     /// Address of the REST API and the web page; off for none. If left out: 127.0.0.1:8080, unless that port is taken.
     /// With --tls-cert it serves HTTPS.
@@ -80,7 +85,9 @@ pub(crate) struct ServeArgs {
 
 /// Adds the dashes that flags have on a server's command line.
 fn dashed(flags: &[String]) -> impl Iterator<Item = OsString> {
-    flags.iter().map(|flag| format!("--{}", flag.trim_start_matches('-')).into())
+    flags
+        .iter()
+        .map(|flag| format!("--{}", flag.trim_start_matches('-')).into())
 }
 
 /// TLS and authentication.
@@ -118,7 +125,10 @@ impl SecurityArgs {
             ("--api-keys", &access.api_keys),
             ("--jwt-jwks", &access.jwt_jwks),
         ]));
-        flags.extend(given(&[("--jwt-issuer", &access.jwt_issuer), ("--jwt-audience", &access.jwt_audience)]));
+        flags.extend(given(&[
+            ("--jwt-issuer", &access.jwt_issuer),
+            ("--jwt-audience", &access.jwt_audience),
+        ]));
         flags
     }
 }
@@ -135,7 +145,10 @@ impl EncoderArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliError> {
-    let logging = TelemetryArgs { log_json: args.telemetry.log_json || context.global.json, ..args.telemetry.clone() };
+    let logging = TelemetryArgs {
+        log_json: args.telemetry.log_json || context.global.json,
+        ..args.telemetry.clone()
+    };
     let _telemetry = telemetry("omma", &logging)?;
     let (of_shard, of_coordinator) = (Probes::default(), Probes::default());
     let _admin = Admin::serve(&args.admin_listen, vec![of_shard.clone(), of_coordinator.clone()]).await?;
@@ -146,8 +159,20 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
     };
     let nodes = std::slice::from_ref(&args.shard_listen);
     let mut coordinator = coordinator_flags(&args.listen, nodes, &logging.log);
-    coordinator.extend(args.security.coordinator_flags().into_iter().chain(dashed(&args.coordinator_flag)));
-    let mut shard = shard_flags(&args.data, &args.shard_listen, nodes, args.groups, &encoder, &logging.log);
+    coordinator.extend(
+        args.security
+            .coordinator_flags()
+            .into_iter()
+            .chain(dashed(&args.coordinator_flag)),
+    );
+    let mut shard = shard_flags(
+        &args.data,
+        &args.shard_listen,
+        nodes,
+        args.groups,
+        &encoder,
+        &logging.log,
+    );
     shard.extend(args.security.shard_flags().into_iter().chain(dashed(&args.shard_flag)));
     let tls = &args.security.peer_tls;
     let dialer =
@@ -162,9 +187,19 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         // When one server ends, so does the other: neither is of use alone. The coordinator goes first, since its last
         // requests need the shard node.
         let (shard, coordinator) = tokio::join!(
-            ending(run_shard(shard, of_shard.clone(), Some(in_process.clone()), shard_stopping), &stop),
             ending(
-                run_coordinator(coordinator, of_coordinator, Some(in_process), originals, http, stopping.clone()),
+                run_shard(shard, of_shard.clone(), Some(in_process.clone()), shard_stopping),
+                &stop
+            ),
+            ending(
+                run_coordinator(
+                    coordinator,
+                    of_coordinator,
+                    Some(in_process),
+                    originals,
+                    http,
+                    stopping.clone()
+                ),
                 &stop_shard
             ),
         );
@@ -180,7 +215,9 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
     };
     let announcing = async {
         let scheme = args.security.public_tls.scheme();
-        let page = page.map(|address| format!(", and browsers at {scheme}://{address}")).unwrap_or_default();
+        let page = page
+            .map(|address| format!(", and browsers at {scheme}://{address}"))
+            .unwrap_or_default();
         let text = format!(
             "Omma answers at {scheme}://{}{page}; its data is in {}. Ctrl-C ends it.",
             args.listen,
@@ -215,7 +252,9 @@ async fn http(address: Option<&str>) -> Result<Option<TcpListener>, CliError> {
         None => {
             let free = bind(HTTP).await;
             let tell = |error: &CliError| {
-                note(format!("omma: no REST API and no web page: {error}; choose another port with --http"))
+                note(format!(
+                    "omma: no REST API and no web page: {error}; choose another port with --http"
+                ))
             };
             Ok(free.inspect_err(tell).ok())
         }
@@ -248,7 +287,9 @@ async fn announce(output: Output, text: &str, dialer: &Dialer, shard: &str, prob
         }
         if !said_slow && started.elapsed() > SLOW_START {
             said_slow = true;
-            let why = probes.not_ready_reason().unwrap_or_else(|| "the log above may say why".to_owned());
+            let why = probes
+                .not_ready_reason()
+                .unwrap_or_else(|| "the log above may say why".to_owned());
             note(format!("omma: not ready after {SLOW_START:?}; {why}"));
         }
         tokio::time::sleep(Duration::from_millis(100)).await;

@@ -24,18 +24,34 @@ const PATIENCE: Duration = Duration::from_secs(1);
 pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
     let omma = context.connect().await?;
     let status = omma.status().await?;
-    let collections = if context.output.json { String::new() } else { collections(&omma.with_timeout(PATIENCE)).await };
-    context.output.result(|| serde_json::json!(status), || human(&status) + &collections)
+    let collections = if context.output.json {
+        String::new()
+    } else {
+        collections(&omma.with_timeout(PATIENCE)).await
+    };
+    context
+        .output
+        .result(|| serde_json::json!(status), || human(&status) + &collections)
 }
 
 /// The fields of the first collections, as far as the cluster tells them in time.
 async fn collections(omma: &Omma) -> String {
     let mut listed = omma.list_collections().await.unwrap_or_default();
-    let more = if listed.len() > COLLECTIONS { "`omma collection list` shows all collections.\n" } else { "" };
+    let more = if listed.len() > COLLECTIONS {
+        "`omma collection list` shows all collections.\n"
+    } else {
+        ""
+    };
     listed.truncate(COLLECTIONS);
-    let counted = listed.into_iter().map(async |listed| omma.get_collection(&listed.name).await.unwrap_or(listed));
+    let counted = listed
+        .into_iter()
+        .map(async |listed| omma.get_collection(&listed.name).await.unwrap_or(listed));
     let counted = join_all(counted).await;
-    if counted.is_empty() { String::new() } else { format!("\n{}{more}", show::table(&counted)) }
+    if counted.is_empty() {
+        String::new()
+    } else {
+        format!("\n{}{more}", show::table(&counted))
+    }
 }
 
 fn human(status: &GetClusterStatusResponse) -> String {
@@ -50,7 +66,11 @@ fn human(status: &GetClusterStatusResponse) -> String {
         status.version,
         other_models(status),
         text_towers(&status.nodes),
-        if status.moves_paused { "Moves are paused: `omma cluster resume` resumes them\n" } else { "" },
+        if status.moves_paused {
+            "Moves are paused: `omma cluster resume` resumes them\n"
+        } else {
+            ""
+        },
         nodes(status),
         models(status),
         groups(status)
@@ -62,8 +82,12 @@ fn other_models(status: &GetClusterStatusResponse) -> String {
     let line = |node: &NodeStatus| {
         let own = node.encoder.as_ref()?.vector_space.as_ref()?;
         let advice = "start it with the cluster's --model";
-        (own != status.vector_space.as_ref()?)
-            .then(|| format!("WRONG MODEL: {} has the vector space {}; {advice}\n", node.address, own.id))
+        (own != status.vector_space.as_ref()?).then(|| {
+            format!(
+                "WRONG MODEL: {} has the vector space {}; {advice}\n",
+                node.address, own.id
+            )
+        })
     };
     status.nodes.iter().filter_map(line).collect()
 }
@@ -71,8 +95,10 @@ fn other_models(status: &GetClusterStatusResponse) -> String {
 /// A line about the text towers, if there are any. If they differ, the same words have different hits at each node.
 fn text_towers(nodes: &[NodeStatus]) -> String {
     let encoders = nodes.iter().filter_map(|node| node.encoder.as_ref());
-    let towers: BTreeSet<&str> =
-        encoders.map(|encoder| encoder.text_tower.as_str()).filter(|name| !name.is_empty()).collect();
+    let towers: BTreeSet<&str> = encoders
+        .map(|encoder| encoder.text_tower.as_str())
+        .filter(|name| !name.is_empty())
+        .collect();
     match towers.into_iter().collect::<Vec<_>>().as_slice() {
         [] => String::new(),
         [one] => format!("Text tower {one}\n"),
@@ -81,30 +107,72 @@ fn text_towers(nodes: &[NodeStatus]) -> String {
 }
 
 fn nodes(status: &GetClusterStatusResponse) -> String {
-    let mut table =
-        Table::new(&["node", "address", "state", ">up", "device", "model", ">pictures/s", ">encoded", ">thumbnails"]);
+    let mut table = Table::new(&[
+        "node",
+        "address",
+        "state",
+        ">up",
+        "device",
+        "model",
+        ">pictures/s",
+        ">encoded",
+        ">thumbnails",
+    ]);
     let default = status.nodes.iter().find_map(default_model).map(|model| &model.name);
     for node in &status.nodes {
         let replicas = status.groups.iter().flat_map(|group| &group.replicas);
-        let thumbnails = replicas.filter(|r| r.node_id == node.node_id).map(|r| r.thumbnail_bytes).sum();
+        let thumbnails = replicas
+            .filter(|r| r.node_id == node.node_id)
+            .map(|r| r.thumbnail_bytes)
+            .sum();
         let encoder = node.encoder.clone().unwrap_or_default();
         table.row([
             short(node.node_id),
             node.address.clone(),
             state(node),
-            if node.reachable { duration(proto_duration(node.uptime.as_ref())) } else { String::new() },
+            if node.reachable {
+                duration(proto_duration(node.uptime.as_ref()))
+            } else {
+                String::new()
+            },
             encoder.device,
             encoder.model,
             default_model(node).map(rate).unwrap_or_default(),
-            if node.encoder.is_some() { thousands(encoder.images_encoded) } else { String::new() },
-            if node.reachable { DecimalBytes(thumbnails).to_string() } else { String::new() },
+            if node.encoder.is_some() {
+                thousands(encoder.images_encoded)
+            } else {
+                String::new()
+            },
+            if node.reachable {
+                DecimalBytes(thumbnails).to_string()
+            } else {
+                String::new()
+            },
         ]);
     }
     for node in &status.encoder_nodes {
-        let own = node.models.iter().find(|model| Some(&model.name) == default).cloned().unwrap_or_default();
-        let encoded = thousands(node.models.iter().fold(0, |sum, model| model.images_encoded.saturating_add(sum)));
+        let own = node
+            .models
+            .iter()
+            .find(|model| Some(&model.name) == default)
+            .cloned()
+            .unwrap_or_default();
+        let encoded = thousands(
+            node.models
+                .iter()
+                .fold(0, |sum, model| model.images_encoded.saturating_add(sum)),
+        );
         let (id, state, rate) = (short(node.node_id), "up, only encodes".into(), rate(&own));
-        table.row([id, node.name.clone(), state, String::new(), own.device, own.name, rate, encoded]);
+        table.row([
+            id,
+            node.name.clone(),
+            state,
+            String::new(),
+            own.device,
+            own.name,
+            rate,
+            encoded,
+        ]);
     }
     table.render()
 }
@@ -127,10 +195,17 @@ fn rate(model: &ModelStatus) -> String {
 fn models(status: &GetClusterStatusResponse) -> String {
     let shard_nodes = status.nodes.iter().map(|node| (&node.address, &node.models));
     let nodes = Vec::from_iter(shard_nodes.chain(status.encoder_nodes.iter().map(|node| (&node.name, &node.models))));
-    if nodes.iter().all(|(_, models)| models.len() <= 1 && models.iter().all(|model| model.loaded)) {
+    if nodes
+        .iter()
+        .all(|(_, models)| models.len() <= 1 && models.iter().all(|model| model.loaded))
+    {
         return String::new();
     }
-    let mut all = Vec::from_iter(nodes.iter().flat_map(|(node, models)| models.iter().map(move |model| (model, node))));
+    let mut all = Vec::from_iter(
+        nodes
+            .iter()
+            .flat_map(|(node, models)| models.iter().map(move |model| (model, node))),
+    );
     all.sort_by_key(|(model, _)| &model.name);
     let mut table = Table::new(&["model", "node", "device", ">pictures/s", ">encoded", "state"]);
     for (model, node) in all {
@@ -139,7 +214,14 @@ fn models(status: &GetClusterStatusResponse) -> String {
             "" => "NOT LOADED".to_owned(),
             problem => format!("NOT LOADED: {problem}"),
         };
-        let cells = [&model.name, *node, &model.device, &rate(model), &thousands(model.images_encoded), &state];
+        let cells = [
+            &model.name,
+            *node,
+            &model.device,
+            &rate(model),
+            &thousands(model.images_encoded),
+            &state,
+        ];
         table.row(cells.map(String::clone));
     }
     table.render() + "\n"
@@ -159,7 +241,11 @@ fn groups(status: &GetClusterStatusResponse) -> String {
         "digest",
     ]);
     for group in &status.groups {
-        let name = if group.group_id == 0 { "metadata".into() } else { group.group_id.to_string() };
+        let name = if group.group_id == 0 {
+            "metadata".into()
+        } else {
+            group.group_id.to_string()
+        };
         // Only the first line of a group names it.
         let mut first = [name, group.slot_count.to_string(), agreement(group)];
         for replica in &group.replicas {
@@ -227,7 +313,10 @@ mod tests {
             thumbnail_bytes: 20_470_000,
             ..Default::default()
         };
-        let gone = ReplicaStatus { node_id: 2, ..Default::default() };
+        let gone = ReplicaStatus {
+            node_id: 2,
+            ..Default::default()
+        };
         let group = GroupStatus {
             group_id: 1,
             leader_node_id: 1,
@@ -235,8 +324,17 @@ mod tests {
             agreement: Agreement::Different.into(),
             ..Default::default()
         };
-        let leaderless = GroupStatus { group_id: 2, replicas: vec![ReplicaStatus::default()], ..Default::default() };
-        let space = |id: &str| Some(VectorSpace { id: id.into(), dimension: 2 });
+        let leaderless = GroupStatus {
+            group_id: 2,
+            replicas: vec![ReplicaStatus::default()],
+            ..Default::default()
+        };
+        let space = |id: &str| {
+            Some(VectorSpace {
+                id: id.into(),
+                dimension: 2,
+            })
+        };
         let status = GetClusterStatusResponse {
             vector_space: space("ours"),
             nodes: vec![NodeStatus {
@@ -245,7 +343,11 @@ mod tests {
                     vector_space: space("other"),
                     ..Default::default()
                 }),
-                models: vec![ModelStatus { name: "big".into(), problem: "no memory".into(), ..Default::default() }],
+                models: vec![ModelStatus {
+                    name: "big".into(),
+                    problem: "no memory".into(),
+                    ..Default::default()
+                }],
                 node_id: 1,
                 address: "a:1".into(),
                 reachable: true,

@@ -113,8 +113,13 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
         }
         SubscriptionCommand::List(within) => {
             let all = omma.list_subscriptions(&within.collection).await?;
-            let text =
-                || if all.is_empty() { format!("{} has no subscriptions.", within.collection) } else { table(&all) };
+            let text = || {
+                if all.is_empty() {
+                    format!("{} has no subscriptions.", within.collection)
+                } else {
+                    table(&all)
+                }
+            };
             context.output.result(|| json!({ "subscriptions": all }), text)
         }
         SubscriptionCommand::Follow(args) => follow(&omma, args).await,
@@ -128,9 +133,10 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
 
 async fn request(args: CreateArgs) -> Result<CreateSubscriptionRequest, CliError> {
     let picture = match &args.picture {
-        Some(path) => {
-            scale_to_fit(tokio::fs::read(path).await.map_err(CliError::reading(path))?.into(), &Limits::default())
-        }
+        Some(path) => scale_to_fit(
+            tokio::fs::read(path).await.map_err(CliError::reading(path))?.into(),
+            &Limits::default(),
+        ),
         None => Default::default(),
     };
     Ok(CreateSubscriptionRequest {
@@ -160,14 +166,24 @@ fn table(all: &[Subscription]) -> String {
         };
         let kept = humantime::format_duration(proto_duration(one.retention.as_ref())).to_string();
         let filter = json!(one.filter).as_str().unwrap_or_default().to_owned();
-        let least = if one.field.is_empty() { String::new() } else { format!("{:.3}", one.min_score) };
+        let least = if one.field.is_empty() {
+            String::new()
+        } else {
+            format!("{:.3}", one.min_score)
+        };
         table.row([one.name.clone(), target, one.field.clone(), least, kept, filter]);
     }
     table.render()
 }
 
 async fn follow(omma: &Omma, args: FollowArgs) -> Result<(), CliError> {
-    let FollowArgs { subscription: Named { name, within }, cursor, only_new, no_wait, attributes } = args;
+    let FollowArgs {
+        subscription: Named { name, within },
+        cursor,
+        only_new,
+        no_wait,
+        attributes,
+    } = args;
     let (collection, cursor) = (within.collection, cursor.unwrap_or_default());
     let request = ListEventsRequest {
         collection,
@@ -181,14 +197,22 @@ async fn follow(omma: &Omma, args: FollowArgs) -> Result<(), CliError> {
     let mut cursor = request.cursor.clone();
     loop {
         let page = match no_wait {
-            true => omma.list_events(ListEventsRequest { cursor, ..request.clone() }).await?,
+            true => {
+                omma.list_events(ListEventsRequest {
+                    cursor,
+                    ..request.clone()
+                })
+                .await?
+            }
             false => pages.try_next().await?.unwrap_or_default(),
         };
         if page.missed {
             note("omma: some events after the cursor are not kept any more");
             print(&json!({ "missed": true }).to_string())?;
         }
-        page.events.iter().try_for_each(|event| print(&json!(event).to_string()))?;
+        page.events
+            .iter()
+            .try_for_each(|event| print(&json!(event).to_string()))?;
         if no_wait && page.events.is_empty() {
             return Ok(());
         }

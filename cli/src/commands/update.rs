@@ -45,13 +45,19 @@ pub(crate) struct UpdateArgs {
 
 fn assignment(text: &str) -> Result<(String, AttributeValue), &'static str> {
     let (name, text) = text.split_once('=').ok_or("expected NAME=VALUE, such as price=9.5")?;
-    let value = serde_json::from_str(text).ok().or_else(|| parse_timestamp(text).map(timestamp));
+    let value = serde_json::from_str(text)
+        .ok()
+        .or_else(|| parse_timestamp(text).map(timestamp));
     Ok((name.to_owned(), value.unwrap_or_else(|| string(text))))
 }
 
 pub(crate) async fn run(context: &Context, args: UpdateArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
-    if args.ids.is_empty() { by_filter(context, &omma, args).await } else { by_ids(context, &omma, args).await }
+    if args.ids.is_empty() {
+        by_filter(context, &omma, args).await
+    } else {
+        by_ids(context, &omma, args).await
+    }
 }
 
 async fn by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(), CliError> {
@@ -62,7 +68,10 @@ async fn by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(), 
         ..attribute_update(id, args.set.clone())
     };
     let (mut updated, mut unchanged, mut failed) = (0u64, 0u64, Vec::new());
-    for outcome in omma.update_attributes(&args.within.collection, args.ids.iter().map(update).collect()).await? {
+    for outcome in omma
+        .update_attributes(&args.within.collection, args.ids.iter().map(update).collect())
+        .await?
+    {
         match outcome.result {
             Ok(PutEffect::Unchanged) => unchanged += 1,
             Ok(_) => updated += 1,
@@ -72,12 +81,20 @@ async fn by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(), 
             }
         }
     }
-    let others = if unchanged > 0 { format!("; {unchanged} needed no change") } else { String::new() };
+    let others = if unchanged > 0 {
+        format!("; {unchanged} needed no change")
+    } else {
+        String::new()
+    };
     context.output.result(
         || json!({ "updated_count": updated, "unchanged_count": unchanged, "failed": failed }),
         || format!("Updated {}{others}.", count(updated, "image", "images")),
     )?;
-    if failed.is_empty() { Ok(()) } else { Err(CliError::Some(failed.len())) }
+    if failed.is_empty() {
+        Ok(())
+    } else {
+        Err(CliError::Some(failed.len()))
+    }
 }
 
 async fn by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(), CliError> {
@@ -98,5 +115,7 @@ async fn by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(
         // This is only a hint, and a key that may write need not be allowed to read.
         let _ = tell_wrong_name(omma, &args.within.collection, compared(&filter)).await;
     }
-    context.output.result(|| json!({ "updated_count": job.done_count }), || sentence)
+    context
+        .output
+        .result(|| json!({ "updated_count": job.done_count }), || sentence)
 }

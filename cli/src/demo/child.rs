@@ -26,14 +26,24 @@ impl ServerProcess {
     /// Prepares a process without starting it. `command` is `shard` or `coordinator`; `log` receives its output.
     pub(super) fn new(name: String, address: &str, command: &str, flags: Vec<OsString>, log: PathBuf) -> Self {
         let arguments = std::iter::once(command.into()).chain(flags).collect();
-        Self { name, address: address.to_owned(), arguments, log, child: None }
+        Self {
+            name,
+            address: address.to_owned(),
+            arguments,
+            log,
+            child: None,
+        }
     }
 
     /// Starts the process, or restarts it after `kill`.
     pub(super) fn start(&mut self) -> Result<(), CliError> {
         let starting = || CliError::io(format!("start {}", self.name));
         let binary = std::env::current_exe().map_err(starting())?;
-        let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(CliError::writing(&self.log))?;
+        let log = OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(&self.log)
+            .map_err(CliError::writing(&self.log))?;
         let both = log.try_clone().map_err(CliError::writing(&self.log))?;
         let child = Command::new(binary)
             .args(&self.arguments)
@@ -58,16 +68,23 @@ impl ServerProcess {
     /// Sends SIGKILL, so that the server cannot flush anything. Returns when the process is gone.
     pub(super) async fn kill(&mut self) -> Result<(), CliError> {
         if let Some(mut child) = self.child.take() {
-            child.kill().await.map_err(CliError::io(format!("kill {}", self.name)))?;
+            child
+                .kill()
+                .await
+                .map_err(CliError::io(format!("kill {}", self.name)))?;
         }
         Ok(())
     }
 
     /// Fails with the end of the log if the process has ended by itself.
     pub(super) fn check(&mut self) -> Result<(), CliError> {
-        let Some(status) = self.child.as_mut().and_then(|child| child.try_wait().ok().flatten()) else { return Ok(()) };
+        let Some(status) = self.child.as_mut().and_then(|child| child.try_wait().ok().flatten()) else {
+            return Ok(());
+        };
         let (name, tail) = (&self.name, self.tail());
-        Err(CliError::Failed(format!("{name} ended unexpectedly ({status}). The end of its log:\n{tail}")))
+        Err(CliError::Failed(format!(
+            "{name} ended unexpectedly ({status}). The end of its log:\n{tail}"
+        )))
     }
 
     pub(super) fn tail(&self) -> String {
@@ -81,7 +98,10 @@ impl ServerProcess {
 fn last_lines(text: &str, count: usize) -> String {
     let lines: Vec<&str> = text.lines().collect();
     let tail = &lines[lines.len().saturating_sub(count)..];
-    tail.iter().map(|line| format!("  {line}")).collect::<Vec<_>>().join("\n")
+    tail.iter()
+        .map(|line| format!("  {line}"))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 #[cfg(test)]

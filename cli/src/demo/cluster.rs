@@ -32,22 +32,42 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Starts the processes; returns before they are ready. Data and logs are in `folder`.
     pub(super) fn start(folder: &Path, encoder: &EncoderArgs, timeout: Duration) -> Result<Self, CliError> {
-        let addresses: Vec<String> = free_ports(NODES + 2)?.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        let addresses: Vec<String> = free_ports(NODES + 2)?
+            .iter()
+            .map(|port| format!("127.0.0.1:{port}"))
+            .collect();
         let (public, peers) = addresses.split_at(2);
         let mut servers = Vec::new();
         for (i, address) in (1..).zip(peers) {
             let (name, data) = (format!("shard node {i}"), folder.join(format!("shard-{i}")));
             let flags = shard_flags(&data, address, peers, GROUPS, encoder, DEFAULT_FILTER);
-            servers.push(ServerProcess::new(name, address, "shard", flags, data.with_extension("log")));
+            servers.push(ServerProcess::new(
+                name,
+                address,
+                "shard",
+                flags,
+                data.with_extension("log"),
+            ));
         }
         let mut flags = coordinator_flags(&public[0], peers, DEFAULT_FILTER);
         flags.extend(["--http", &public[1]].map(OsString::from));
         let log = folder.join("coordinator.log");
-        servers.push(ServerProcess::new("the coordinator".into(), &public[0], "coordinator", flags, log));
+        servers.push(ServerProcess::new(
+            "the coordinator".into(),
+            &public[0],
+            "coordinator",
+            flags,
+            log,
+        ));
         servers.iter_mut().try_for_each(ServerProcess::start)?;
         let endpoint = format!("http://{}", public[0]);
         let omma = Omma::builder(&endpoint).timeout(timeout).connect_lazily()?;
-        Ok(Self { servers, omma, endpoint, page: format!("http://{}", public[1]) })
+        Ok(Self {
+            servers,
+            omma,
+            endpoint,
+            page: format!("http://{}", public[1]),
+        })
     }
 
     /// Requests the status until `settled` holds for it; returns that status and the time it took.
@@ -58,7 +78,10 @@ impl Cluster {
         settled: impl Fn(&GetClusterStatusResponse) -> bool,
     ) -> Result<(GetClusterStatusResponse, Duration), CliError> {
         let started = Instant::now();
-        let quick = Omma::builder(&self.endpoint).retries(0).timeout(Duration::from_secs(3)).connect_lazily()?;
+        let quick = Omma::builder(&self.endpoint)
+            .retries(0)
+            .timeout(Duration::from_secs(3))
+            .connect_lazily()?;
         loop {
             self.servers.iter_mut().try_for_each(ServerProcess::check)?;
             let last = match quick.status().await {
@@ -98,7 +121,11 @@ pub(super) fn is_ready(status: &GetClusterStatusResponse) -> bool {
 /// Whether every group has a leader that answers.
 pub(super) fn has_leaders(status: &GetClusterStatusResponse) -> bool {
     let reachable = |id: u64| status.nodes.iter().any(|node| node.node_id == id && node.reachable);
-    !status.groups.is_empty() && status.groups.iter().all(|g| g.leader_node_id != 0 && reachable(g.leader_node_id))
+    !status.groups.is_empty()
+        && status
+            .groups
+            .iter()
+            .all(|g| g.leader_node_id != 0 && reachable(g.leader_node_id))
 }
 
 /// Whether all replicas of all groups answer and have equal records.
@@ -114,7 +141,11 @@ pub(super) fn all_equal(status: &GetClusterStatusResponse) -> bool {
 fn summary(status: &GetClusterStatusResponse) -> String {
     let up = status.nodes.iter().filter(|node| node.reachable).count();
     let led = status.groups.iter().filter(|group| group.leader_node_id != 0).count();
-    let equal = status.groups.iter().filter(|group| group.agreement() == Agreement::Equal).count();
+    let equal = status
+        .groups
+        .iter()
+        .filter(|group| group.agreement() == Agreement::Equal)
+        .count();
     let groups = status.groups.len();
     format!("{up} nodes answer; of {groups} groups {led} have a leader and {equal} have equal replicas")
 }
@@ -123,8 +154,14 @@ fn summary(status: &GetClusterStatusResponse) -> String {
 fn free_ports(count: usize) -> Result<Vec<u16>, CliError> {
     let finding = || CliError::io("find free ports on 127.0.0.1");
     // Opened all at once, so that they differ.
-    let held = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>().map_err(finding())?;
-    held.iter().map(|listener| listener.local_addr().map(|a| a.port())).collect::<Result<_, _>>().map_err(finding())
+    let held = (0..count)
+        .map(|_| TcpListener::bind("127.0.0.1:0"))
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(finding())?;
+    held.iter()
+        .map(|listener| listener.local_addr().map(|a| a.port()))
+        .collect::<Result<_, _>>()
+        .map_err(finding())
 }
 
 #[cfg(test)]
@@ -134,7 +171,11 @@ mod tests {
     use super::*;
 
     fn status() -> GetClusterStatusResponse {
-        let replica = |node_id| ReplicaStatus { node_id, reachable: true, ..Default::default() };
+        let replica = |node_id| ReplicaStatus {
+            node_id,
+            reachable: true,
+            ..Default::default()
+        };
         let group = |group_id| GroupStatus {
             group_id,
             leader_node_id: 1,
@@ -142,7 +183,11 @@ mod tests {
             agreement: Agreement::Equal.into(),
             ..Default::default()
         };
-        let node = |node_id| NodeStatus { node_id, reachable: true, ..Default::default() };
+        let node = |node_id| NodeStatus {
+            node_id,
+            reachable: true,
+            ..Default::default()
+        };
         GetClusterStatusResponse {
             nodes: (1..=3).map(node).collect(),
             groups: (0..=GROUPS).map(group).collect(),

@@ -23,21 +23,30 @@ pub(super) async fn find(
 ) -> Result<(Vec<DuplicateGroup>, String), CliError> {
     let mut pairs = Vec::new();
     for (transform, at) in TRANSFORMS.iter().zip(spread(stored.len(), TRANSFORMS.len())) {
-        let Some((copy, _)) = prepare(&stored[at], transform).await else { continue };
+        let Some((copy, _)) = prepare(&stored[at], transform).await else {
+            continue;
+        };
         let id = format!("copies/{}.jpg", transform.label);
         omma.put_images(collection, vec![image_from_picture(&id, copy)]).await?;
         pairs.push([id, stored[at].id.clone()]);
     }
-    let job = omma.wait_for_job(omma.find_duplicates(collection).await?.job_id, |_| {}).await?;
+    let job = omma
+        .wait_for_job(omma.find_duplicates(collection).await?.job_id, |_| {})
+        .await?;
     outcome(omma, &job).await?;
     let groups = groups_of(omma, collection, DuplicateKind::Unspecified).await?;
     let has = |group: &DuplicateGroup, id: &String| group.images.iter().any(|image| image.id == *id);
-    let found = pairs.iter().filter(|pair| groups.iter().any(|group| pair.iter().all(|id| has(group, id)))).count();
+    let found = pairs
+        .iter()
+        .filter(|pair| groups.iter().any(|group| pair.iter().all(|id| has(group, id))))
+        .count();
     let sentence = format!(
         "With the altered copies stored, `omma duplicates` put {found} of {} beside their originals.",
         pairs.len()
     );
     let table = table_of(&groups[..groups.len().min(SHOWN)]);
-    output.say(format!("\n{sentence} The web page shows them under Duplicates.\n{table}"))?;
+    output.say(format!(
+        "\n{sentence} The web page shows them under Duplicates.\n{table}"
+    ))?;
     Ok((groups, sentence))
 }

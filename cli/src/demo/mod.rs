@@ -69,7 +69,9 @@ pub(crate) async fn run(context: &Context, args: DemoArgs) -> Result<(), CliErro
     // The page is only of use to somebody at a terminal.
     if std::io::stdout().is_terminal() && !context.output.json {
         let page = format!("{}/?collection={COLLECTION}", running.0.page);
-        context.output.say(format!("Your pictures are at {page} for as long as this runs. Ctrl-C ends it."))?;
+        context.output.say(format!(
+            "Your pictures are at {page} for as long as this runs. Ctrl-C ends it."
+        ))?;
         open_browser(&page);
         Shutdown::on_signals().begun().await;
     }
@@ -79,23 +81,39 @@ pub(crate) async fn run(context: &Context, args: DemoArgs) -> Result<(), CliErro
 fn open_browser(page: &str) {
     let command = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
     // Without a browser the user still has the address.
-    let _ = Command::new(command).arg(page).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+    let _ = Command::new(command)
+        .arg(page)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn();
 }
 
 /// Returns what stays open after it.
 async fn story(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDir), CliError> {
     let output = context.output;
-    let temporary =
-        tempfile::Builder::new().prefix("omma-demo-").tempdir().map_err(CliError::io("make a temporary folder"))?;
+    let temporary = tempfile::Builder::new()
+        .prefix("omma-demo-")
+        .tempdir()
+        .map_err(CliError::io("make a temporary folder"))?;
     let data = args.data.unwrap_or_else(|| temporary.path().to_owned());
     std::fs::create_dir_all(&data).map_err(CliError::writing(&data))?;
 
     let (found, pictures) = blocking("looking for pictures", || pictures(args.folder)).await??;
-    output.say(format!("{}: {}.", count(found.len() as u64, "picture", "pictures"), pictures.story))?;
+    output.say(format!(
+        "{}: {}.",
+        count(found.len() as u64, "picture", "pictures"),
+        pictures.story
+    ))?;
     let encoder = args.encoder.fetch_missing().await?;
     let mut cluster = Cluster::start(&data, &encoder, context.global.timeout)?;
-    let (status, started) = cluster.wait_until("the cluster is ready", START_BOUND, is_ready).await?;
-    let encoder = status.nodes.first().and_then(|node| node.encoder.clone()).unwrap_or_default();
+    let (status, started) = cluster
+        .wait_until("the cluster is ready", START_BOUND, is_ready)
+        .await?;
+    let encoder = status
+        .nodes
+        .first()
+        .and_then(|node| node.encoder.clone())
+        .unwrap_or_default();
     output.say(format!(
         "Started 1 coordinator ({}) and {NODES} shard nodes with {GROUPS} shard groups, replication 3: ready in {}. \
          Encoder: {} on {}.",
@@ -110,7 +128,9 @@ async fn story(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDir), 
     let ingested = ingested(&tally);
     output.say(&ingested)?;
     stored.retain(|file| !tally.failures.iter().any(|failure| failure.id == file.id));
-    let known = stored.first().ok_or_else(|| CliError::Failed("none of the pictures could be stored".into()))?;
+    let known = stored
+        .first()
+        .ok_or_else(|| CliError::Failed("none of the pictures could be stored".into()))?;
 
     let has_text_tower = !encoder.text_tower.is_empty();
     let sentences = match (has_text_tower, pictures.are_described) {
@@ -129,9 +149,18 @@ async fn story(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDir), 
 
     map::draw(&cluster.omma, COLLECTION, output).await?;
 
-    let facts = [ingested, verdict].into_iter().chain(outage.facts.iter().cloned()).chain([grouped]).collect();
+    let facts = [ingested, verdict]
+        .into_iter()
+        .chain(outage.facts.iter().cloned())
+        .chain([grouped])
+        .collect();
     let rows = described.rows.into_iter().chain(searched.rows).collect();
-    let sheet = Sheet { title: "Omma: contact sheet".into(), lead: lead(has_text_tower, &found), rows, facts };
+    let sheet = Sheet {
+        title: "Omma: contact sheet".into(),
+        lead: lead(has_text_tower, &found),
+        rows,
+        facts,
+    };
     let sheet = sheet.write(&args.sheet)?;
     let summary = || {
         json!({
@@ -163,11 +192,18 @@ fn lead(has_sentences: bool, found: &str) -> String {
 /// The files of the given folder, or of the samples. Blocks.
 fn pictures(given: Option<PathBuf>) -> Result<(Vec<PictureFile>, Pictures), CliError> {
     let pictures = match given {
-        Some(folder) => Pictures { story: format!("from {}", folder.display()), folder, are_described: false },
+        Some(folder) => Pictures {
+            story: format!("from {}", folder.display()),
+            folder,
+            are_described: false,
+        },
         None => samples()?,
     };
     match list_pictures(&pictures.folder) {
-        files if files.is_empty() => Err(CliError::Usage(format!("{} holds no pictures", pictures.folder.display()))),
+        files if files.is_empty() => Err(CliError::Usage(format!(
+            "{} holds no pictures",
+            pictures.folder.display()
+        ))),
         files => Ok((files, pictures)),
     }
 }
@@ -176,7 +212,11 @@ fn pictures(given: Option<PathBuf>) -> Result<(Vec<PictureFile>, Pictures), CliE
 fn hold_back(found: Vec<PictureFile>) -> (Vec<PictureFile>, Vec<PictureFile>) {
     let (mut now, mut later) = (Vec::new(), Vec::new());
     for (i, file) in found.into_iter().enumerate() {
-        if i % HELD_BACK == HELD_BACK - 1 { later.push(file) } else { now.push(file) }
+        if i % HELD_BACK == HELD_BACK - 1 {
+            later.push(file)
+        } else {
+            now.push(file)
+        }
     }
     (now, later)
 }
@@ -224,9 +264,15 @@ mod tests {
 
     #[test]
     fn pictures_can_be_filtered_by_folder_and_size() {
-        let mut file = PictureFile { id: "met/seas/1.webp".into(), ..PictureFile::default() };
+        let mut file = PictureFile {
+            id: "met/seas/1.webp".into(),
+            ..PictureFile::default()
+        };
         file.stamp.bytes = 14_200;
-        let (folder, size) = (("folder".to_owned(), string("seas")), ("kilobytes".to_owned(), integer(14)));
+        let (folder, size) = (
+            ("folder".to_owned(), string("seas")),
+            ("kilobytes".to_owned(), integer(14)),
+        );
         assert_eq!(attributes(&file), Attributes::from([folder, size.clone()]));
         file.id = "1.webp".into();
         assert_eq!(attributes(&file), Attributes::from([size]));
@@ -234,7 +280,14 @@ mod tests {
 
     #[test]
     fn a_fifth_is_held_back() {
-        let files = |n: usize| (0..n).map(|i| PictureFile { id: i.to_string(), ..PictureFile::default() }).collect();
+        let files = |n: usize| {
+            (0..n)
+                .map(|i| PictureFile {
+                    id: i.to_string(),
+                    ..PictureFile::default()
+                })
+                .collect()
+        };
         let (now, later) = hold_back(files(153));
         assert_eq!((now.len(), later.len()), (123, 30));
         let (now, later) = hold_back(files(1));

@@ -42,15 +42,30 @@ struct Victim {
 
 fn choose_victim(status: &GetClusterStatusResponse) -> Option<Victim> {
     let victims = status.nodes.iter().filter(|node| node.reachable).map(|node| {
-        let led = status.groups.iter().filter(|g| g.leader_node_id == node.node_id).map(|g| g.group_id).collect();
-        Victim { node_id: node.node_id, address: node.address.clone(), led }
+        let led = status
+            .groups
+            .iter()
+            .filter(|g| g.leader_node_id == node.node_id)
+            .map(|g| g.group_id)
+            .collect();
+        Victim {
+            node_id: node.node_id,
+            address: node.address.clone(),
+            led,
+        }
     });
     victims.max_by_key(|victim| (victim.led.len(), victim.node_id))
 }
 
 /// "the metadata group and shard group 3", or "no group".
 fn name_groups(groups: &[u32]) -> String {
-    let name = |id: &u32| if *id == 0 { "the metadata group".to_owned() } else { format!("shard group {id}") };
+    let name = |id: &u32| {
+        if *id == 0 {
+            "the metadata group".to_owned()
+        } else {
+            format!("shard group {id}")
+        }
+    };
     let names: Vec<String> = groups.iter().map(name).collect();
     match names.as_slice() {
         [] => "no group".into(),
@@ -67,11 +82,21 @@ pub(super) async fn outage(
     held_back: Vec<PictureFile>,
     output: Output,
 ) -> Result<Outage, CliError> {
-    let (before, _) = cluster.wait_until("the cluster is whole", ELECTION_BOUND, is_ready).await?;
+    let (before, _) = cluster
+        .wait_until("the cluster is whole", ELECTION_BOUND, is_ready)
+        .await?;
     let victim = choose_victim(&before).ok_or_else(|| CliError::Failed("no shard node answers".into()))?;
-    let options = ReadOptions { include_embeddings: true, ..ReadOptions::default() };
+    let options = ReadOptions {
+        include_embeddings: true,
+        ..ReadOptions::default()
+    };
     let image = cluster.omma.get_image(collection, &known.id, &options).await?;
-    let vector = image.embeddings.into_values().next().map(|e| e.values).unwrap_or_default();
+    let vector = image
+        .embeddings
+        .into_values()
+        .next()
+        .map(|e| e.values)
+        .unwrap_or_default();
     let seen = kill(cluster, collection, &victim, vector, held_back, output).await?;
     let sentences = seen.sentences();
     output.say(sentences.join("\n"))?;
@@ -80,9 +105,15 @@ pub(super) async fn outage(
     let name = process.name.clone();
     output.say(format!("\nStarting {name} again …"))?;
     process.start()?;
-    let (after, caught_up) = cluster.wait_until("all replicas are equal", CATCH_UP_BOUND, all_equal).await?;
+    let (after, caught_up) = cluster
+        .wait_until("all replicas are equal", CATCH_UP_BOUND, all_equal)
+        .await?;
     let missing = missing(&cluster.omma, collection, &seen.written.ids).await?;
-    let images: u64 = after.groups.iter().filter_map(|g| g.replicas.iter().map(|r| r.image_count).max()).sum();
+    let images: u64 = after
+        .groups
+        .iter()
+        .filter_map(|g| g.replicas.iter().map(|r| r.image_count).max())
+        .sum();
     let restarted = format!(
         "{name} was started again; {} later all replicas of all groups had the same applied index and the same digest, \
          with {} in all.",
@@ -91,7 +122,10 @@ pub(super) async fn outage(
     );
     let kept = match missing.len() {
         0 => "Every image that was acknowledged during the outage is there.".into(),
-        n => format!("LOST: {} that had been acknowledged.", count(n as u64, "image", "images")),
+        n => format!(
+            "LOST: {} that had been acknowledged.",
+            count(n as u64, "image", "images")
+        ),
     };
     output.say(format!("{restarted}\n{kept}"))?;
     let json = json!({
@@ -107,7 +141,10 @@ pub(super) async fn outage(
         "acknowledged_but_missing": missing,
         "seconds_until_replicas_were_equal": caught_up.as_secs_f64(),
     });
-    let mut facts = vec![format!("{name} was killed with SIGKILL while it led {}.", name_groups(&victim.led))];
+    let mut facts = vec![format!(
+        "{name} was killed with SIGKILL while it led {}.",
+        name_groups(&victim.led)
+    )];
     facts.extend(sentences.into_iter().chain([restarted, kept]));
     Ok(Outage { facts, json })
 }
@@ -130,8 +167,13 @@ async fn kill(
     output: Output,
 ) -> Result<Observations, CliError> {
     // Without retries, so that the results show the cluster's behaviour and not the client's.
-    let searcher = Omma::builder(&cluster.endpoint).retries(0).timeout(SEARCH_TIMEOUT).connect_lazily()?;
-    let writer = Omma::builder(&cluster.endpoint).timeout(ELECTION_BOUND).connect_lazily()?;
+    let searcher = Omma::builder(&cluster.endpoint)
+        .retries(0)
+        .timeout(SEARCH_TIMEOUT)
+        .connect_lazily()?;
+    let writer = Omma::builder(&cluster.endpoint)
+        .timeout(ELECTION_BOUND)
+        .connect_lazily()?;
     let (stop, stopping) = shutdown::channel();
     let (killing, killed) = shutdown::channel();
     let kill = async {
@@ -139,26 +181,37 @@ async fn kill(
         let process = cluster.server_at(&victim.address)?;
         let (name, pid) = (&process.name, process.pid().unwrap_or_default());
         let led = name_groups(&victim.led);
-        output.say(format!("\nKilling {name} (process {pid}, {}) with SIGKILL. It led {led}.", victim.address))?;
+        output.say(format!(
+            "\nKilling {name} (process {pid}, {}) with SIGKILL. It led {led}.",
+            victim.address
+        ))?;
         killing.fire();
         process.kill().await?;
         let settled = |status: &GetClusterStatusResponse| {
             has_leaders(status) && status.groups.iter().all(|group| group.leader_node_id != victim.node_id)
         };
-        let (_, elected) = cluster.wait_until("every group has a leader again", ELECTION_BOUND, settled).await?;
+        let (_, elected) = cluster
+            .wait_until("every group has a leader again", ELECTION_BOUND, settled)
+            .await?;
         tokio::time::sleep(WATCH).await;
         Ok::<_, CliError>(elected)
     };
     let outage = async {
-        let ended =
-            tokio::try_join!(kill, async { Ok::<_, CliError>(write(&writer, collection, pictures, killed).await) });
+        let ended = tokio::try_join!(kill, async {
+            Ok::<_, CliError>(write(&writer, collection, pictures, killed).await)
+        });
         stop.fire();
         ended
     };
     let search = |consistency| probe(&searcher, collection, &vector, consistency, &stopping);
     let (ended, any, linearizable) = tokio::join!(outage, search(Consistency::Any), search(Consistency::Linearizable));
     let (elected, written) = ended?;
-    Ok(Observations { elected, any, linearizable, written })
+    Ok(Observations {
+        elected,
+        any,
+        linearizable,
+        written,
+    })
 }
 
 #[derive(Debug, Default)]
@@ -187,7 +240,10 @@ async fn write_one(omma: &Omma, collection: &str, picture: &PictureFile) -> Resu
     let bytes = tokio::fs::read(&picture.path).await.map_err(|e| e.to_string())?;
     let mut image = image_from_picture(picture.id.clone(), bytes);
     image.attributes = attributes(picture);
-    let outcomes = omma.put_images(collection, vec![image]).await.map_err(|e: ClientError| e.to_string())?;
+    let outcomes = omma
+        .put_images(collection, vec![image])
+        .await
+        .map_err(|e: ClientError| e.to_string())?;
     let outcome = outcomes.into_iter().next().ok_or("the answer is empty")?;
     outcome.result.map_err(|e| e.to_string())
 }
@@ -196,8 +252,14 @@ async fn write_one(omma: &Omma, collection: &str, picture: &PictureFile) -> Resu
 async fn missing(omma: &Omma, collection: &str, ids: &[String]) -> Result<Vec<String>, CliError> {
     let mut missing = Vec::new();
     for part in ids.chunks(MAX_IDS) {
-        let found = omma.batch_get_images(collection, part.to_vec(), &ReadOptions::default()).await?;
-        missing.extend(part.iter().filter(|id| !found.iter().any(|image| image.id == **id)).cloned());
+        let found = omma
+            .batch_get_images(collection, part.to_vec(), &ReadOptions::default())
+            .await?;
+        missing.extend(
+            part.iter()
+                .filter(|id| !found.iter().any(|image| image.id == **id))
+                .cloned(),
+        );
     }
     Ok(missing)
 }
@@ -244,10 +306,21 @@ mod tests {
             address: format!("a:{node_id}"),
             ..Default::default()
         };
-        let group = |group_id, leader_node_id| GroupStatus { group_id, leader_node_id, ..Default::default() };
+        let group = |group_id, leader_node_id| GroupStatus {
+            group_id,
+            leader_node_id,
+            ..Default::default()
+        };
         let status = GetClusterStatusResponse {
             nodes: vec![node(1, true), node(2, true), node(3, false)],
-            groups: vec![group(0, 2), group(1, 2), group(2, 1), group(3, 3), group(4, 3), group(5, 3)],
+            groups: vec![
+                group(0, 2),
+                group(1, 2),
+                group(2, 1),
+                group(3, 3),
+                group(4, 3),
+                group(5, 3),
+            ],
             ..Default::default()
         };
         let victim = choose_victim(&status).unwrap();
@@ -259,6 +332,9 @@ mod tests {
     fn groups_are_named_in_words() {
         assert_eq!(name_groups(&[]), "no group");
         assert_eq!(name_groups(&[2]), "shard group 2");
-        assert_eq!(name_groups(&[0, 1, 3]), "the metadata group, shard group 1 and shard group 3");
+        assert_eq!(
+            name_groups(&[0, 1, 3]),
+            "the metadata group, shard group 1 and shard group 3"
+        );
     }
 }

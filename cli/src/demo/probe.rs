@@ -21,7 +21,13 @@ pub(super) struct Gaps {
 
 impl Gaps {
     fn new(now: Instant) -> Self {
-        Self { last_success: now, successes: 0, failures: 0, longest: Duration::ZERO, last_error: None }
+        Self {
+            last_success: now,
+            successes: 0,
+            failures: 0,
+            longest: Duration::ZERO,
+            last_error: None,
+        }
     }
 
     fn succeeded(&mut self, now: Instant) {
@@ -64,10 +70,16 @@ pub(super) async fn probe(
     consistency: Consistency,
     stop: &Shutdown,
 ) -> Gaps {
-    let options = SearchOptions { consistency, ..SearchOptions::default() };
+    let options = SearchOptions {
+        consistency,
+        ..SearchOptions::default()
+    };
     let mut gaps = Gaps::new(Instant::now());
     while !stop.has_begun() {
-        let pause = match omma.search(collection, query::embedding(vector.to_vec(), 5), &options).await {
+        let pause = match omma
+            .search(collection, query::embedding(vector.to_vec(), 5), &options)
+            .await
+        {
             Ok(_) => {
                 gaps.succeeded(Instant::now());
                 PAUSE
@@ -95,7 +107,10 @@ mod tests {
         gaps.failed(&tonic::Status::unavailable("x").into());
         gaps.succeeded(at(310));
         gaps.succeeded(at(320));
-        assert_eq!((gaps.successes, gaps.failures, gaps.longest), (3, 1, Duration::from_millis(300)));
+        assert_eq!(
+            (gaps.successes, gaps.failures, gaps.longest),
+            (3, 1, Duration::from_millis(300))
+        );
         assert_eq!(gaps.finish(at(1320)).longest, Duration::from_secs(1));
     }
 }

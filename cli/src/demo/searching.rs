@@ -34,10 +34,15 @@ pub(super) async fn search_duplicates(
     for (transform, i) in TRANSFORMS.iter().zip(spread(stored.len(), TRANSFORMS.len())) {
         let original = &stored[i];
         let Some((query, query_thumbnail)) = prepare(original, transform).await else {
-            note(format!("omma: {} could not be altered for a query; skipped", original.id));
+            note(format!(
+                "omma: {} could not be altered for a query; skipped",
+                original.id
+            ));
             continue;
         };
-        let answer = omma.search(collection, query::picture(query, K), &SearchOptions::default()).await?;
+        let answer = omma
+            .search(collection, query::picture(query, K), &SearchOptions::default())
+            .await?;
         let rank = answer.hits.iter().position(|hit| hit.id == original.id).map(|i| i + 1);
         searched.first += usize::from(rank == Some(1));
         let timings = answer.timings.as_ref().map(where_time_went).unwrap_or_default();
@@ -52,7 +57,10 @@ pub(super) async fn search_duplicates(
         searched.rows.push(Row {
             title: transform.label.into(),
             note: timings,
-            query: Query::Picture { caption: format!("made from {}", original.id), thumbnail: Some(query_thumbnail) },
+            query: Query::Picture {
+                caption: format!("made from {}", original.id),
+                thumbnail: Some(query_thumbnail),
+            },
             hits: tiles(&answer, Some(&original.id), stored).await,
         });
     }
@@ -80,7 +88,10 @@ pub(super) async fn prepare(original: &PictureFile, transform: &'static Transfor
 pub(super) async fn tiles(answer: &SearchResponse, original: Option<&str>, stored: &[PictureFile]) -> Vec<Tile> {
     let mut tiles = Vec::new();
     for hit in &answer.hits {
-        let path = stored.iter().find(|file| file.id == hit.id).map(|file| file.path.clone());
+        let path = stored
+            .iter()
+            .find(|file| file.id == hit.id)
+            .map(|file| file.path.clone());
         let reading = tokio::task::spawn_blocking(move || thumbnail(&open(&path?).ok()?).ok());
         tiles.push(Tile {
             caption: hit.id.clone(),
@@ -121,7 +132,10 @@ mod tests {
         assert!(spread(0, 8).is_empty());
         for count in 1..50 {
             let all = spread(count, 8);
-            assert!(all.windows(2).all(|w| w[0] < w[1]) && all.iter().all(|&i| i < count), "{count}");
+            assert!(
+                all.windows(2).all(|w| w[0] < w[1]) && all.iter().all(|&i| i < count),
+                "{count}"
+            );
         }
     }
 }

@@ -18,7 +18,10 @@ pub(super) const OF_SAMPLES: &[Sentence] = &[
     ("a little boy in a red suit", "in English"),
     ("an astronaut walking on the moon", "in English"),
     ("sailing ships on a canal in Venice", "in English"),
-    ("Polarlicht, aus dem Weltall gesehen", "in German: polar lights, seen from space"),
+    (
+        "Polarlicht, aus dem Weltall gesehen",
+        "in German: polar lights, seen from space",
+    ),
     ("un planeta con anillos", "in Spanish: a planet with rings"),
     ("一对金耳环", "in Chinese: a pair of gold earrings"),
 ];
@@ -43,10 +46,23 @@ pub(super) async fn search_sentences(
 ) -> Result<Searched, CliError> {
     let mut searched = Searched::default();
     for &(text, title) in sentences {
-        let answer = omma.search(collection, query::text(text, K), &SearchOptions::default()).await?;
+        let answer = omma
+            .search(collection, query::text(text, K), &SearchOptions::default())
+            .await?;
         let timings = answer.timings.as_ref().map(where_time_went).unwrap_or_default();
-        let fits = answer.hits.first().and_then(|best| best.relevance).is_none_or(|relevance| relevance >= 0.5);
-        let title = &format!("{title}{}", if fits { "" } else { ". Nothing fits well; these are the nearest" });
+        let fits = answer
+            .hits
+            .first()
+            .and_then(|best| best.relevance)
+            .is_none_or(|relevance| relevance >= 0.5);
+        let title = &format!(
+            "{title}{}",
+            if fits {
+                ""
+            } else {
+                ". Nothing fits well; these are the nearest"
+            }
+        );
         output.say(format!("\n\"{text}\", {title}\n{}  {timings}", hits_table(&answer)))?;
         searched.json.push(json!({ "text": text, "response": answer }));
         searched.rows.push(Row {

@@ -23,12 +23,20 @@ const fn transform(label: &'static str, quality: u8, alter: fn(&DynamicImage) ->
 }
 
 pub(super) static TRANSFORMS: [Transform; 8] = [
-    transform("cropped to the middle 70 %", 90, |picture| crop(picture, 70, |whole, _| whole * 15 / 100)),
+    transform("cropped to the middle 70 %", 90, |picture| {
+        crop(picture, 70, |whole, _| whole * 15 / 100)
+    }),
     transform("recompressed as JPEG of quality 25", 25, DynamicImage::clone),
     transform("mirrored", 90, DynamicImage::fliph),
-    transform("shrunk to 160 pixels", 90, |picture| picture.resize(160, 160, FilterType::Triangle)),
-    transform("cropped to its lower right", 90, |picture| crop(picture, 75, |whole, part| whole - part)),
-    transform("brightened, with less contrast", 90, |picture| picture.brighten(35).adjust_contrast(-20.0)),
+    transform("shrunk to 160 pixels", 90, |picture| {
+        picture.resize(160, 160, FilterType::Triangle)
+    }),
+    transform("cropped to its lower right", 90, |picture| {
+        crop(picture, 75, |whole, part| whole - part)
+    }),
+    transform("brightened, with less contrast", 90, |picture| {
+        picture.brighten(35).adjust_contrast(-20.0)
+    }),
     transform("in grey", 90, DynamicImage::grayscale),
     transform("blurred", 90, |picture| {
         picture.fast_blur((picture.width().min(picture.height()) as f32 / 200.0).max(0.8))
@@ -73,7 +81,10 @@ mod tests {
 
     /// A picture in which no two columns and no two rows are the same.
     fn picture() -> DynamicImage {
-        image::RgbImage::from_fn(320, 240, |x, y| image::Rgb([(x * 255 / 319) as u8, y as u8, (x + y) as u8])).into()
+        image::RgbImage::from_fn(320, 240, |x, y| {
+            image::Rgb([(x * 255 / 319) as u8, y as u8, (x + y) as u8])
+        })
+        .into()
     }
 
     #[test]
@@ -88,7 +99,11 @@ mod tests {
                 _ => (320, 240),
             };
             assert_eq!(decoded.dimensions(), expected, "{}", transform.label);
-            assert!(decoded.to_rgb8() != picture.to_rgb8(), "{} changes nothing", transform.label);
+            assert!(
+                decoded.to_rgb8() != picture.to_rgb8(),
+                "{} changes nothing",
+                transform.label
+            );
         }
     }
 

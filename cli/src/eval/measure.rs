@@ -71,7 +71,14 @@ fn mean<'a>(all: impl IntoIterator<Item = &'a Quality>) -> (usize, Quality) {
     let all: Vec<&Quality> = all.into_iter().collect();
     let mean = |of: fn(&Quality) -> f64| all.iter().map(|quality| of(quality)).sum::<f64>() / all.len().max(1) as f64;
     let (precision, recall) = (mean(|q| q.precision), mean(|q| q.recall));
-    (all.len(), Quality { precision, recall, average_precision: mean(|q| q.average_precision) })
+    (
+        all.len(),
+        Quality {
+            precision,
+            recall,
+            average_precision: mean(|q| q.average_precision),
+        },
+    )
 }
 
 #[cfg(test)]
@@ -80,22 +87,43 @@ mod tests {
 
     #[test]
     fn a_ranking_is_judged_by_hand() {
-        let labels: Labels =
-            [("a", "cat"), ("b", "cat"), ("c", "dog"), ("d", "cat")].map(|(id, c)| (id.into(), c.into())).into();
+        let labels: Labels = [("a", "cat"), ("b", "cat"), ("c", "dog"), ("d", "cat")]
+            .map(|(id, c)| (id.into(), c.into()))
+            .into();
         // "x" has no class.
         let found = ["x", "a", "c", "d"];
         let quality = judge("cat", found.into_iter(), &labels, 3, 2).unwrap();
         let close = |a: f64, b: f64| (a - b).abs() < 1e-9;
-        assert!(close(quality.precision, 0.5) && close(quality.recall, 1.0 / 3.0), "{quality:?}");
+        assert!(
+            close(quality.precision, 0.5) && close(quality.recall, 1.0 / 3.0),
+            "{quality:?}"
+        );
         assert!(close(quality.average_precision, (1.0 + 2.0 / 3.0) / 3.0), "{quality:?}");
         assert_eq!(judge("dog", found.into_iter(), &labels, 0, 2), None);
 
         let mut means = Means::default();
         means.add("cat", quality);
-        means.add("cat", Quality { precision: 0.0, recall: 0.0, average_precision: 0.0 });
-        means.add("dog", Quality { precision: 1.0, recall: 1.0, average_precision: 1.0 });
+        means.add(
+            "cat",
+            Quality {
+                precision: 0.0,
+                recall: 0.0,
+                average_precision: 0.0,
+            },
+        );
+        means.add(
+            "dog",
+            Quality {
+                precision: 1.0,
+                recall: 1.0,
+                average_precision: 1.0,
+            },
+        );
         let (queries, all) = means.all();
         assert!(queries == 3 && close(all.precision, 0.5), "{all:?}");
-        assert_eq!(means.by_class().map(|(class, (n, _))| (class, n)).collect::<Vec<_>>(), [("cat", 2), ("dog", 1)]);
+        assert_eq!(
+            means.by_class().map(|(class, (n, _))| (class, n)).collect::<Vec<_>>(),
+            [("cat", 2), ("dog", 1)]
+        );
     }
 }

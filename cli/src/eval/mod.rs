@@ -112,7 +112,9 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
             json!({ "k": k, "runs": runs, "contact_sheet": sheet.as_ref().map(|path| path.display().to_string()) })
         },
         || {
-            let sheet = sheet.as_ref().map(|path| format!("\nThe worst queries: {}\n", path.display()));
+            let sheet = sheet
+                .as_ref()
+                .map(|path| format!("\nThe worst queries: {}\n", path.display()));
             format!("{}{}", as_table(&sides, &outcomes, k), sheet.unwrap_or_default())
         },
     )
@@ -127,10 +129,22 @@ async fn sides(context: &Context, args: &EvalArgs) -> Result<Vec<Variant>, CliEr
     let (chosen, warnings) = models::choose(&found, !has_rival, &args.combinations).map_err(CliError::Usage)?;
     warnings.iter().for_each(|warning| note(format!("omma: {warning}")));
     let with = |Combination { name, fields }| {
-        let name = if has_rival { format!("{}: {name}", own.name) } else { name };
-        Variant { name, fields, ..own.clone() }
+        let name = if has_rival {
+            format!("{}: {name}", own.name)
+        } else {
+            name
+        };
+        Variant {
+            name,
+            fields,
+            ..own.clone()
+        }
     };
-    let mut sides = if chosen.len() > 1 { chosen.into_iter().map(with).collect() } else { vec![own.clone()] };
+    let mut sides = if chosen.len() > 1 {
+        chosen.into_iter().map(with).collect()
+    } else {
+        vec![own.clone()]
+    };
     if has_rival {
         let (endpoint, accuracy) = (args.against_endpoint.as_ref(), args.against_accuracy.or(args.accuracy));
         sides.push(side(context, args.against.as_ref().unwrap_or(collection), endpoint, accuracy).await?);
@@ -166,8 +180,15 @@ async fn side(
 fn tell_missing(labels: &Labels, side: &Variant, outcome: &Outcome, before: Option<&Outcome>) {
     let missing = labels.len() - outcome.images;
     if missing > 0 && before.is_none_or(|before| before.images != outcome.images) {
-        let name = if side.fields.is_empty() { &side.name } else { &side.collection };
-        note(format!("omma: {name} is without {missing} of {} labelled images", labels.len()));
+        let name = if side.fields.is_empty() {
+            &side.name
+        } else {
+            &side.collection
+        };
+        note(format!(
+            "omma: {name} is without {missing} of {} labelled images",
+            labels.len()
+        ));
     }
     if outcome.alone > 0 && before.is_none_or(|before| before.alone != outcome.alone) {
         note(format!(

@@ -19,8 +19,11 @@ pub(super) fn as_json(side: &Variant, outcome: &Outcome) -> Value {
             "mean_average_precision": quality.average_precision,
         })
     };
-    let classes: Map<_, _> =
-        outcome.means.by_class().map(|(class, means)| (class.to_owned(), quality(means))).collect();
+    let classes: Map<_, _> = outcome
+        .means
+        .by_class()
+        .map(|(class, means)| (class.to_owned(), quality(means)))
+        .collect();
     let worst = |judged: &QueryResult| {
         let average_precision = judged.quality.average_precision;
         json!({ "id": judged.id, "class": judged.class, "average_precision": average_precision })
@@ -41,19 +44,50 @@ pub(super) fn as_json(side: &Variant, outcome: &Outcome) -> Value {
 
 /// A row for each class and side, the worst class first, and the same for all classes together.
 pub(super) fn as_table(sides: &[Variant], outcomes: &[Outcome], k: usize) -> String {
-    let mut table = Table::new(&["class", "searched", ">queries", ">precision", ">recall", ">average precision"]);
+    let mut table = Table::new(&[
+        "class",
+        "searched",
+        ">queries",
+        ">precision",
+        ">recall",
+        ">average precision",
+    ]);
     let mut classes: Vec<_> = outcomes[0].means.by_class().collect();
     classes.sort_by(|(_, (_, a)), (_, (_, b))| a.average_precision.total_cmp(&b.average_precision));
     for class in classes.into_iter().map(|(class, _)| Some(class)).chain([None]) {
         for (side, Outcome { means, learned, .. }) in sides.iter().zip(outcomes) {
             let mean = class.map_or_else(|| Some(means.all()), |class| means.of_class(class));
-            let (queries, Quality { precision, recall, average_precision }) = mean.unwrap_or_default();
-            let figure = |share: f64| if queries == 0 { "–".to_owned() } else { format!("{share:.3}") };
+            let (
+                queries,
+                Quality {
+                    precision,
+                    recall,
+                    average_precision,
+                },
+            ) = mean.unwrap_or_default();
+            let figure = |share: f64| {
+                if queries == 0 {
+                    "–".to_owned()
+                } else {
+                    format!("{share:.3}")
+                }
+            };
             let name = format!("{}{}", side.name, if learned.is_empty() { "" } else { " (!)" });
             let first = [class.unwrap_or("all").to_owned(), name, queries.to_string()];
-            table.row(first.into_iter().chain([precision, recall, average_precision].map(figure)));
+            table.row(
+                first
+                    .into_iter()
+                    .chain([precision, recall, average_precision].map(figure)),
+            );
         }
     }
-    let warning = outcomes.iter().any(|outcome| !outcome.learned.is_empty()).then(|| format!("\n(!) {LEARNED}\n"));
-    format!("Precision and recall are of the first {k} hits.\n{}{}", table.render(), warning.unwrap_or_default())
+    let warning = outcomes
+        .iter()
+        .any(|outcome| !outcome.learned.is_empty())
+        .then(|| format!("\n(!) {LEARNED}\n"));
+    format!(
+        "Precision and recall are of the first {k} hits.\n{}{}",
+        table.render(),
+        warning.unwrap_or_default()
+    )
 }

@@ -61,9 +61,14 @@ impl Variant {
         ids.sort_unstable();
         let mut present = Labels::new();
         for some in ids.chunks(MAX_IDS) {
-            let images = self.omma.batch_get_images(&self.collection, some.to_vec(), &ReadOptions::default()).await?;
+            let images = self
+                .omma
+                .batch_get_images(&self.collection, some.to_vec(), &ReadOptions::default())
+                .await?;
             present.extend(
-                images.into_iter().filter_map(|image| Some((image.id.clone(), labels.get(&image.id)?.clone()))),
+                images
+                    .into_iter()
+                    .filter_map(|image| Some((image.id.clone(), labels.get(&image.id)?.clone()))),
             );
         }
         Ok(present)
@@ -79,7 +84,9 @@ impl Variant {
     ) -> Result<Outcome, CliError> {
         let labels = &self.present(labels).await?;
         let mut sizes = HashMap::<&str, usize>::new();
-        labels.values().for_each(|class| *sizes.entry(class.as_str()).or_default() += 1);
+        labels
+            .values()
+            .for_each(|class| *sizes.entry(class.as_str()).or_default() += 1);
         let mut asked: Vec<(&String, &String)> = labels.iter().collect();
         asked.sort_unstable();
         let asked = spread(asked, queries);
@@ -87,11 +94,18 @@ impl Variant {
         let calls = asked.chunks(PER_CALL).map(|some| {
             let query = |(id, _): &(&String, &String)| {
                 let query = query::stored((*id).clone(), MAX_K);
-                Query { accuracy: self.accuracy, fields: self.fields.clone(), ..query }
+                Query {
+                    accuracy: self.accuracy,
+                    fields: self.fields.clone(),
+                    ..query
+                }
             };
             let (queries, bar) = (some.iter().map(query).collect(), &bar);
             async move {
-                let answers = self.omma.batch_search(&self.collection, queries, &SearchOptions::default()).await?;
+                let answers = self
+                    .omma
+                    .batch_search(&self.collection, queries, &SearchOptions::default())
+                    .await?;
                 bar.inc(some.len() as u64);
                 Ok::<_, ClientError>(some.iter().zip(answers))
             }
@@ -99,7 +113,11 @@ impl Variant {
         let answers: Vec<_> = stream::iter(calls).buffered(CALLS).try_collect().await?;
         bar.finish_and_clear();
         let learned = models::learned(&self.omma.get_collection(&self.collection).await?, &self.fields);
-        let mut outcome = Outcome { images: labels.len(), learned, ..Outcome::default() };
+        let mut outcome = Outcome {
+            images: labels.len(),
+            learned,
+            ..Outcome::default()
+        };
         let mut all = Vec::new();
         for ((id, class), answer) in answers.into_iter().flatten() {
             let hits = match answer {
@@ -118,9 +136,19 @@ impl Variant {
             outcome.crowded += usize::from(hits.len() + 1 >= MAX_K as usize && labelled < relevant.min(k));
             outcome.means.add(class, quality);
             let hits = hits.into_iter().take(k).map(|hit| (hit.id, hit.score)).collect();
-            all.push(QueryResult { id: (*id).clone(), class: (*class).clone(), quality, hits });
+            all.push(QueryResult {
+                id: (*id).clone(),
+                class: (*class).clone(),
+                quality,
+                hits,
+            });
         }
-        all.sort_by(|a, b| a.quality.average_precision.total_cmp(&b.quality.average_precision).then(a.id.cmp(&b.id)));
+        all.sort_by(|a, b| {
+            a.quality
+                .average_precision
+                .total_cmp(&b.quality.average_precision)
+                .then(a.id.cmp(&b.id))
+        });
         all.truncate(worst);
         outcome.worst = all;
         Ok(outcome)
@@ -130,7 +158,11 @@ impl Variant {
 /// Up to `most` items, evenly spread.
 fn spread<T: Copy>(all: Vec<T>, most: usize) -> Vec<T> {
     let n = all.len();
-    if n <= most { all } else { (0..most).map(|i| all[i * n / most]).collect() }
+    if n <= most {
+        all
+    } else {
+        (0..most).map(|i| all[i * n / most]).collect()
+    }
 }
 
 #[cfg(test)]

@@ -31,16 +31,31 @@ pub(super) async fn write(
         outcome.means.all().0,
         side.name
     );
-    Sheet { title: "Omma: the worst queries".into(), lead, rows, facts: Vec::new() }.write(path)
+    Sheet {
+        title: "Omma: the worst queries".into(),
+        lead,
+        rows,
+        facts: Vec::new(),
+    }
+    .write(path)
 }
 
 async fn row(side: &Variant, judged: &QueryResult, labels: &Labels) -> Result<Row, CliError> {
     let hits = &judged.hits[..judged.hits.len().min(HITS)];
-    let ids = std::iter::once(&judged.id).chain(hits.iter().map(|(id, _)| id)).cloned().collect();
-    let options = ReadOptions { include_thumbnail: true, ..ReadOptions::default() };
+    let ids = std::iter::once(&judged.id)
+        .chain(hits.iter().map(|(id, _)| id))
+        .cloned()
+        .collect();
+    let options = ReadOptions {
+        include_thumbnail: true,
+        ..ReadOptions::default()
+    };
     let images = side.omma.batch_get_images(&side.collection, ids, &options).await?;
-    let mut thumbnails: HashMap<String, Vec<u8>> =
-        images.into_iter().filter(|image| !image.thumbnail.is_empty()).map(|i| (i.id, i.thumbnail)).collect();
+    let mut thumbnails: HashMap<String, Vec<u8>> = images
+        .into_iter()
+        .filter(|image| !image.thumbnail.is_empty())
+        .map(|i| (i.id, i.thumbnail))
+        .collect();
     let query = thumbnails.get(&judged.id).cloned();
     let tile = |(id, score): &(String, f32)| {
         let class = labels.get(id).map(|class| format!("{class}: ")).unwrap_or_default();
@@ -54,7 +69,10 @@ async fn row(side: &Variant, judged: &QueryResult, labels: &Labels) -> Result<Ro
     Ok(Row {
         title: judged.class.clone(),
         note: format!("average precision {:.3}", judged.quality.average_precision),
-        query: Query::Picture { caption: judged.id.clone(), thumbnail: query },
+        query: Query::Picture {
+            caption: judged.id.clone(),
+            thumbnail: query,
+        },
         hits: hits.iter().map(tile).collect(),
     })
 }

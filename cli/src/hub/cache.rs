@@ -20,7 +20,11 @@ pub(super) fn folder(variable: impl Fn(&str) -> Option<OsString>) -> Option<Path
         ("XDG_CACHE_HOME", "huggingface/hub"),
         ("HOME", ".cache/huggingface/hub"),
     ];
-    let below = |(name, path)| variable(name).filter(|value| !value.is_empty()).map(|v| Path::new(&v).join(path));
+    let below = |(name, path)| {
+        variable(name)
+            .filter(|value| !value.is_empty())
+            .map(|v| Path::new(&v).join(path))
+    };
     places.into_iter().find_map(below)
 }
 
@@ -33,21 +37,32 @@ pub(super) struct CachedRepository {
 impl CachedRepository {
     /// `None` if there is no such cache: Omma does not create one.
     pub(super) fn open(cache: &Path, repository: &str) -> Option<Self> {
-        cache.is_dir().then(|| Self { folder: cache.join(format!("models--{}", repository.replace('/', "--"))) })
+        cache.is_dir().then(|| Self {
+            folder: cache.join(format!("models--{}", repository.replace('/', "--"))),
+        })
     }
 
     /// The commit that a branch or tag had when it was last fetched.
     pub(super) fn commit(&self, revision: &str) -> Option<String> {
-        std::fs::read_to_string(self.folder.join("refs").join(revision)).ok().filter(|commit| is_digest(commit))
+        std::fs::read_to_string(self.folder.join("refs").join(revision))
+            .ok()
+            .filter(|commit| is_digest(commit))
     }
 
     /// The files that it has of `commit`, which need not be all.
     pub(super) fn listing(&self, commit: &str) -> Vec<HubFile> {
         let file = |link: PathBuf| {
             let blob = link.read_link().ok()?;
-            HubFile::new(link.file_name()?.to_str()?, link.metadata().ok()?.len(), blob.file_name()?.to_str()?)
+            HubFile::new(
+                link.file_name()?.to_str()?,
+                link.metadata().ok()?.len(),
+                blob.file_name()?.to_str()?,
+            )
         };
-        let entries = std::fs::read_dir(self.folder.join("snapshots").join(commit)).into_iter().flatten().flatten();
+        let entries = std::fs::read_dir(self.folder.join("snapshots").join(commit))
+            .into_iter()
+            .flatten()
+            .flatten();
         entries.filter_map(|entry| file(entry.path())).collect()
     }
 
@@ -87,10 +102,20 @@ mod tests {
 
     #[test]
     fn the_more_specific_variable_wins() {
-        let set = [("HF_HUB_CACHE", "/a"), ("HF_HOME", "/b"), ("XDG_CACHE_HOME", "/c"), ("HOME", "/d")];
+        let set = [
+            ("HF_HUB_CACHE", "/a"),
+            ("HF_HOME", "/b"),
+            ("XDG_CACHE_HOME", "/c"),
+            ("HOME", "/d"),
+        ];
         let expected = ["/a", "/b/hub", "/c/huggingface/hub", "/d/.cache/huggingface/hub"];
         for (first, expected) in expected.into_iter().enumerate() {
-            let value = |name: &str| set[first..].iter().find(|(set, _)| *set == name).map_or("", |(_, value)| value);
+            let value = |name: &str| {
+                set[first..]
+                    .iter()
+                    .find(|(set, _)| *set == name)
+                    .map_or("", |(_, value)| value)
+            };
             assert_eq!(folder(|name| Some(value(name).into())), Some(expected.into()));
         }
         assert_eq!(folder(|_| None), None);

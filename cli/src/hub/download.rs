@@ -60,7 +60,11 @@ async fn resume(
     before: u64,
     progress: &ProgressBar,
 ) -> Result<(), CliError> {
-    let (mut hasher, mut written) = if part.is_file() { hashed(part, file).await? } else { (file.hasher(), 0) };
+    let (mut hasher, mut written) = if part.is_file() {
+        hashed(part, file).await?
+    } else {
+        (file.hasher(), 0)
+    };
     let failed = || CliError::writing(part);
     if written < file.size {
         let mut answer = get(client, url, written).await?;
@@ -69,7 +73,11 @@ async fn resume(
             (hasher, written) = (file.hasher(), 0);
         }
         let mut options = File::options();
-        options.create(true).write(true).truncate(written == 0).append(written > 0);
+        options
+            .create(true)
+            .write(true)
+            .truncate(written == 0)
+            .append(written > 0);
         let mut out = BufWriter::with_capacity(BUFFER, options.open(part).await.map_err(failed())?);
         let ended = loop {
             progress.set_position(before + written);

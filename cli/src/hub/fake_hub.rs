@@ -21,7 +21,11 @@ pub(super) fn digest_of(path: &str, bytes: &[u8]) -> String {
     if path.ends_with(".safetensors") {
         return hex(digest(&SHA256, bytes).as_ref());
     }
-    hex(digest(&SHA1_FOR_LEGACY_USE_ONLY, &[format!("blob {}\0", bytes.len()).as_bytes(), bytes].concat()).as_ref())
+    hex(digest(
+        &SHA1_FOR_LEGACY_USE_ONLY,
+        &[format!("blob {}\0", bytes.len()).as_bytes(), bytes].concat(),
+    )
+    .as_ref())
 }
 
 /// What goes wrong with the weights.
@@ -42,7 +46,10 @@ pub(super) struct FakeHub {
 impl FakeHub {
     pub(super) fn start(files: Files, mut faults: Faults) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let hub = Self { url: format!("http://{}/", listener.local_addr().unwrap()), requests: Arc::default() };
+        let hub = Self {
+            url: format!("http://{}/", listener.local_addr().unwrap()),
+            requests: Arc::default(),
+        };
         let requests = hub.requests.clone();
         std::thread::spawn(move || {
             for stream in listener.incoming() {
@@ -54,7 +61,12 @@ impl FakeHub {
 
     /// The requests whose paths contain `part`, each as its path and the first byte that it asked for.
     pub(super) fn requests_of(&self, part: &str) -> Vec<String> {
-        self.requests.lock().iter().filter(|line| line.contains(part)).cloned().collect()
+        self.requests
+            .lock()
+            .iter()
+            .filter(|line| line.contains(part))
+            .cloned()
+            .collect()
     }
 }
 
@@ -66,15 +78,29 @@ fn tree(files: &Files) -> Value {
             false => json!({ "type": "file", "path": path, "oid": oid, "size": size }),
         }
     };
-    files.iter().map(entry).chain([json!({ "type": "directory", "path": "onnx", "oid": "y" })]).collect()
+    files
+        .iter()
+        .map(entry)
+        .chain([json!({ "type": "directory", "path": "onnx", "oid": "y" })])
+        .collect()
 }
 
 fn answer(mut stream: TcpStream, files: &Files, faults: &mut Faults, requests: &Mutex<Vec<String>>) {
-    let lines: Vec<String> =
-        BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
-    let Some(path) = lines.first().and_then(|line| line.split(' ').nth(1)) else { return };
-    let range = lines.iter().find_map(|line| line.to_lowercase().strip_prefix("range: bytes=").map(str::to_owned));
-    let begin: usize = range.as_deref().and_then(|range| range.strip_suffix('-')?.parse().ok()).unwrap_or(0);
+    let lines: Vec<String> = BufReader::new(&stream)
+        .lines()
+        .map_while(Result::ok)
+        .take_while(|line| !line.is_empty())
+        .collect();
+    let Some(path) = lines.first().and_then(|line| line.split(' ').nth(1)) else {
+        return;
+    };
+    let range = lines
+        .iter()
+        .find_map(|line| line.to_lowercase().strip_prefix("range: bytes=").map(str::to_owned));
+    let begin: usize = range
+        .as_deref()
+        .and_then(|range| range.strip_suffix('-')?.parse().ok())
+        .unwrap_or(0);
     requests.lock().push(format!("{path} {begin}"));
     // Those of OCR are other names of the same repository.
     let as_own =
@@ -97,7 +123,12 @@ fn answer(mut stream: TcpStream, files: &Files, faults: &mut Faults, requests: &
         (_, Some((_, bytes)), _) | (.., Some((_, bytes))) => ("200 OK".into(), bytes.clone()),
         _ => ("404 Not Found".into(), Vec::new()),
     };
-    write!(stream, "HTTP/1.1 {status}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", body.len()).unwrap();
+    write!(
+        stream,
+        "HTTP/1.1 {status}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n",
+        body.len()
+    )
+    .unwrap();
     if weights.is_some() {
         body[0] ^= u8::from(faults.flips_a_bit);
         if faults.breaks > 0 {

@@ -25,7 +25,11 @@ pub(super) struct HubFile {
 impl HubFile {
     /// `None` if `digest` is not valid.
     pub(super) fn new(path: &str, size: u64, digest: &str) -> Option<Self> {
-        is_digest(digest).then(|| Self { path: path.to_owned(), size, digest: digest.to_owned() })
+        is_digest(digest).then(|| Self {
+            path: path.to_owned(),
+            size,
+            digest: digest.to_owned(),
+        })
     }
 
     fn is_large(&self) -> bool {
@@ -91,10 +95,16 @@ pub(super) async fn commit(
     repository: &str,
     revision: &str,
 ) -> Result<String, CliError> {
-    let url = format!("{hub}/api/models/{repository}/revision/{}", utf8_percent_encode(revision, ESCAPED));
+    let url = format!(
+        "{hub}/api/models/{repository}/revision/{}",
+        utf8_percent_encode(revision, ESCAPED)
+    );
     let Revision { sha } = json(client, &url).await?;
     if !is_digest(&sha) {
-        return Err(no_hub(&url, "its listing is not valid, since the commit is not a hexadecimal digest"));
+        return Err(no_hub(
+            &url,
+            "its listing is not valid, since the commit is not a hexadecimal digest",
+        ));
     }
     Ok(sha)
 }
@@ -110,10 +120,18 @@ pub(super) async fn files(
     let tree: Vec<Entry> = json(client, &url).await?;
     let file = |Entry { path, small, lfs, .. }: Entry| {
         let Blob { oid, size } = lfs.unwrap_or(small);
-        let invalid = || no_hub(&url, format!("its listing is not valid, since {path:?} has no hexadecimal digest"));
+        let invalid = || {
+            no_hub(
+                &url,
+                format!("its listing is not valid, since {path:?} has no hexadecimal digest"),
+            )
+        };
         HubFile::new(&path, size, &oid).ok_or_else(invalid)
     };
-    tree.into_iter().filter(|entry| entry.kind == "file").map(file).collect()
+    tree.into_iter()
+        .filter(|entry| entry.kind == "file")
+        .map(file)
+        .collect()
 }
 
 /// Whether a text of the hub is a SHA-1 or SHA-256. It becomes a part of URLs and file names.
@@ -136,7 +154,10 @@ mod tests {
         let sha256 = "5891b5b522d5df086d0ff0b110fbd9d21bb4fc7163af34d08286a2e846f6be03";
         for digest in [git, sha256] {
             let file = HubFile::new("", 6, digest).unwrap();
-            assert!(file.has_content(b"hello\n") && !file.has_content(b"hallo\n"), "{digest}");
+            assert!(
+                file.has_content(b"hello\n") && !file.has_content(b"hallo\n"),
+                "{digest}"
+            );
         }
     }
 }

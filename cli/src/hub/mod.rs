@@ -51,7 +51,13 @@ impl<'a> Repository<'a> {
     pub(crate) fn new(hub: &'a str, name: &'a str, cache: Option<&Path>) -> Result<Self, CliError> {
         let client = HttpClient::new(Settings::default()).map_err(|error| CliError::Failed(error.to_string()))?;
         let cached = cache.and_then(|cache| CachedRepository::open(cache, name));
-        Ok(Self { client, hub: hub.trim_end_matches('/'), name, cached, paths: &[] })
+        Ok(Self {
+            client,
+            hub: hub.trim_end_matches('/'),
+            name,
+            cached,
+            paths: &[],
+        })
     }
 
     /// The same, for just these files.
@@ -68,8 +74,15 @@ impl<'a> Repository<'a> {
         let unfinished = folder.with_added_extension("unfinished");
         let _lock = lock(&unfinished)?;
         self.fill(&unfinished, &commit, &files).await?;
-        let files = files.iter().map(|file| (file.path.clone(), file.whole_digest())).collect();
-        let record = Record { repository: self.name.to_owned(), revision: commit, files };
+        let files = files
+            .iter()
+            .map(|file| (file.path.clone(), file.whole_digest()))
+            .collect();
+        let record = Record {
+            repository: self.name.to_owned(),
+            revision: commit,
+            files,
+        };
         remove_others(&unfinished, &record).map_err(CliError::writing(&unfinished))?;
         record.write(&unfinished)?;
         std::fs::rename(&unfinished, folder).map_err(CliError::writing(folder))?;
@@ -82,7 +95,12 @@ impl<'a> Repository<'a> {
             return Ok(revision.to_owned());
         }
         let answer = listing::commit(&self.client, self.hub, self.name, revision).await;
-        answer.or_else(|error| self.cached.as_ref().and_then(|cached| cached.commit(revision)).ok_or(error))
+        answer.or_else(|error| {
+            self.cached
+                .as_ref()
+                .and_then(|cached| cached.commit(revision))
+                .ok_or(error)
+        })
     }
 
     /// The model's files. The hub is asked first, since only it knows the size of a file that the cache has truncated.
@@ -90,7 +108,11 @@ impl<'a> Repository<'a> {
         match listing::files(&self.client, self.hub, self.name, commit).await {
             Ok(listing) => self.select(commit, &listing).await,
             Err(error) => {
-                let cached = self.cached.as_ref().map(|cached| cached.listing(commit)).unwrap_or_default();
+                let cached = self
+                    .cached
+                    .as_ref()
+                    .map(|cached| cached.listing(commit))
+                    .unwrap_or_default();
                 self.select(commit, &cached).await.map_err(|_| error)
             }
         }
@@ -100,9 +122,15 @@ impl<'a> Repository<'a> {
     async fn select(&self, commit: &str, listing: &[HubFile]) -> Result<Vec<HubFile>, CliError> {
         let unusable = |why| CliError::Failed(format!("{} cannot be used: {why}", self.name));
         if !self.paths.is_empty() {
-            return self.paths.iter().map(|path| selection::find(listing, path).cloned().map_err(unusable)).collect();
+            return self
+                .paths
+                .iter()
+                .map(|path| selection::find(listing, path).cloned().map_err(unusable))
+                .collect();
         }
-        let config = self.read(commit, selection::find(listing, selection::CONFIG).map_err(unusable)?).await?;
+        let config = self
+            .read(commit, selection::find(listing, selection::CONFIG).map_err(unusable)?)
+            .await?;
         let index = match selection::index(listing) {
             Some(index) => Some(self.read(commit, index).await?),
             None => None,
@@ -113,7 +141,10 @@ impl<'a> Repository<'a> {
     /// The content of a small text file.
     async fn read(&self, commit: &str, file: &HubFile) -> Result<String, CliError> {
         let blob = self.blob(file).filter(|_| file.size <= request::MOST_BYTES as u64);
-        let bytes = match blob.and_then(|blob| std::fs::read(blob).ok()).filter(|bytes| file.has_content(bytes)) {
+        let bytes = match blob
+            .and_then(|blob| std::fs::read(blob).ok())
+            .filter(|bytes| file.has_content(bytes))
+        {
             Some(bytes) => bytes.into(),
             None => request::read(&self.client, &self.url(commit, file)).await?,
         };
@@ -124,8 +155,13 @@ impl<'a> Repository<'a> {
     async fn fill(&self, folder: &Path, commit: &str, files: &[HubFile]) -> Result<(), CliError> {
         let (name, hub) = (self.name, without_password(self.hub));
         match total_size(files.iter().filter(|file| self.blob(file).is_none())) {
-            0 => note(format!("{name} is in the hub's cache on this machine; checking its files …")),
-            bytes => note(format!("Fetching {} MB from {hub}/{name} …", thousands((bytes / 1_000_000).max(1)))),
+            0 => note(format!(
+                "{name} is in the hub's cache on this machine; checking its files …"
+            )),
+            bytes => note(format!(
+                "Fetching {} MB from {hub}/{name} …",
+                thousands((bytes / 1_000_000).max(1))
+            )),
         }
         let progress = progress::bytes(total_size(files.iter()));
         for file in files {
@@ -159,11 +195,15 @@ fn total_size<'a>(files: impl Iterator<Item = &'a HubFile>) -> u64 {
 
 /// Creates `folder`, and keeps other processes from fetching into it while the result lives.
 fn lock(folder: &Path) -> Result<File, CliError> {
-    let file = std::fs::create_dir_all(folder).and_then(|()| File::open(folder)).map_err(CliError::writing(folder))?;
+    let file = std::fs::create_dir_all(folder)
+        .and_then(|()| File::open(folder))
+        .map_err(CliError::writing(folder))?;
     // Some network file systems cannot lock folders. The digests still keep damaged files out.
     if let Err(TryLockError::WouldBlock) = file.try_lock() {
         let folder = folder.display();
-        return Err(CliError::Failed(format!("another process is fetching into {folder}; wait until it has ended")));
+        return Err(CliError::Failed(format!(
+            "another process is fetching into {folder}; wait until it has ended"
+        )));
     }
     Ok(file)
 }

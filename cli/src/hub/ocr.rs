@@ -23,7 +23,10 @@ pub(crate) async fn fetch(hub: &str, cache: Option<&Path>, folder: &Path) -> Res
                 move || omma_encoder::check_fetched_model(&own).map_err(|damaged| CliError::Failed(damaged.message));
             blocking("checking the model's files", check).await??;
         } else {
-            Repository::new(hub, repository, cache)?.with_files(&FILES).fetch(commit, &own).await?;
+            Repository::new(hub, repository, cache)?
+                .with_files(&FILES)
+                .fetch(commit, &own)
+                .await?;
         }
     }
     Ok(())

@@ -25,7 +25,10 @@ pub(super) fn broken(url: &str, reason: impl Display) -> CliError {
 
 /// The answer is not valid.
 pub(super) fn no_hub(url: &str, reason: impl Display) -> CliError {
-    CliError::Failed(format!("{} is not a hub with Hugging Face's API: {reason}", without_password(url)))
+    CliError::Failed(format!(
+        "{} is not a hub with Hugging Face's API: {reason}",
+        without_password(url)
+    ))
 }
 
 /// The answer to a request for all bytes of `url` from `begin` on. Its status may be 200 where ranges are not
@@ -48,7 +51,11 @@ pub(super) async fn get(client: &HttpClient, url: &str, begin: u64) -> Result<Re
         return Ok(answer);
     }
     let is_passing = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
-    let error = if is_passing { CliError::Unavailable } else { CliError::Failed };
+    let error = if is_passing {
+        CliError::Unavailable
+    } else {
+        CliError::Failed
+    };
     // The hub answers 401 for a repository that does not exist, too.
     let advice = match status {
         StatusCode::UNAUTHORIZED | StatusCode::NOT_FOUND => {
@@ -56,13 +63,19 @@ pub(super) async fn get(client: &HttpClient, url: &str, begin: u64) -> Result<Re
         }
         _ => "",
     };
-    Err(error(format!("{} answered {status}{}{advice}", without_password(at.as_str()), client.route(at))))
+    Err(error(format!(
+        "{} answered {status}{}{advice}",
+        without_password(at.as_str()),
+        client.route(at)
+    )))
 }
 
 /// The whole of a small answer.
 pub(super) async fn read(client: &HttpClient, url: &str) -> Result<Bytes, CliError> {
     let mut answer = get(client, url, 0).await?;
     let body = tokio::time::timeout(TIMEOUT, read_at_most(&mut answer, MOST_BYTES)).await;
-    let body = body.map_err(|late| broken(url, late))?.map_err(|error| broken(url, innermost(&error)))?;
+    let body = body
+        .map_err(|late| broken(url, late))?
+        .map_err(|error| broken(url, innermost(&error)))?;
     body.ok_or_else(|| no_hub(url, format!("its answer is larger than {} MiB", MOST_BYTES >> 20)))
 }

@@ -16,7 +16,9 @@ pub(crate) async fn resized(original: &Path, mut record: Record, side: u32, fold
     record.files.remove(PREPROCESSOR);
     for file in record.files.keys() {
         let to = unfinished.join(file);
-        cache::link_or_copy(&original.join(file), &to).await.map_err(CliError::writing(&to))?;
+        cache::link_or_copy(&original.join(file), &to)
+            .await
+            .map_err(CliError::writing(&to))?;
     }
     let (from, to) = (original.join(PREPROCESSOR), unfinished.join(PREPROCESSOR));
     let read = std::fs::read(&from).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));

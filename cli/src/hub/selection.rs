@@ -19,7 +19,10 @@ struct Index {
 }
 
 pub(super) fn find<'a>(listing: &'a [HubFile], path: &str) -> Result<&'a HubFile, String> {
-    listing.iter().find(|file| file.path == path).ok_or_else(|| format!("it has no {path}"))
+    listing
+        .iter()
+        .find(|file| file.path == path)
+        .ok_or_else(|| format!("it has no {path}"))
 }
 
 /// The index of the weights, if they are in several parts.
@@ -47,8 +50,13 @@ pub(super) fn select(listing: &[HubFile], config: &str, index: Option<&str>) -> 
 fn parts(index: &str) -> Result<BTreeSet<String>, String> {
     let Index { weight_map } = serde_json::from_str(index).map_err(|e| format!("its {INDEX} is not valid: {e}"))?;
     let parts: BTreeSet<String> = weight_map.into_values().collect();
-    match parts.iter().find(|part| !is_plain(part) || !part.ends_with(".safetensors")) {
-        Some(part) => Err(format!("its {INDEX} names {part:?}, which is not a file of weights beside it")),
+    match parts
+        .iter()
+        .find(|part| !is_plain(part) || !part.ends_with(".safetensors"))
+    {
+        Some(part) => Err(format!(
+            "its {INDEX} names {part:?}, which is not a file of weights beside it"
+        )),
         None if parts.is_empty() => Err(format!("its {INDEX} names no weights")),
         None => Ok(parts),
     }

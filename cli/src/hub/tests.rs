@@ -32,12 +32,20 @@ fn model() -> Files {
 /// The model without the files `removed`, and with `added`.
 fn changed(removed: &[&str], added: &[(&'static str, &str)]) -> Files {
     let kept = model().into_iter().filter(|(path, _)| !removed.contains(path));
-    kept.chain(added.iter().map(|(path, text)| (*path, text.as_bytes().to_vec()))).collect()
+    kept.chain(added.iter().map(|(path, text)| (*path, text.as_bytes().to_vec())))
+        .collect()
 }
 
 fn in_parts(second: &'static str) -> Files {
     let index = json!({ "weight_map": { "a": "1.safetensors", "b": second, "c": second } }).to_string();
-    changed(&[WEIGHTS], &[("model.safetensors.index.json", &index), ("1.safetensors", "one"), (second, "two")])
+    changed(
+        &[WEIGHTS],
+        &[
+            ("model.safetensors.index.json", &index),
+            ("1.safetensors", "one"),
+            (second, "two"),
+        ],
+    )
 }
 
 /// Fetches into `model` in `home`, where `cache` is the hub's cache if it exists.
@@ -61,7 +69,10 @@ fn assert_fetched(home: &TempDir, files: &Files) {
 }
 
 fn no_hub() -> String {
-    format!("http://{}", TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap())
+    format!(
+        "http://{}",
+        TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
+    )
 }
 
 /// A home whose cache has `files`, as the hub's tools store them. Also returns the repository's folder there.
@@ -85,9 +96,16 @@ fn home_with_cache(files: &Files) -> (TempDir, PathBuf) {
 async fn only_the_files_of_the_model_are_fetched() {
     let tokenizer = ["config.json", "tokenizer.json", "tokenizer_config.json"];
     let one_tower = changed(&tokenizer, &[("config.json", r#"{"model_type": "dinov2"}"#)]);
-    for (files, revision) in [(model(), "main"), (in_parts("2.safetensors"), "refs/pr/3"), (one_tower, COMMIT)] {
+    for (files, revision) in [
+        (model(), "main"),
+        (in_parts("2.safetensors"), "refs/pr/3"),
+        (one_tower, COMMIT),
+    ] {
         let others = vec![("pytorch_model.bin", vec![1]), ("open_clip_model.safetensors", vec![2])];
-        let (hub, home) = (FakeHub::start([files.clone(), others].concat(), Faults::default()), tempdir().unwrap());
+        let (hub, home) = (
+            FakeHub::start([files.clone(), others].concat(), Faults::default()),
+            tempdir().unwrap(),
+        );
         fetch(&hub.url, revision, &home).await.unwrap();
         assert_fetched(&home, &files);
         assert_eq!(entries(home.path()), 1, "no cache is created");
@@ -104,19 +122,37 @@ async fn an_unusable_model_is_refused_before_its_weights_are_fetched() {
         (in_parts("../2.safetensors"), "not a file of weights".into()),
         (in_parts("omma-model.json"), "not a file of weights".into()),
     ];
-    cases.extend(model().iter().map(|(path, _)| (changed(&[path], &[]), format!("it has no {path}"))));
+    cases.extend(
+        model()
+            .iter()
+            .map(|(path, _)| (changed(&[path], &[]), format!("it has no {path}"))),
+    );
     for (files, why) in cases {
         let (hub, home) = (FakeHub::start(files, Faults::default()), tempdir().unwrap());
         let error = fetch(&hub.url, "main", &home).await.unwrap_err().to_string();
-        assert!(error.starts_with("someone/small cannot be used: ") && error.contains(&why), "{error}");
-        assert_eq!((hub.requests_of(".safetensors ").len(), entries(home.path())), (0, 0), "{error}");
+        assert!(
+            error.starts_with("someone/small cannot be used: ") && error.contains(&why),
+            "{error}"
+        );
+        assert_eq!(
+            (hub.requests_of(".safetensors ").len(), entries(home.path())),
+            (0, 0),
+            "{error}"
+        );
     }
 }
 
 #[tokio::test]
 async fn a_download_that_breaks_off_goes_on() {
     for (ignores_ranges, last) in [(false, " 225000"), (true, " 150000")] {
-        let hub = FakeHub::start(model(), Faults { breaks: 2, ignores_ranges, ..Faults::default() });
+        let hub = FakeHub::start(
+            model(),
+            Faults {
+                breaks: 2,
+                ignores_ranges,
+                ..Faults::default()
+            },
+        );
         let home = tempdir().unwrap();
         fetch(&hub.url, "main", &home).await.unwrap();
         assert_fetched(&home, &model());
@@ -146,12 +182,26 @@ async fn the_next_run_goes_on_once_the_first_has_ended() {
 
 #[tokio::test]
 async fn files_with_a_wrong_digest_are_deleted() {
-    let hub = FakeHub::start(model(), Faults { flips_a_bit: true, ..Faults::default() });
+    let hub = FakeHub::start(
+        model(),
+        Faults {
+            flips_a_bit: true,
+            ..Faults::default()
+        },
+    );
     let (home, cached) = home_with_cache(&Vec::new());
     let error = fetch(&hub.url, "main", &home).await.unwrap_err();
-    assert!(error.to_string().starts_with("model.safetensors does not have the digest sha256:"), "{error}");
+    assert!(
+        error
+            .to_string()
+            .starts_with("model.safetensors does not have the digest sha256:"),
+        "{error}"
+    );
     assert!(!home.path().join("model").exists());
-    assert_eq!([home.path().join("model.unfinished"), cached.join("blobs")].map(|f| entries(&f)), [4, 4]);
+    assert_eq!(
+        [home.path().join("model.unfinished"), cached.join("blobs")].map(|f| entries(&f)),
+        [4, 4]
+    );
 }
 
 #[tokio::test]
@@ -171,8 +221,14 @@ async fn only_what_the_cache_lacks_is_fetched_and_then_shared() {
     let (home, cached) = home_with_cache(&changed(&["tokenizer.json"], &[]));
     fetch(&hub.url, "main", &home).await.unwrap();
     assert_fetched(&home, &model());
-    assert_eq!(hub.requests_of("/resolve/"), [format!("/{REPOSITORY}/resolve/{COMMIT}/tokenizer.json 0")]);
-    assert_eq!(std::fs::read(cached.join("snapshots").join(COMMIT).join("tokenizer.json")).unwrap(), b"tokens");
+    assert_eq!(
+        hub.requests_of("/resolve/"),
+        [format!("/{REPOSITORY}/resolve/{COMMIT}/tokenizer.json 0")]
+    );
+    assert_eq!(
+        std::fs::read(cached.join("snapshots").join(COMMIT).join("tokenizer.json")).unwrap(),
+        b"tokens"
+    );
 }
 
 #[tokio::test]
@@ -193,7 +249,10 @@ async fn a_damaged_file_of_the_cache_is_neither_used_nor_changed() {
 async fn a_missing_branch_differs_from_a_missing_hub() {
     let (hub, home) = (FakeHub::start(model(), Faults::default()), tempdir().unwrap());
     let error = fetch(&hub.url, "no-such-branch", &home).await.unwrap_err();
-    assert!(matches!(&error, CliError::Failed(why) if why.contains("404 Not Found; check the")), "{error}");
+    assert!(
+        matches!(&error, CliError::Failed(why) if why.contains("404 Not Found; check the")),
+        "{error}"
+    );
     let error = fetch(&no_hub(), "main", &home).await.unwrap_err();
     assert!(matches!(error, CliError::Unavailable(_)), "{error}");
 }
@@ -206,11 +265,22 @@ async fn an_invalid_listing_is_an_error_and_writes_nothing() {
         for (commit, digest) in [(bad, COMMIT), (COMMIT, bad)] {
             let tree = json!([{ "type": "file", "path": "config.json", "oid": digest, "size": u64::MAX }]);
             let revision = json!({ "sha": commit });
-            let answer =
-                move |path: &str| if path.contains("/tree/") { tree.to_string() } else { revision.to_string() };
+            let answer = move |path: &str| {
+                if path.contains("/tree/") {
+                    tree.to_string()
+                } else {
+                    revision.to_string()
+                }
+            };
             let hub = serve(move |path, _| ("200 OK".to_owned(), answer(path).into())).await;
-            let error = fetch(&hub.replace("://", "://me:secret@"), "main", &home).await.unwrap_err().to_string();
-            assert!(error.contains("its listing is not valid") && !error.contains("secret"), "{error}");
+            let error = fetch(&hub.replace("://", "://me:secret@"), "main", &home)
+                .await
+                .unwrap_err()
+                .to_string();
+            assert!(
+                error.contains("its listing is not valid") && !error.contains("secret"),
+                "{error}"
+            );
         }
     }
     assert_eq!(entries(home.path()), 0);
@@ -219,7 +289,10 @@ async fn an_invalid_listing_is_an_error_and_writes_nothing() {
 #[tokio::test]
 #[ignore = "fetches 88 MB from the real hub"]
 async fn the_real_hub_answers_as_expected() {
-    let (home, model) = (tempdir().unwrap(), omma_common::models::recommended("dinov2-small").unwrap());
+    let (home, model) = (
+        tempdir().unwrap(),
+        omma_common::models::recommended("dinov2-small").unwrap(),
+    );
     let repository = Repository::new(DEFAULT_URL, model.repository, None).unwrap();
     let record = repository.fetch(model.commit, &home.path().join("x")).await.unwrap();
     assert!(record.files[WEIGHTS].starts_with("sha256:"), "{record:?}");

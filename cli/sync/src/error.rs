@@ -54,5 +54,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     what: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, SyncError> {
-    tokio::task::spawn_blocking(work).await.map_err(|_| SyncError::Failed(format!("{what} was interrupted")))
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(|_| SyncError::Failed(format!("{what} was interrupted")))
 }

@@ -28,7 +28,14 @@ pub(crate) fn id_of(prefix: &str, relative: &Path) -> String {
 /// The id of a picture. One that is named like a part of another file gets a digest, so that it never takes its place.
 pub(crate) fn id_of_picture(prefix: &str, relative: &Path) -> String {
     let id = id_of(prefix, relative);
-    let unlike = || id_with_digest(prefix, &with_slashes(relative).replace('#', "_"), relative, MAX_ID_BYTES);
+    let unlike = || {
+        id_with_digest(
+            prefix,
+            &with_slashes(relative).replace('#', "_"),
+            relative,
+            MAX_ID_BYTES,
+        )
+    };
     if container_of(&id).is_none() { id } else { unlike() }
 }
 
@@ -58,7 +65,10 @@ pub(crate) fn id_of_url(prefix: &str, url: &str) -> String {
 }
 
 fn with_slashes(relative: &Path) -> String {
-    let parts: Vec<_> = relative.components().map(|part| part.as_os_str().to_string_lossy()).collect();
+    let parts: Vec<_> = relative
+        .components()
+        .map(|part| part.as_os_str().to_string_lossy())
+        .collect();
     parts.join("/")
 }
 
@@ -73,7 +83,10 @@ fn id_of_text(prefix: &str, path: &str, relative: &Path, most: usize) -> String 
 fn id_with_digest(prefix: &str, path: &str, relative: &Path, most: usize) -> String {
     let digest = blake3::hash(relative.as_os_str().as_encoded_bytes()).to_hex();
     let start = format!("{}{}/", digest_prefix(prefix), &digest[..16]);
-    let clean: String = path.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect();
+    let clean: String = path
+        .chars()
+        .map(|c| if c.is_control() { '\u{fffd}' } else { c })
+        .collect();
     let cut = clean.len().saturating_sub(most.saturating_sub(start.len()));
     format!("{start}{}", &clean[clean.ceil_char_boundary(cut)..])
 }
@@ -94,15 +107,24 @@ pub(crate) fn frame_of(id: &str) -> Option<(&str, f64)> {
 
 /// The id of the file of which an image is a part: a member, a frame or a further page. `None` for other images.
 pub(crate) fn container_of(id: &str) -> Option<&str> {
-    let archive = id.match_indices('#').map(|(at, _)| &id[..at]).find(|start| is_archive(Path::new(start)));
+    let archive = id
+        .match_indices('#')
+        .map(|(at, _)| &id[..at])
+        .find(|start| is_archive(Path::new(start)));
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let paged = || id.rsplit_once(PAGE).filter(|(_, page)| is_number(page)).map(|(file, _)| file);
+    let paged = || {
+        id.rsplit_once(PAGE)
+            .filter(|(_, page)| is_number(page))
+            .map(|(file, _)| file)
+    };
     archive.or_else(|| frame_of(id).map(|(film, _)| film)).or_else(paged)
 }
 
 /// The page of its file that an image is, from 0. `None` for a frame or a member.
 pub(crate) fn page_of(id: &str) -> Option<u32> {
-    container_of(id).map_or(Some(0), |file| id[file.len()..].strip_prefix(PAGE)?.parse::<u32>().ok()?.checked_sub(1))
+    container_of(id).map_or(Some(0), |file| {
+        id[file.len()..].strip_prefix(PAGE)?.parse::<u32>().ok()?.checked_sub(1)
+    })
 }
 
 /// The id of an image's file.
@@ -148,7 +170,10 @@ mod tests {
         assert_eq!(id_of("p/", Path::new(&long("船.jpg"))), a);
 
         let odd = id_of("", Path::new("a\nb.jpg"));
-        assert!(odd.starts_with('~') && odd.ends_with("/a\u{fffd}b.jpg") && check_image_id(&odd).is_ok(), "{odd}");
+        assert!(
+            odd.starts_with('~') && odd.ends_with("/a\u{fffd}b.jpg") && check_image_id(&odd).is_ok(),
+            "{odd}"
+        );
         #[cfg(unix)]
         {
             use std::os::unix::ffi::OsStrExt;
@@ -161,7 +186,10 @@ mod tests {
     fn frames_belong_to_films() {
         let film = id_of_film("p/", Path::new("a/holiday.mp4"));
         let frame = id_of_frame(&film, 12.0);
-        assert_eq!((frame.as_str(), frame_of(&frame)), ("p/a/holiday.mp4#t=12.0", Some((film.as_str(), 12.0))));
+        assert_eq!(
+            (frame.as_str(), frame_of(&frame)),
+            ("p/a/holiday.mp4#t=12.0", Some((film.as_str(), 12.0)))
+        );
         assert_eq!(
             (file_of("a#1.jpg"), file_of("a#t=b.jpg"), file_of(&frame)),
             ("a#1.jpg", "a#t=b.jpg", film.as_str())
@@ -182,7 +210,10 @@ mod tests {
             let id = id_of_member(&archive, member);
             assert!(file_of(&id) == archive && check_image_id(&id).is_ok(), "{id}");
         }
-        assert_eq!([file_of(&id_of_page("a.tif", 2)), file_of("a#page=x.tif")], ["a.tif", "a#page=x.tif"]);
+        assert_eq!(
+            [file_of(&id_of_page("a.tif", 2)), file_of("a#page=x.tif")],
+            ["a.tif", "a#page=x.tif"]
+        );
         assert_eq!(container_of(&id_of_picture("", Path::new("a.zip#b.jpg"))), None);
     }
 

@@ -21,7 +21,12 @@ pub(crate) enum Kind {
 /// Kinds of files by their extensions. A file is only opened if its extension is not here or is [`Kind::Unreadable`]:
 /// opening files is slow on a NAS.
 const EXTENSIONS: &[(Kind, &[&str])] = &[
-    (Kind::Picture, &["jpg", "jpeg", "jpe", "jfif", "png", "gif", "webp", "bmp", "tif", "tiff", "heic", "heif", "hif"]),
+    (
+        Kind::Picture,
+        &[
+            "jpg", "jpeg", "jpe", "jfif", "png", "gif", "webp", "bmp", "tif", "tiff", "heic", "heif", "hif",
+        ],
+    ),
     (Kind::Picture, &["avif", "avifs", "jxl", "dcm", "dicom", "pdf", "svg"]),
     (Kind::Archive, &["zip", "cbz", "tar", "tgz", "tar.gz"]),
     // Raw formats of cameras. Each such file also contains the photo as a JPEG.
@@ -50,7 +55,10 @@ const EXTENSIONS: &[(Kind, &[&str])] = &[
         ],
     ),
     // Downloads that are not complete.
-    (Kind::Other, &["part", "partial", "filepart", "crdownload", "download", "tmp"]),
+    (
+        Kind::Other,
+        &["part", "partial", "filepart", "crdownload", "download", "tmp"],
+    ),
     (Kind::Unreadable("JPEG 2000"), &["jp2", "j2k", "jpf", "jpx"]),
     (Kind::Unreadable("Photoshop"), &["psd", "psb"]),
     (Kind::Unreadable("GIMP"), &["xcf"]),
@@ -62,7 +70,12 @@ const EXTENSIONS: &[(Kind, &[&str])] = &[
 
 /// In lower case.
 pub(crate) fn extension(name: &Path) -> String {
-    let last = |name: &Path| name.extension().and_then(|e| e.to_str()).map(str::to_ascii_lowercase).unwrap_or_default();
+    let last = |name: &Path| {
+        name.extension()
+            .and_then(|e| e.to_str())
+            .map(str::to_ascii_lowercase)
+            .unwrap_or_default()
+    };
     match last(name) {
         gz if gz == "gz" && last(&name.with_extension("")) == "tar" => "tar.gz".to_owned(),
         other => other,
@@ -85,13 +98,20 @@ pub(crate) fn may_have_pages(name: &Path) -> bool {
 }
 
 fn of_extension(extension: &str) -> Option<Kind> {
-    EXTENSIONS.iter().find(|(_, extensions)| extensions.contains(&extension)).map(|(kind, _)| *kind)
+    EXTENSIONS
+        .iter()
+        .find(|(_, extensions)| extensions.contains(&extension))
+        .map(|(kind, _)| *kind)
 }
 
 /// Classifies a file by its name alone. One without an extension may be a picture.
 pub(crate) fn of_name(name: &Path) -> Kind {
     let extension = extension(name);
-    of_extension(&extension).unwrap_or(if extension.is_empty() { Kind::Picture } else { Kind::Other })
+    of_extension(&extension).unwrap_or(if extension.is_empty() {
+        Kind::Picture
+    } else {
+        Kind::Other
+    })
 }
 
 /// Classifies a file by its extension if that is a common one, else by its first bytes, too. `path` has links resolved.
@@ -111,7 +131,11 @@ pub(super) fn of_content<R: Read>(
         _ => {
             open()?.take(SNIFFED_BYTES as u64).read_to_end(start)?;
             // The index of a medical disc is a DICOM file without a picture.
-            Ok(if name.ends_with("DICOMDIR") { Kind::Other } else { of(&extension, start) })
+            Ok(if name.ends_with("DICOMDIR") {
+                Kind::Other
+            } else {
+                of(&extension, start)
+            })
         }
     }
 }
@@ -165,6 +189,9 @@ mod tests {
         assert_eq!(of_extension("json"), Some(Kind::Other), "it need not be opened");
         let names =
             ["a/b.JPG", "a/b.MOV", "a.b/0123abc", "a.jpg.part", "a.Tar.gz"].map(|name| of_name(Path::new(name)));
-        assert_eq!(names, [Kind::Picture, Kind::Film, Kind::Picture, Kind::Other, Kind::Archive]);
+        assert_eq!(
+            names,
+            [Kind::Picture, Kind::Film, Kind::Picture, Kind::Other, Kind::Archive]
+        );
     }
 }

@@ -29,11 +29,20 @@ pub enum Event<'a> {
     CollectionCreated(&'a str),
     /// An attribute has another type in the table than in the collection. `difference` says so in words, and `example` is
     /// a value from the collection.
-    MixedTypes { difference: &'a str, example: &'a AttributeValue },
+    MixedTypes {
+        difference: &'a str,
+        example: &'a AttributeValue,
+    },
     /// The first pass over the files has ended, or a later one that changed something. `collection` is never an alias.
     Indexed { collection: &'a str, tally: &'a Tally },
     /// The first pass is over, and the folder is watched from now on.
     Watching,
     /// Watching was stopped. The numbers count images since it began; `failed` includes the first pass.
-    Watched { took: Duration, created: u64, replaced: u64, deleted: u64, failed: usize },
+    Watched {
+        took: Duration,
+        created: u64,
+        replaced: u64,
+        deleted: u64,
+        failed: usize,
+    },
 }

@@ -35,14 +35,19 @@ pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: 
             return Err("it was not made from its file by this version of `omma index`".to_owned());
         }
     }
-    renderer.view(&bytes, page, size).map_err(|why| format!("its file cannot be shown: {why}"))
+    renderer
+        .view(&bytes, page, size)
+        .map_err(|why| format!("its file cannot be shown: {why}"))
 }
 
 /// The bytes of the image's file.
 fn as_indexed(folder: &Path, image: &Image) -> Option<Vec<u8>> {
     let (file, digest) = (file_of(&image.id), digest_of_file(image)?);
     // The id may begin with any prefix. A wrong guess does no harm, since the digest decides.
-    let names = file.char_indices().map(|(at, _)| Path::new(&file[at..])).filter(|name| stays_inside(name));
+    let names = file
+        .char_indices()
+        .map(|(at, _)| Path::new(&file[at..]))
+        .filter(|name| stays_inside(name));
     let real = names.filter_map(|name| folder.join(name).canonicalize().ok());
     real.filter(|path| path.starts_with(folder))
         .filter_map(|path| read(&path))
@@ -50,14 +55,25 @@ fn as_indexed(folder: &Path, image: &Image) -> Option<Vec<u8>> {
 }
 
 fn read(path: &Path) -> Option<Vec<u8>> {
-    let size = path.metadata().ok().filter(|about| about.is_file() && about.len() <= MAX_BYTES)?.len();
+    let size = path
+        .metadata()
+        .ok()
+        .filter(|about| about.is_file() && about.len() <= MAX_BYTES)?
+        .len();
     let mut bytes = Vec::with_capacity(size as usize);
-    std::fs::File::open(path).ok()?.take(size).read_to_end(&mut bytes).ok().map(|_| bytes)
+    std::fs::File::open(path)
+        .ok()?
+        .take(size)
+        .read_to_end(&mut bytes)
+        .ok()
+        .map(|_| bytes)
 }
 
 /// That of the whole file, of which a smaller copy or a part may have been sent.
 pub(crate) fn digest_of_file(image: &Image) -> Option<blake3::Hash> {
-    let of_whole = File(&image.file_attributes).text(FILE_DIGEST).and_then(|hex| blake3::Hash::from_hex(hex).ok());
+    let of_whole = File(&image.file_attributes)
+        .text(FILE_DIGEST)
+        .and_then(|hex| blake3::Hash::from_hex(hex).ok());
     of_whole.or_else(|| blake3::Hash::from_slice(&image.content_digest).ok())
 }
 
@@ -68,11 +84,20 @@ pub(crate) fn digest_of_file(image: &Image) -> Option<blake3::Hash> {
 /// If it has indexed no folder.
 pub fn paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<PathBuf>>, SyncError> {
     let unknown = |_| {
-        SyncError::Usage(format!("this machine has indexed no folder into {}, so it knows no paths", collection.name))
+        SyncError::Usage(format!(
+            "this machine has indexed no folder into {}, so it knows no paths",
+            collection.name
+        ))
     };
     let folders = Folders::of(collection, &[]).map_err(unknown)?;
-    let hash =
-        |path: &Path| Some(blake3::Hasher::new().update_reader(std::fs::File::open(path).ok()?).ok()?.finalize());
+    let hash = |path: &Path| {
+        Some(
+            blake3::Hasher::new()
+                .update_reader(std::fs::File::open(path).ok()?)
+                .ok()?
+                .finalize(),
+        )
+    };
     // A film has many images.
     let mut digests = HashMap::new();
     let path = |image: &Image| {
@@ -94,8 +119,10 @@ mod tests {
     #[test]
     fn only_a_file_within_the_folder_that_has_the_indexed_bytes_is_read() {
         let root = tempfile::tempdir().unwrap();
-        let (outside, folder) =
-            (root.path().canonicalize().unwrap(), root.path().canonicalize().unwrap().join("photos"));
+        let (outside, folder) = (
+            root.path().canonicalize().unwrap(),
+            root.path().canonicalize().unwrap().join("photos"),
+        );
         std::fs::create_dir_all(folder.join("2024")).unwrap();
         std::fs::write(folder.join("2024/cat.jpg"), "cat").unwrap();
         std::fs::write(outside.join("secret"), "secret").unwrap();
@@ -104,13 +131,42 @@ mod tests {
         symlink(folder.join("2024/cat.jpg"), folder.join("inner")).unwrap();
         let finds = |id: &str, bytes: &str| {
             let content_digest = blake3::hash(bytes.as_bytes()).as_bytes().to_vec();
-            as_indexed(&folder, &Image { id: id.to_owned(), content_digest, ..Image::default() }).is_some()
+            as_indexed(
+                &folder,
+                &Image {
+                    id: id.to_owned(),
+                    content_digest,
+                    ..Image::default()
+                },
+            )
+            .is_some()
         };
-        assert!(["2024/cat.jpg", "phone-2024/cat.jpg", "inner"].iter().all(|id| finds(id, "cat") && !finds(id, "dog")));
+        assert!(
+            ["2024/cat.jpg", "phone-2024/cat.jpg", "inner"]
+                .iter()
+                .all(|id| finds(id, "cat") && !finds(id, "dog"))
+        );
         let absolute = outside.join("secret").display().to_string();
-        for id in ["../secret", "2024/../../secret", "link", "up/secret", "2024", "secret\0", &absolute] {
+        for id in [
+            "../secret",
+            "2024/../../secret",
+            "link",
+            "up/secret",
+            "2024",
+            "secret\0",
+            &absolute,
+        ] {
             assert!(!finds(id, "secret"), "{id}");
         }
-        assert_eq!(as_indexed(&folder, &Image { id: "2024/cat.jpg".to_owned(), ..Image::default() }), None);
+        assert_eq!(
+            as_indexed(
+                &folder,
+                &Image {
+                    id: "2024/cat.jpg".to_owned(),
+                    ..Image::default()
+                }
+            ),
+            None
+        );
     }
 }

@@ -140,7 +140,8 @@ impl Tally {
     pub(crate) fn answered(&mut self, id: String, result: Result<PutEffect, ClientError>) -> Result<(), ClientError> {
         // An image whose answer is late may have been stored.
         if !result.as_ref().is_err_and(is_unavailable) {
-            self.indexed.extend(self.unanswered.remove_entry(&id).filter(|_| result.is_ok()));
+            self.indexed
+                .extend(self.unanswered.remove_entry(&id).filter(|_| result.is_ok()));
         }
         match result {
             Ok(PutEffect::Unchanged) if self.needed.contains(&id) => self.reencoded += 1,
@@ -155,7 +156,10 @@ impl Tally {
                 self.to_reencode.remove(&id);
                 self.to_repeat.push((id, error));
             }
-            Err(error) => self.failures.push(Failure { id, reason: error.to_string() }),
+            Err(error) => self.failures.push(Failure {
+                id,
+                reason: error.to_string(),
+            }),
         }
         Ok(())
     }
@@ -215,6 +219,9 @@ mod tests {
         assert!(tally.answered("f".into(), Ok(PutEffect::Replaced)).is_ok());
         assert!(tally.answered("g".into(), error(Reason::ImageChanged)).is_ok());
         assert_eq!((tally.failures.len(), tally.to_repeat.len(), tally.stored()), (1, 2, 3));
-        assert_eq!((tally.replaced.example.as_str(), tally.updated.example.as_str()), ("d", "e"));
+        assert_eq!(
+            (tally.replaced.example.as_str(), tally.updated.example.as_str()),
+            ("d", "e")
+        );
     }
 }

@@ -79,7 +79,8 @@ impl FolderHistory {
             self.has_missing = true;
         }
         self.has_missing |= self.doubtful != doubtful(listing);
-        self.just_gone.extend(self.listed.keys().filter(|id| !listed.contains_key(*id)).cloned());
+        self.just_gone
+            .extend(self.listed.keys().filter(|id| !listed.contains_key(*id)).cloned());
         listing.just_gone.clone_from(&self.just_gone);
         (self.listed, self.doubtful) = (listed, doubtful(listing));
         inputs
@@ -88,8 +89,16 @@ impl FolderHistory {
     /// Leaves those files out of `inputs` that failed before and still cannot be opened. Their permissions may change
     /// without their stamps.
     async fn leave_out_locked(&self, inputs: &mut Inputs) -> Result<(), SyncError> {
-        let again: Vec<_> = inputs.files.extract_if(.., |file| self.unavailable.contains(&file.id)).collect();
-        let open = move || again.into_iter().filter(|file| std::fs::File::open(&file.path).is_ok()).collect::<Vec<_>>();
+        let again: Vec<_> = inputs
+            .files
+            .extract_if(.., |file| self.unavailable.contains(&file.id))
+            .collect();
+        let open = move || {
+            again
+                .into_iter()
+                .filter(|file| std::fs::File::open(&file.path).is_ok())
+                .collect::<Vec<_>>()
+        };
         inputs.files.extend(blocking("opening files", open).await?);
         Ok(())
     }
@@ -116,7 +125,12 @@ fn doubtful(listing: &Listing) -> Vec<String> {
 }
 
 fn stamps(inputs: &Inputs) -> HashMap<String, Stamp> {
-    inputs.files.iter().chain(&inputs.containers).map(|file| (file.id.clone(), file.stamp)).collect()
+    inputs
+        .files
+        .iter()
+        .chain(&inputs.containers)
+        .map(|file| (file.id.clone(), file.stamp))
+        .collect()
 }
 
 /// Watches a folder until `stop`. `failed`: number of pictures that could not be indexed before.
@@ -172,7 +186,13 @@ pub(crate) async fn watch(
             cleaned => cleaned?,
         }
     }
-    job.observer.event(Event::Watched { took: begun.elapsed(), created, replaced, deleted, failed })?;
+    job.observer.event(Event::Watched {
+        took: begun.elapsed(),
+        created,
+        replaced,
+        deleted,
+        failed,
+    })?;
     job.result(failed)
 }
 
@@ -190,7 +210,9 @@ async fn round(
     if let Some(failure) = listing.failures.drain(..).next() {
         report_once(job, problem, format!("{}: {}", failure.id, failure.reason));
     }
-    listing.unreadable.retain(|file| seen.unreadable.insert(file.id.clone()));
+    listing
+        .unreadable
+        .retain(|file| seen.unreadable.insert(file.id.clone()));
     let mut inputs = seen.compare(&mut listing);
     seen.leave_out_locked(&mut inputs).await?;
     if inputs.files.is_empty() && inputs.containers.is_empty() && !seen.has_missing && listing.unreadable.is_empty() {
@@ -226,10 +248,20 @@ mod tests {
 
     fn listing(files: &[(&str, u64)]) -> Listing {
         let file = |(id, bytes): &(&str, u64)| {
-            let stamp = Stamp { bytes: *bytes, modified: 7 };
-            PictureFile { id: (*id).into(), stamp, ..PictureFile::default() }
+            let stamp = Stamp {
+                bytes: *bytes,
+                modified: 7,
+            };
+            PictureFile {
+                id: (*id).into(),
+                stamp,
+                ..PictureFile::default()
+            }
         };
-        Listing { files: files.iter().map(file).collect(), ..Listing::default() }
+        Listing {
+            files: files.iter().map(file).collect(),
+            ..Listing::default()
+        }
     }
 
     fn ready(seen: &mut FolderHistory, files: &[(&str, u64)]) -> (Vec<String>, bool) {
@@ -264,12 +296,24 @@ mod tests {
         let (mut seen, mut first) = (FolderHistory::default(), listing(&[("a", 1), ("b", 2)]));
         let mut inputs = first.inputs();
         seen.begin(&mut first, &mut inputs);
-        let file = |(id, bytes, modified)| PictureFile { id, stamp: Stamp { bytes, modified }, ..Default::default() };
+        let file = |(id, bytes, modified)| PictureFile {
+            id,
+            stamp: Stamp { bytes, modified },
+            ..Default::default()
+        };
         let round = |files: Vec<_>| {
-            let inputs = seen.compare(&mut Listing { files: files.into_iter().map(file).collect(), ..listing(&[]) });
+            let inputs = seen.compare(&mut Listing {
+                files: files.into_iter().map(file).collect(),
+                ..listing(&[])
+            });
             let deletions = seen.has_missing.then_some("-");
             seen.finish(stamps(&inputs), &Tally::default());
-            inputs.files.iter().map(|file| file.id.as_str()).chain(deletions).collect()
+            inputs
+                .files
+                .iter()
+                .map(|file| file.id.as_str())
+                .chain(deletions)
+                .collect()
         };
         lists.map(round).collect()
     }
@@ -282,7 +326,12 @@ mod tests {
 
     #[test]
     fn a_camera_whose_files_have_one_size_holds_nothing_back_for_long() {
-        let list = |round: u64| (0..=round).map(|n| (n.to_string(), 2, 8)).chain([("a".into(), 1, 7)]).collect();
+        let list = |round: u64| {
+            (0..=round)
+                .map(|n| (n.to_string(), 2, 8))
+                .chain([("a".into(), 1, 7)])
+                .collect()
+        };
         assert_eq!(rounds((0..4).map(list)), ["", "0", "1-", "2"]);
     }
 }

@@ -40,8 +40,15 @@ async fn an_empty_folder_deletes_nothing() {
     for prune in ["--prune", "--prune=most", "--prune=all"] {
         let output = finished(place.omma(&["index", "album", prune])).await;
         let (said, why) = (text(&output.stdout), text(&output.stderr));
-        assert_eq!((output.status.code(), place.ids().len()), (Some(1), 1), "{prune}: {why}");
-        assert!(why.contains("nothing was deleted") && !said.contains("--prune deletes them"), "{said}{why}");
+        assert_eq!(
+            (output.status.code(), place.ids().len()),
+            (Some(1), 1),
+            "{prune}: {why}"
+        );
+        assert!(
+            why.contains("nothing was deleted") && !said.contains("--prune deletes them"),
+            "{said}{why}"
+        );
     }
 }
 
@@ -60,8 +67,15 @@ async fn a_missing_disk_below_the_folder_deletes_nothing() {
     place.write("e.jpg", "usb/2024/d.jpg");
     let output = finished(place.omma(&["index", "album", "--prune"])).await;
     let said = text(&output.stdout);
-    assert_eq!(place.ids(), set(&["a.jpg", "b.jpg", "c.jpg", "e.jpg", "usb/2024/d.jpg"]), "{said}");
-    assert!(said.contains("their folder is there but has no pictures: 1 image: usb/2024/d.jpg"), "{said}");
+    assert_eq!(
+        place.ids(),
+        set(&["a.jpg", "b.jpg", "c.jpg", "e.jpg", "usb/2024/d.jpg"]),
+        "{said}"
+    );
+    assert!(
+        said.contains("their folder is there but has no pictures: 1 image: usb/2024/d.jpg"),
+        "{said}"
+    );
     std::fs::remove_dir_all(place.disk.path().join("album/usb")).unwrap();
     place.run(&["index", "album", "--prune"]).await;
     assert_eq!(place.ids(), set(&["a.jpg", "b.jpg", "c.jpg", "e.jpg"]));
@@ -100,14 +114,24 @@ async fn writes_of_others_during_a_run_are_noticed_by_the_next() {
     }
     place.put("000.jpg", b"other");
     assert!(place.ids().len() < 900, "it was too quick");
-    tokio::task::spawn_blocking(move || child.wait().unwrap()).await.unwrap();
+    tokio::task::spawn_blocking(move || child.wait().unwrap())
+        .await
+        .unwrap();
     for _ in 0..2 {
         let (report, code) = place.run(&["index", "album"]).await;
-        assert_eq!((some(&report, &["replaced", "conflicts"]), code), (json!([0, ["000.jpg"]]), Some(1)), "{report}");
+        assert_eq!(
+            (some(&report, &["replaced", "conflicts"]), code),
+            (json!([0, ["000.jpg"]]), Some(1)),
+            "{report}"
+        );
     }
     for (replaced, unchanged) in [(1, 899), (0, 900), (0, 900)] {
         let (report, _) = place.run(&["index", "album", "--replace"]).await;
-        assert_eq!(some(&report, &["replaced", "unchanged"]), json!([replaced, unchanged]), "{report}");
+        assert_eq!(
+            some(&report, &["replaced", "unchanged"]),
+            json!([replaced, unchanged]),
+            "{report}"
+        );
     }
 }
 
@@ -125,15 +149,27 @@ async fn renumbered_pictures_keep_their_attributes() {
     place.remove("001.jpg");
     (2..=600).for_each(|n| place.rename(&format!("album/{n:03}.jpg"), &format!("album/{:03}.jpg", n - 1)));
     let (report, _) = place.run(&["index", "album", "--prune"]).await;
-    assert_eq!(some(&report, &["replaced", "created", "deleted"]), json!([599, 0, 1]), "{report}");
+    assert_eq!(
+        some(&report, &["replaced", "created", "deleted"]),
+        json!([599, 0, 1]),
+        "{report}"
+    );
     for n in [1, 2, 249, 250, 251, 599] {
-        assert_eq!(place.attribute(&format!("{n:03}.jpg"), "colour").await, format!("colour {}", n + 1));
+        assert_eq!(
+            place.attribute(&format!("{n:03}.jpg"), "colour").await,
+            format!("colour {}", n + 1)
+        );
     }
     // And back, so that each takes the id of one that was sent before.
-    (1..=599).rev().for_each(|n| place.rename(&format!("album/{n:03}.jpg"), &format!("album/{:03}.jpg", n + 1)));
+    (1..=599)
+        .rev()
+        .for_each(|n| place.rename(&format!("album/{n:03}.jpg"), &format!("album/{:03}.jpg", n + 1)));
     place.run(&["index", "album", "--prune"]).await;
     for n in [2, 250, 251, 252, 600] {
-        assert_eq!(place.attribute(&format!("{n:03}.jpg"), "colour").await, format!("colour {n}"));
+        assert_eq!(
+            place.attribute(&format!("{n:03}.jpg"), "colour").await,
+            format!("colour {n}")
+        );
     }
 }
 
@@ -144,8 +180,11 @@ async fn a_new_picture_gets_nothing_from_the_one_that_had_its_name() {
     for name in ["IMG_1.jpg", "IMG_2.jpg", "IMG_3.jpg"] {
         place.write(name, name);
     }
-    std::fs::write(place.disk.path().join("table.csv"), "id,who\nIMG_1.jpg,Ada\nIMG_2.jpg,Bob\nIMG_3.jpg,Cy\n")
-        .unwrap();
+    std::fs::write(
+        place.disk.path().join("table.csv"),
+        "id,who\nIMG_1.jpg,Ada\nIMG_2.jpg,Bob\nIMG_3.jpg,Cy\n",
+    )
+    .unwrap();
     place.run(&["index", "album", "--attributes", "table.csv"]).await;
     // The counter of a camera begins again; the second picture is edited, the third one by a program that keeps the
     // original.
@@ -178,7 +217,13 @@ async fn an_image_that_has_expired_is_not_stored_again() {
     place.run(&["index", "album", "--attributes", "table.csv"]).await;
     // Only now somebody says that images expire, and the server deletes one.
     place.server.state.lock().store.set_expiry("photos", "until");
-    place.server.state.lock().store.delete("photos", &["a.jpg".to_owned()]).unwrap();
+    place
+        .server
+        .state
+        .lock()
+        .store
+        .delete("photos", &["a.jpg".to_owned()])
+        .unwrap();
     for _ in 0..3 {
         let (report, code) = place.run(&["index", "album"]).await;
         assert_eq!(
@@ -190,17 +235,40 @@ async fn an_image_that_has_expired_is_not_stored_again() {
     place.rename("album", "moved");
     assert_eq!(place.run(&["index", "moved"]).await.0["expired"], 1);
     place.rename("moved", "album");
-    let said = text(&finished(place.omma(&["index", "album", "--attributes", "table.csv"])).await.stdout);
-    assert!(said.contains("expired or deleted, and not stored again: 1 image: a.jpg"), "{said}");
+    let said = text(
+        &finished(place.omma(&["index", "album", "--attributes", "table.csv"]))
+            .await
+            .stdout,
+    );
+    assert!(
+        said.contains("expired or deleted, and not stored again: 1 image: a.jpg"),
+        "{said}"
+    );
     place.rename("album/a.jpg", "album/d.jpg");
     assert_eq!(place.run(&["index", "album"]).await.0["expired"], 1);
     // A later time or another picture makes it a new image.
     place.rename("album/d.jpg", "album/a.jpg");
     table("2100-01-01");
-    assert_eq!(place.run(&["index", "album", "--attributes", "table.csv"]).await.0["created"], 1);
-    place.server.state.lock().store.delete("photos", &["a.jpg".to_owned()]).unwrap();
-    assert_eq!(place.run(&["index", "album"]).await.0["expired"], 1, "another client may have set an earlier time");
-    assert_eq!(place.run(&["index", "album", "--include-expired"]).await.0["created"], 1);
+    assert_eq!(
+        place.run(&["index", "album", "--attributes", "table.csv"]).await.0["created"],
+        1
+    );
+    place
+        .server
+        .state
+        .lock()
+        .store
+        .delete("photos", &["a.jpg".to_owned()])
+        .unwrap();
+    assert_eq!(
+        place.run(&["index", "album"]).await.0["expired"],
+        1,
+        "another client may have set an earlier time"
+    );
+    assert_eq!(
+        place.run(&["index", "album", "--include-expired"]).await.0["created"],
+        1
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -231,7 +299,10 @@ async fn pictures_left_out_without_a_flag_make_the_run_fail() {
     let output = finished(command).await;
     let (said, told) = (text(&output.stdout), text(&output.stderr));
     assert_eq!(output.status.code(), Some(1), "{said}");
-    assert!(said.contains("needs ffmpeg") && told.contains("--exclude nothing matches nothing"), "{said}{told}");
+    assert!(
+        said.contains("needs ffmpeg") && told.contains("--exclude nothing matches nothing"),
+        "{said}{told}"
+    );
     // A run that stores nothing fails, whatever its flags.
     for more in [&[][..], &["--no-films"], &["--keep-going"]] {
         let mut command = place.omma(&[&["index", "album"], more].concat());
@@ -253,7 +324,11 @@ async fn pictures_left_out_without_a_flag_make_the_run_fail() {
 
 /// Makes a film; `false` without ffmpeg.
 pub(super) fn film(path: &Path, source: &[&str]) -> bool {
-    let made = Command::new("ffmpeg").args(["-y", "-v", "error", "-f", "lavfi", "-i"]).args(source).arg(path).status();
+    let made = Command::new("ffmpeg")
+        .args(["-y", "-v", "error", "-f", "lavfi", "-i"])
+        .args(source)
+        .arg(path)
+        .status();
     let Ok(status) = made else { return false };
     assert!(status.success(), "ffmpeg {source:?}: {status}");
     age(path);
@@ -272,19 +347,30 @@ async fn a_shortened_film_loses_its_last_frames() {
     // It has no pictures.
     assert!(film(&place.disk.path().join("album/sound.mp4"), &["sine=d=1"]));
     let (report, code) = place.run(&["index", "album"]).await;
-    assert_eq!((&report["created"], &report["no_pictures"], code), (&json!(3), &json!(1), Some(0)), "{report}");
+    assert_eq!(
+        (&report["created"], &report["no_pictures"], code),
+        (&json!(3), &json!(1), Some(0)),
+        "{report}"
+    );
     assert!(film(&path, &["color=red:s=320x180:r=25:d=3", "-c:v", "mpeg4"]));
     // Its last frame goes with the film that had it: nobody has to prune.
     let (report, _) = place.run(&["index", "album"]).await;
     assert_eq!(some(&report, &["old_frames", "gone"]), json!([1, []]), "{report}");
     assert_eq!(place.ids(), set(&["a.jpg", "film.mp4#t=0.0"]));
     let (report, _) = place.run(&["index", "album"]).await;
-    assert_eq!((&report["unchanged"], &report["gone"]), (&json!(2), &json!([])), "{report}");
+    assert_eq!(
+        (&report["unchanged"], &report["gone"]),
+        (&json!(2), &json!([])),
+        "{report}"
+    );
 
     // Another camera numbers its films alike.
     place.folder("other");
     std::fs::write(place.disk.path().join("other/b.jpg"), "bbbb").unwrap();
-    assert!(film(&place.disk.path().join("other/film.mp4"), &["testsrc2=s=320x180:r=25:d=3", "-c:v", "mpeg4"]));
+    assert!(film(
+        &place.disk.path().join("other/film.mp4"),
+        &["testsrc2=s=320x180:r=25:d=3", "-c:v", "mpeg4"]
+    ));
     for (more, code) in [("--keep-going", 1), ("--no-films", 0)] {
         let output = finished(place.omma(&["index", "other", more])).await;
         assert_eq!(output.status.code(), Some(code), "{more}: {}", text(&output.stdout));
@@ -303,7 +389,11 @@ async fn only_changes_are_looked_up() {
     place.remove("damaged.jpg");
     let before = place.server.state.lock().looked_up;
     let (report, _) = place.run(&["index", "album"]).await;
-    assert_eq!(some(&report, &["replaced", "unchanged", "gone"]), json!([1, 599, []]), "{report}");
+    assert_eq!(
+        some(&report, &["replaced", "unchanged", "gone"]),
+        json!([1, 599, []]),
+        "{report}"
+    );
     let looked_up = place.server.state.lock().looked_up - before;
     assert!(looked_up < 10, "{looked_up}");
 }
@@ -320,5 +410,8 @@ async fn a_watched_folder_names_what_is_still_written() {
     signal(&child, "-INT");
     child.wait().unwrap();
     let said = said.join("\n");
-    assert!(said.contains("1 file that may still be written") && !said.contains("There are no pictures"), "{said}");
+    assert!(
+        said.contains("1 file that may still be written") && !said.contains("There are no pictures"),
+        "{said}"
+    );
 }

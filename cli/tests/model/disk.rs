@@ -14,7 +14,11 @@ pub(super) const USB: &str = "usb/";
 
 /// Several pictures have the same size.
 pub(super) fn bytes(picture: Picture) -> Vec<u8> {
-    [b"\xFF\xD8\xFF", format!("{picture:04}{}", "x".repeat(picture % 3)).as_bytes()].concat()
+    [
+        b"\xFF\xD8\xFF",
+        format!("{picture:04}{}", "x".repeat(picture % 3)).as_bytes(),
+    ]
+    .concat()
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +43,13 @@ pub(super) struct Folder {
 impl Folder {
     pub(super) fn new(path: PathBuf) -> Self {
         fs::create_dir_all(path.join(USB)).unwrap();
-        Self { path, files: BTreeMap::new(), usb: Usb::Mounted, forbidden: BTreeSet::new(), is_away: false }
+        Self {
+            path,
+            files: BTreeMap::new(),
+            usb: Usb::Mounted,
+            forbidden: BTreeSet::new(),
+            is_away: false,
+        }
     }
 
     /// Whether a list of the folder would show a file with this id.
@@ -56,7 +66,8 @@ impl Folder {
         let temporary = self.path.with_extension("new");
         fs::write(&temporary, bytes(picture)).unwrap();
         let file = fs::File::options().append(true).open(&temporary).unwrap();
-        file.set_modified(UNIX_EPOCH + Duration::from_secs(1_600_000_000 + picture as u64)).unwrap();
+        file.set_modified(UNIX_EPOCH + Duration::from_secs(1_600_000_000 + picture as u64))
+            .unwrap();
         fs::rename(temporary, self.path.join(id)).unwrap();
         self.files.insert(id.to_owned(), picture);
     }

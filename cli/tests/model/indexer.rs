@@ -44,27 +44,55 @@ pub(crate) fn without_privileges() -> Option<&'static [&'static str]> {
         let file = tempfile::NamedTempFile::new().unwrap();
         let can_read = |words: &[&str], mode| {
             file.as_file().set_permissions(PermissionsExt::from_mode(mode)).unwrap();
-            Command::new("env").args(words).arg("cat").arg(file.path()).output().unwrap().status.success()
+            Command::new("env")
+                .args(words)
+                .arg("cat")
+                .arg(file.path())
+                .output()
+                .unwrap()
+                .status
+                .success()
         };
         let ways: [&'static [&str]; 2] = [&[], &["setpriv", "--bounding-set=-dac_override,-dac_read_search"]];
-        ways.into_iter().find(|words| can_read(words, 0o600) && !can_read(words, 0))
+        ways.into_iter()
+            .find(|words| can_read(words, 0o600) && !can_read(words, 0))
     })
 }
 
 impl World {
     fn start(&mut self, watch: bool, replace: bool) {
-        let flags =
-            [(watch, format!("--watch={ROUND:?}")), (self.prune, "--prune".into()), (replace, "--replace".into())];
-        let flags: Vec<_> = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag).collect();
+        let flags = [
+            (watch, format!("--watch={ROUND:?}")),
+            (self.prune, "--prune".into()),
+            (replace, "--replace".into()),
+        ];
+        let flags: Vec<_> = flags
+            .into_iter()
+            .filter(|(is_set, _)| *is_set)
+            .map(|(_, flag)| flag)
+            .collect();
         println!("index folder-{} {flags:?}", self.current);
         let (log, plain) = (self.place.disk.path().join("log"), self.place.omma(&[]));
         let output = std::fs::File::create(&log).unwrap();
         let mut command = Command::new("env");
-        command.args(without_privileges().unwrap_or_default()).arg(plain.get_program());
-        command.arg("index").arg(&self.folder().path).args(["--collection", "live"]).args(flags);
+        command
+            .args(without_privileges().unwrap_or_default())
+            .arg(plain.get_program());
+        command
+            .arg("index")
+            .arg(&self.folder().path)
+            .args(["--collection", "live"])
+            .args(flags);
         command.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        command.stdin(Stdio::null()).stdout(output.try_clone().unwrap()).stderr(output);
-        self.indexer = Some(Indexer { process: command.spawn().unwrap(), log, replace });
+        command
+            .stdin(Stdio::null())
+            .stdout(output.try_clone().unwrap())
+            .stderr(output);
+        self.indexer = Some(Indexer {
+            process: command.spawn().unwrap(),
+            log,
+            replace,
+        });
         self.changed();
     }
 
@@ -91,7 +119,8 @@ impl World {
         for _ in 0..if watch { 2 } else { 0 } {
             let (id, live) = (self.mark(), COLLECTIONS[self.live]);
             let what = format!("storing {id} in {live}");
-            self.wait(&what, |place| place.server.state.lock().store.ids(live).contains(&id)).await;
+            self.wait(&what, |place| place.server.state.lock().store.ids(live).contains(&id))
+                .await;
         }
         if !watch {
             self.wait("the end of the run", |_| false).await;
@@ -114,7 +143,8 @@ impl World {
         if self.indexer.is_none() {
             self.start(self.watch, false);
         }
-        self.wait("a stall", |place| place.server.state.lock().has_stalled).await;
+        self.wait("a stall", |place| place.server.state.lock().has_stalled)
+            .await;
         let signal = if self.random.random_bool(0.5) { "-KILL" } else { "-INT" };
         self.end(signal).await;
         let mut state = self.place.server.state.lock();
@@ -136,7 +166,12 @@ impl World {
         let images = COLLECTIONS.map(|name| self.images(name));
         let indexer = self.indexer.as_mut().unwrap();
         let (has_ended, said) = (indexer.has_ended(), text(&std::fs::read(&indexer.log).unwrap()));
-        let run = Run { folder: self.current, prune: self.prune, replace: indexer.replace, said: &said };
+        let run = Run {
+            folder: self.current,
+            prune: self.prune,
+            replace: indexer.replace,
+            said: &said,
+        };
         assert!(!said.contains("panicked"));
         for (number, (history, now)) in self.histories.iter_mut().zip(images).enumerate() {
             assert!(
@@ -155,11 +190,16 @@ impl World {
     }
 
     fn images(&self, collection: &str) -> Images {
-        let digests: Vec<_> = (0..=self.pictures).map(|picture| blake3::hash(&bytes(picture))).collect();
+        let digests: Vec<_> = (0..=self.pictures)
+            .map(|picture| blake3::hash(&bytes(picture)))
+            .collect();
         let state = self.place.server.state.lock();
         let image = |id: String| {
             let image = state.store.image(collection, &id, false).unwrap().unwrap();
-            let picture = digests.iter().position(|digest| image.content_digest == digest.as_bytes()).unwrap();
+            let picture = digests
+                .iter()
+                .position(|digest| image.content_digest == digest.as_bytes())
+                .unwrap();
             let label =
                 (0..=self.pictures).find(|label| image.attributes.get("label") == Some(&integer(*label as i64)));
             (id, Image { picture, label })
@@ -177,7 +217,14 @@ impl World {
             // A run that watches may just have deleted it.
             if store.image(collection, id, false).unwrap().is_some() {
                 store
-                    .put(collection, NewImage { attributes, ..image_from_picture(id, bytes(image.picture)) }, "")
+                    .put(
+                        collection,
+                        NewImage {
+                            attributes,
+                            ..image_from_picture(id, bytes(image.picture))
+                        },
+                        "",
+                    )
                     .unwrap();
             }
         }

@@ -14,8 +14,18 @@ use disk::{Folder, Picture, Usb};
 use rules::History;
 
 /// Names of files. They are few, so that they are used again, also in other folders.
-const NAMES: [&str; 10] =
-    ["1.jpg", "2.jpg", "3.jpg", "4.jpg", "5.jpg", "scan", "copy", "usb/1.jpg", "usb/2.jpg", "usb/x"];
+const NAMES: [&str; 10] = [
+    "1.jpg",
+    "2.jpg",
+    "3.jpg",
+    "4.jpg",
+    "5.jpg",
+    "scan",
+    "copy",
+    "usb/1.jpg",
+    "usb/2.jpg",
+    "usb/x",
+];
 /// What a mount point may have while its disk is missing.
 const LITTER: [&str; 4] = [".DS_Store", "not mounted.txt", "2024/Thumbs.db", "folder.jpg"];
 const COLLECTIONS: [&str; 2] = ["one", "two"];
@@ -103,7 +113,9 @@ impl World {
             touched,
             pictures: 0,
         };
-        ["1.jpg", "2.jpg", "3.jpg", "scan", "usb/1.jpg", "usb/x"].iter().for_each(|id| world.write(id));
+        ["1.jpg", "2.jpg", "3.jpg", "scan", "usb/1.jpg", "usb/x"]
+            .iter()
+            .for_each(|id| world.write(id));
         world
     }
 
@@ -134,7 +146,9 @@ impl World {
 
     /// Tells the histories of a change.
     fn changed(&mut self) {
-        self.histories.iter_mut().for_each(|history| history.follow(&self.folders));
+        self.histories
+            .iter_mut()
+            .for_each(|history| history.follow(&self.folders));
         if self.indexer.is_some() {
             self.touched.insert(self.live);
             for number in &self.touched {
@@ -151,11 +165,17 @@ impl World {
             (Add, _, Some(id)) | (Edit, Some(id), _) => self.write(id),
             (Delete | ForbidFile, Some(id), _) => {
                 println!("  {id}");
-                if action == Delete { self.folder().delete(id) } else { self.folder().forbid(id) }
+                if action == Delete {
+                    self.folder().delete(id)
+                } else {
+                    self.folder().forbid(id)
+                }
             }
             (Rename | Renumber | Interrupt, Some(from), Some(to)) => {
                 self.rename(from, to);
-                other.filter(|other| action != Rename && *other != from).inspect(|other| self.rename(other, from));
+                other
+                    .filter(|other| action != Rename && *other != from)
+                    .inspect(|other| self.rename(other, from));
             }
             (Unplug, ..) if is_mounted => {
                 self.folders[self.current].unplug_usb(LITTER.choose(&mut self.random).unwrap())
@@ -173,7 +193,12 @@ impl World {
             }
             (SwitchAlias, ..) => {
                 self.live = 1 - self.live;
-                self.place.server.state.lock().store.set_alias("live", COLLECTIONS[self.live]);
+                self.place
+                    .server
+                    .state
+                    .lock()
+                    .store
+                    .set_alias("live", COLLECTIONS[self.live]);
             }
             (Replace, ..) => {
                 self.stop().await;
@@ -191,7 +216,9 @@ impl World {
         let (files, is_away) = (self.folder().files.clone(), self.random.random_bool(0.5));
         self.folder().set_away(is_away);
         self.current = self.folders.len();
-        self.folders.push(Folder::new(self.place.disk.path().join(format!("folder-{}", self.current))));
+        self.folders.push(Folder::new(
+            self.place.disk.path().join(format!("folder-{}", self.current)),
+        ));
         let has_others = self.random.random_bool(0.5);
         for (id, picture) in files {
             match self.random.random_range(0..4) {
@@ -207,12 +234,17 @@ async fn simulate(watch: bool, prune: bool) {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds = match number("OMMA_TEST_SEED") {
         Some(seed) => vec![seed],
-        None => (0..number("OMMA_SIMULATIONS").unwrap_or(1)).map(|_| rand::random()).collect(),
+        None => (0..number("OMMA_SIMULATIONS").unwrap_or(1))
+            .map(|_| rand::random())
+            .collect(),
     };
     for seed in seeds {
         println!("OMMA_TEST_SEED={seed}");
         let mut world = World::new(seed, watch, prune).await;
-        let mut actions: Vec<_> = ACTIONS.iter().flat_map(|(action, times)| vec![*action; *times]).collect();
+        let mut actions: Vec<_> = ACTIONS
+            .iter()
+            .flat_map(|(action, times)| vec![*action; *times])
+            .collect();
         if indexer::without_privileges().is_none() {
             omma_test_support::skip("permissions");
             actions.retain(|action| !matches!(action, ForbidFile | ForbidFolder));

@@ -40,12 +40,14 @@ pub(super) struct History {
 
 impl History {
     pub(super) fn show(&mut self, number: usize, folder: &Folder) {
-        self.seen.extend(folder.files.iter().map(|(id, picture)| (number, id.clone(), *picture)));
+        self.seen
+            .extend(folder.files.iter().map(|(id, picture)| (number, id.clone(), *picture)));
     }
 
     /// Notes a change of the folders.
     pub(super) fn follow(&mut self, folders: &[Folder]) {
-        self.intact.retain(|(folder, id, picture)| folders[*folder].files.get(id) == Some(picture));
+        self.intact
+            .retain(|(folder, id, picture)| folders[*folder].files.get(id) == Some(picture));
         // Nobody can follow a picture that was renamed while a part of its folder is out of sight.
         self.labelled.retain(|(number, picture)| {
             let folder = &folders[*number];
@@ -55,7 +57,9 @@ impl History {
     }
 
     fn is_seen_elsewhere(&self, folder: usize, id: &str, picture: Picture) -> bool {
-        self.seen.iter().any(|file| file.0 != folder && file.1 == id && file.2 == picture)
+        self.seen
+            .iter()
+            .any(|file| file.0 != folder && file.1 == id && file.2 == picture)
     }
 
     /// Checks what a run has deleted and replaced. This also holds for a run that was killed.
@@ -73,8 +77,10 @@ impl History {
             let is_own = self.seen.contains(&(run.folder, id.clone(), *picture));
             assert!(is_own, "{id} was {verb}, but is another folder's");
         }
-        self.intact.retain(|(_, id, picture)| now.get(id).is_some_and(|image| image.picture == *picture));
-        self.labelled.retain(|(folder, _)| !run.replace || *folder == run.folder);
+        self.intact
+            .retain(|(_, id, picture)| now.get(id).is_some_and(|image| image.picture == *picture));
+        self.labelled
+            .retain(|(folder, _)| !run.replace || *folder == run.folder);
         self.images = now;
     }
 
@@ -102,7 +108,10 @@ impl History {
             let may_stay = folder.files.contains_key(id)
                 || (id.starts_with(USB) && !has_usb)
                 || (folder.usb == Usb::Forbidden && run.said.contains("could not see"))
-                || (self.images.values().any(|copy| copy.picture == *picture && copy.label.is_none())
+                || (self
+                    .images
+                    .values()
+                    .any(|copy| copy.picture == *picture && copy.label.is_none())
                     && run.said.contains("which the other files"))
                 || is_awaited
                 || self.is_seen_elsewhere(run.folder, id, *picture);
@@ -121,6 +130,7 @@ impl History {
         }
         // A copy in another folder may have the image now.
         let seen = &self.seen;
-        self.labelled.retain(|(folder, picture)| seen.iter().all(|file| file.2 != *picture || file.0 == *folder));
+        self.labelled
+            .retain(|(folder, picture)| seen.iter().all(|file| file.2 != *picture || file.0 == *folder));
     }
 }

@@ -7,22 +7,39 @@ use crate::{omma, text};
 
 /// Runs a command in `home` with a hub that cannot be reached. Returns its exit code and what it said.
 fn offline(home: &Path, words: &str) -> (Option<i32>, String) {
-    let hub = format!("http://{}", TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap());
+    let hub = format!(
+        "http://{}",
+        TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
+    );
     let mut command = omma("", &words.split(' ').collect::<Vec<_>>());
-    command.current_dir(home).env("OMMA_CACHE", home).env("HF_HUB_CACHE", home.join("none")).env("HF_ENDPOINT", hub);
+    command
+        .current_dir(home)
+        .env("OMMA_CACHE", home)
+        .env("HF_HUB_CACHE", home.join("none"))
+        .env("HF_ENDPOINT", hub);
     // Any file will do: the model is read before the library is loaded.
-    let output = command.env("OMMA_ONNXRUNTIME", env!("CARGO_BIN_EXE_omma")).output().unwrap();
+    let output = command
+        .env("OMMA_ONNXRUNTIME", env!("CARGO_BIN_EXE_omma"))
+        .output()
+        .unwrap();
     (output.status.code(), text(&[output.stdout, output.stderr].concat()))
 }
 
 fn serve(home: &Path, model: &str) -> (Option<i32>, String) {
-    offline(home, &format!("serve --listen 127.0.0.1:0 --shard-listen 127.0.0.1:0 --http off --model {model}"))
+    offline(
+        home,
+        &format!("serve --listen 127.0.0.1:0 --shard-listen 127.0.0.1:0 --http off --model {model}"),
+    )
 }
 
 #[test]
 fn both_find_the_same_folder() {
     let siglip2 = "google/siglip2-base-patch16-224";
-    for (name, repository) in [("siglip2", siglip2), (siglip2, siglip2), ("someone/other", "someone/other")] {
+    for (name, repository) in [
+        ("siglip2", siglip2),
+        (siglip2, siglip2),
+        ("someone/other", "someone/other"),
+    ] {
         let home = tempfile::tempdir().unwrap();
         let folder = home.path().join("models").join(repository);
         std::fs::create_dir_all(&folder).unwrap();
@@ -41,7 +58,10 @@ fn both_find_the_same_folder() {
 fn a_server_fetches_only_recommended_models() {
     let home = tempfile::tempdir().unwrap();
     let (code, said) = serve(home.path(), "dinov2-small");
-    assert!(code == Some(3) && said.contains("facebook/dinov2-small/tree/ed25f3a3"), "{said}");
+    assert!(
+        code == Some(3) && said.contains("facebook/dinov2-small/tree/ed25f3a3"),
+        "{said}"
+    );
     let (code, said) = serve(home.path(), "mistyped/folder");
     assert!(code == Some(1) && said.contains("`omma model get"), "{said}");
 }

@@ -25,12 +25,22 @@ async fn a_moved_folder_gets_its_images_with_a_flag() {
     let output = finished(place.omma(&["index", "pictures", "--prune"])).await;
     let said = text(&output.stdout);
     assert_eq!(
-        (output.status.code(), place.ids().len(), said.matches("--moved-from").count()),
+        (
+            output.status.code(),
+            place.ids().len(),
+            said.matches("--moved-from").count()
+        ),
         (Some(1), 4, 2),
         "{said}"
     );
-    let (report, code) = place.run(&["index", "pictures", "--prune", "--moved-from", "album/"]).await;
-    assert_eq!((&report["replaced"], code, place.ids()), (&json!(1), Some(0), set(&["a.jpg", "d.jpg"])), "{report}");
+    let (report, code) = place
+        .run(&["index", "pictures", "--prune", "--moved-from", "album/"])
+        .await;
+    assert_eq!(
+        (&report["replaced"], code, place.ids()),
+        (&json!(1), Some(0), set(&["a.jpg", "d.jpg"])),
+        "{report}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -46,7 +56,11 @@ async fn the_last_folder_that_loses_a_picture_deletes_its_image() {
     }
     for (folder, deleted) in [("album", 0), ("other", 1)] {
         std::fs::remove_file(place.disk.path().join(folder).join("logo.jpg")).unwrap();
-        assert_eq!(place.run(&["index", folder, "--prune"]).await.0["deleted"], deleted, "{folder}");
+        assert_eq!(
+            place.run(&["index", folder, "--prune"]).await.0["deleted"],
+            deleted,
+            "{folder}"
+        );
     }
 }
 
@@ -61,7 +75,10 @@ async fn another_machine_replaces_edited_pictures_only_with_a_flag() {
     std::fs::remove_dir_all(place.disk.path().join("cache")).unwrap();
     let output = finished(place.omma(&["index", "album"])).await;
     let why = text(&output.stderr);
-    assert!(output.status.code() == Some(1) && why.contains("such as b.jpg") && why.contains("--replace"), "{why}");
+    assert!(
+        output.status.code() == Some(1) && why.contains("such as b.jpg") && why.contains("--replace"),
+        "{why}"
+    );
     assert_eq!(place.run(&["index", "album", "--replace"]).await.0["replaced"], 1);
 }
 
@@ -89,7 +106,10 @@ async fn a_list_from_a_pipe_deletes_nothing() {
     let mut command = place.omma(&["index", "--urls", "/dev/stdin", "--prune"]);
     command.stdin(Stdio::piped());
     let output = finished(command).await;
-    assert!(output.status.code() == Some(2) && text(&output.stderr).contains("pipe"), "{output:?}");
+    assert!(
+        output.status.code() == Some(2) && text(&output.stderr).contains("pipe"),
+        "{output:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -101,7 +121,13 @@ async fn hidden_pictures_that_were_indexed_by_name_stay_while_they_exist() {
     }
     place.run(&["index", "album"]).await;
     place.run(&["index", "album/.c.jpg", "album/.drafts/d.jpg"]).await;
-    assert_eq!((&place.run(&["index", "album", "--prune"]).await.0["deleted"], place.ids().len()), (&json!(0), 4));
+    assert_eq!(
+        (
+            &place.run(&["index", "album", "--prune"]).await.0["deleted"],
+            place.ids().len()
+        ),
+        (&json!(0), 4)
+    );
     place.remove(".c.jpg");
     place.run(&["index", "album", "--prune", "--exclude", ".drafts"]).await;
     assert_eq!(place.ids(), set(&["a.jpg", "b.jpg"]));
@@ -121,14 +147,31 @@ async fn a_run_undoes_no_write_of_another_client() {
     };
     place.server.state.lock().faults.meanwhile = vec![priced, image_from_picture("new.jpg", &b"theirs"[..])];
     let (report, code) = place.run(&["index", "album", "--reencode"]).await;
-    assert_eq!((some(&report, &["reencoded", "conflicts"]), code), (json!([2, ["new.jpg"]]), Some(1)), "{report}");
+    assert_eq!(
+        (some(&report, &["reencoded", "conflicts"]), code),
+        (json!([2, ["new.jpg"]]), Some(1)),
+        "{report}"
+    );
     assert_eq!(place.attribute("a.jpg", "price").await, 7);
-    let stored = place.server.state.lock().store.image("photos", "new.jpg", false).unwrap().unwrap();
+    let stored = place
+        .server
+        .state
+        .lock()
+        .store
+        .image("photos", "new.jpg", false)
+        .unwrap()
+        .unwrap();
     assert_eq!(stored.content_digest, blake3::hash(b"theirs").as_bytes());
 
     place.remove("b.jpg");
     place.server.state.lock().faults.meanwhile = vec![image_from_picture("b.jpg", &b"theirs"[..])];
-    assert_eq!((&place.run(&["index", "album", "--prune"]).await.0["deleted"], place.ids().len()), (&json!(0), 3));
+    assert_eq!(
+        (
+            &place.run(&["index", "album", "--prune"]).await.0["deleted"],
+            place.ids().len()
+        ),
+        (&json!(0), 3)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -136,9 +179,14 @@ async fn a_damaged_record_may_have_any_image() {
     let place = Place::new().await;
     std::fs::write(place.folder("other").join("logo.jpg"), "logo.jpg").unwrap();
     place.run(&["index", "other"]).await;
-    let files = walkdir::WalkDir::new(place.disk.path().join("cache")).into_iter().flatten();
-    let record =
-        files.filter(|entry| entry.file_type().is_file() && entry.file_name() != ".lock").last().unwrap().into_path();
+    let files = walkdir::WalkDir::new(place.disk.path().join("cache"))
+        .into_iter()
+        .flatten();
+    let record = files
+        .filter(|entry| entry.file_type().is_file() && entry.file_name() != ".lock")
+        .last()
+        .unwrap()
+        .into_path();
     let whole = std::fs::read_to_string(&record).unwrap();
     for name in ["logo.jpg", "a.jpg"] {
         place.write(name, name);
@@ -149,7 +197,10 @@ async fn a_damaged_record_may_have_any_image() {
         std::fs::write(&record, damaged).unwrap();
         place.remove("logo.jpg");
         let why = text(&finished(place.omma(&["index", "album", "--prune"])).await.stderr);
-        assert!(place.ids().len() == 2 && why.contains(record.to_str().unwrap()), "{why}");
+        assert!(
+            place.ids().len() == 2 && why.contains(record.to_str().unwrap()),
+            "{why}"
+        );
         place.write("logo.jpg", "logo.jpg");
         place.run(&["index", "album"]).await;
     }
@@ -172,10 +223,17 @@ async fn attributes_wait_for_a_file_that_may_be_in_a_forbidden_folder() {
     for (mode, a) in [(0, "a.jpg"), (0o755, "private/a.jpg")] {
         std::fs::set_permissions(&private, PermissionsExt::from_mode(mode)).unwrap();
         let (plain, mut command) = (place.omma(&["index", "album", "--prune"]), Command::new("env"));
-        command.args(words).arg(plain.get_program()).args(plain.get_args()).current_dir(place.disk.path());
+        command
+            .args(words)
+            .arg(plain.get_program())
+            .args(plain.get_args())
+            .current_dir(place.disk.path());
         command.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
         finished(command).await;
-        assert_eq!((place.ids(), place.attribute(a, "price").await), (set(&[a, "b.jpg", "c.jpg"]), json!(7)));
+        assert_eq!(
+            (place.ids(), place.attribute(a, "price").await),
+            (set(&[a, "b.jpg", "c.jpg"]), json!(7))
+        );
     }
 }
 
@@ -189,7 +247,12 @@ async fn an_edited_file_keeps_its_attributes_whatever_gets_its_old_size_and_time
         place.run(&["index", "album", "--attributes", "table.csv"]).await;
         let time = album.join("a.jpg").metadata().unwrap().modified().unwrap();
         place.write("other.jpg", other);
-        std::fs::File::options().append(true).open(album.join("other.jpg")).unwrap().set_modified(time).unwrap();
+        std::fs::File::options()
+            .append(true)
+            .open(album.join("other.jpg"))
+            .unwrap()
+            .set_modified(time)
+            .unwrap();
         place.write("a.jpg", edited);
         place.run(&["index", "album"]).await;
         assert_eq!(place.attribute("a.jpg", "price").await, 7, "{other}");
@@ -223,7 +286,13 @@ async fn no_way_of_moving_a_file_loses_its_attributes() {
             if way == "broken link" {
                 symlink("nowhere", album.join("20")).unwrap();
             }
-            place.run(&["index", if way == "subfolder" { "album/2024" } else { "album" }, "--prune"]).await;
+            place
+                .run(&[
+                    "index",
+                    if way == "subfolder" { "album/2024" } else { "album" },
+                    "--prune",
+                ])
+                .await;
         }
         place.run(&["index", "album", "--prune"]).await;
         let id = if way == "copy" { "2024/a.jpg" } else { "new/a.jpg" };
@@ -247,7 +316,11 @@ async fn a_film_touches_only_its_own_frames() {
         return omma_test_support::skip("ffmpeg");
     }
     let (report, _) = place.run(&["index", "album", "--prune"]).await;
-    assert_eq!((some(&report, &["created", "replaced"]), place.ids().len()), (json!([2, 0]), 5), "{report}");
+    assert_eq!(
+        (some(&report, &["created", "replaced"]), place.ids().len()),
+        (json!([2, 0]), 5),
+        "{report}"
+    );
 
     // A copy of the film has the same frames. Another film only begins alike.
     let (ids, other) = (place.ids(), place.folder("other"));
@@ -256,7 +329,11 @@ async fn a_film_touches_only_its_own_frames() {
     assert_eq!((&report["unchanged"], code), (&json!(2), Some(0)), "{report}");
     assert!(scenes("other/clip.mp4", "testsrc=s=64x64:r=5:d=6"));
     let (report, code) = place.run(&["index", "other", "--prune"]).await;
-    assert_eq!((&report["conflicts"], code, place.ids()), (&json!(["clip.mp4"]), Some(1), ids), "{report}");
+    assert_eq!(
+        (&report["conflicts"], code, place.ids()),
+        (&json!(["clip.mp4"]), Some(1), ids),
+        "{report}"
+    );
     assert_eq!(place.run(&["index", "other", "--replace"]).await.0["replaced"], 1);
 }
 
@@ -269,7 +346,13 @@ async fn an_expired_image_stays_away_after_runs_that_did_not_see_its_file() {
     }
     place.run(&["index", "album"]).await;
     place.server.state.lock().store.set_expiry("photos", "until");
-    place.server.state.lock().store.delete("photos", &["usb/b.jpg".to_owned()]).unwrap();
+    place
+        .server
+        .state
+        .lock()
+        .store
+        .delete("photos", &["usb/b.jpg".to_owned()])
+        .unwrap();
     let created = async || place.run(&["index", "album"]).await.0["created"].clone();
     place.run(&["index", "album", "--exclude", "usb"]).await;
     assert_eq!(created().await, 0, "after --exclude");

@@ -25,12 +25,20 @@ async fn every_command_asks_the_proxy_and_names_it() {
         for name in ["http_proxy", "https_proxy", "no_proxy"] {
             command.env_remove(name).env_remove(name.to_uppercase());
         }
-        command.env(variable, &with_password).envs([("AWS_ENDPOINT_URL", endpoint), ("AWS_ALLOW_HTTP", "true")]);
+        command
+            .env(variable, &with_password)
+            .envs([("AWS_ENDPOINT_URL", endpoint), ("AWS_ALLOW_HTTP", "true")]);
         command.envs([("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")]);
         let output = finished(command).await;
         let said = text(&[output.stdout, output.stderr].concat());
-        assert!(said.contains(&format!("through the proxy {proxy}")) && !said.contains("secret"), "{words}: {said}");
+        assert!(
+            said.contains(&format!("through the proxy {proxy}")) && !said.contains("secret"),
+            "{words}: {said}"
+        );
         let asked: Vec<String> = asked.try_iter().collect();
-        assert!(asked.iter().any(|target| target.contains("far.invalid")), "{words}: {asked:?}");
+        assert!(
+            asked.iter().any(|target| target.contains("far.invalid")),
+            "{words}: {asked:?}"
+        );
     }
 }

@@ -14,14 +14,25 @@ async fn an_odd_key_is_one_failure() {
     web.delete("photos/2024/gone.jpg");
     web.delete("photos/2024/moved.jpg");
     web.put("photos/2024/new//moved.jpg", "moved.jpg");
-    for name in ["a//b.jpg", "/c.jpg", "./d.jpg", "a/../e.jpg", "f&#9;.jpg", "a//notes.txt", "z.jpg"] {
+    for name in [
+        "a//b.jpg",
+        "/c.jpg",
+        "./d.jpg",
+        "a/../e.jpg",
+        "f&#9;.jpg",
+        "a//notes.txt",
+        "z.jpg",
+    ] {
         web.put(&format!("photos/2024/{name}"), "other");
     }
     let output = finished(bucket_command(&place, &web, &["--prune=most"])).await;
     let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
     assert_eq!(some(&report, &["created", "unchanged"]), json!([1, 1]), "{report}");
     assert_eq!(report["failed"].as_array().unwrap().len(), 6, "{report}");
-    assert!(output.status.code() == Some(1) && report.to_string().contains("\"a//b.jpg\""), "{report}");
+    assert!(
+        output.status.code() == Some(1) && report.to_string().contains("\"a//b.jpg\""),
+        "{report}"
+    );
     assert_eq!(place.ids(), ["a/b.jpg", "moved.jpg", "z.jpg"].map(str::to_owned).into());
 }
 
@@ -40,7 +51,10 @@ async fn pictures_do_not_wait_for_a_slow_server() {
     let running = tokio::spawn(finished(command));
     let (mut stream, _) = slow.accept().await.unwrap();
     assert!(stream.read(&mut [0; 4096]).await.unwrap() > 0);
-    stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 14\r\n\r\nGIF89a").await.unwrap();
+    stream
+        .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 14\r\n\r\nGIF89a")
+        .await
+        .unwrap();
     until("the other pictures are stored", || place.ids().len() == 10).await;
     stream.write_all(b"abcdefgh").await.unwrap();
     let output = running.await.unwrap();

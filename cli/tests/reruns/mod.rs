@@ -28,7 +28,10 @@ async fn a_corrected_table_has_the_types_of_its_cells() {
         assert_eq!(place.attribute("a.jpg", "price").await, "5");
         place.table("id,taken,price,sold\na.jpg,2024-02-01,5,true\nb.jpg,2024-04-03,6,false\n");
         let said = place.index_with_table(replace).await;
-        assert!(said.contains("taken is timestamp; price is integer; sold is bool"), "{said}");
+        assert!(
+            said.contains("taken is timestamp; price is integer; sold is bool"),
+            "{said}"
+        );
         assert!(!said.contains("finds only one of them"), "{said}");
         assert_eq!(place.attribute("a.jpg", "price").await, 5);
         place.table("id,taken:string,price:string,sold:string\na.jpg,x,x,x\nb.jpg,x,x,x\n");
@@ -47,12 +50,18 @@ async fn a_second_table_has_the_types_of_the_first() {
     // One of the old values stays.
     place.table("id,sku\na.jpg,417\nc.jpg,419\n");
     let said = place.index_with_table(&[]).await;
-    assert!(said.contains("sku is string (as for b.jpg in photos; call it sku:integer to change that)"), "{said}");
+    assert!(
+        said.contains("sku is string (as for b.jpg in photos; call it sku:integer to change that)"),
+        "{said}"
+    );
     assert_eq!(place.attribute("c.jpg", "sku").await, "419");
     for (header, replace) in [("sku:integer", &[][..]), ("sku", &["--replace-attributes"])] {
         place.table(&format!("id,{header}\na.jpg,417\nc.jpg,419\n"));
         let said = place.index_with_table(replace).await;
-        assert!(said.contains("sku is a number in table.csv, but a text in photos, such as \"00418\""), "{said}");
+        assert!(
+            said.contains("sku is a number in table.csv, but a text in photos, such as \"00418\""),
+            "{said}"
+        );
         assert_eq!(place.attribute("c.jpg", "sku").await, 419);
         place.table("id,sku:string\na.jpg,417\nc.jpg,419\n");
         place.index_with_table(&[]).await;
@@ -81,7 +90,10 @@ async fn a_forgotten_prefix_holds() {
     for (prefix, count) in [("q/", 4), ("", 6)] {
         let output = finished(place.omma(&["index", "pictures", "--prefix", prefix])).await;
         let said = text(&output.stderr);
-        assert!(said.contains("photos may have its pictures twice now"), "{prefix}: {said}");
+        assert!(
+            said.contains("photos may have its pictures twice now"),
+            "{prefix}: {said}"
+        );
         assert_eq!(place.ids().len(), count, "{prefix}: {said}");
     }
     let output = finished(place.omma(&["index", "pictures"])).await;
@@ -96,11 +108,16 @@ async fn stored_pictures_are_encoded_again_on_request() {
     }
     place.table("id,price\na.jpg,5\n");
     place.index_with_table(&[]).await;
-    for (flags, expected) in
-        [(&["index", "album"][..], json!([2, 0])), (&["index", "album", "--reencode"], json!([0, 2]))]
-    {
+    for (flags, expected) in [
+        (&["index", "album"][..], json!([2, 0])),
+        (&["index", "album", "--reencode"], json!([0, 2])),
+    ] {
         let (report, code) = place.run(flags).await;
-        assert_eq!((some(&report, &["unchanged", "reencoded"]), code), (expected, Some(0)), "{report}");
+        assert_eq!(
+            (some(&report, &["unchanged", "reencoded"]), code),
+            (expected, Some(0)),
+            "{report}"
+        );
     }
     assert_eq!(place.attribute("a.jpg", "price").await, 5);
 }
@@ -109,8 +126,12 @@ async fn stored_pictures_are_encoded_again_on_request() {
 async fn renamed_copies_of_a_picture_keep_their_own_attributes() {
     let place = Place::new().await;
     let set_time = |name: &str, seconds| {
-        let file = std::fs::File::options().append(true).open(place.disk.path().join("album").join(name)).unwrap();
-        file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)).unwrap();
+        let file = std::fs::File::options()
+            .append(true)
+            .open(place.disk.path().join("album").join(name))
+            .unwrap();
+        file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))
+            .unwrap();
     };
     let rename = |from: [&str; 2], to: [&str; 2]| {
         (0..2).for_each(|n| place.rename(&format!("album/{}", from[n]), &format!("album/{}", to[n])));
@@ -135,8 +156,18 @@ async fn renamed_copies_of_a_picture_keep_their_own_attributes() {
     place.run(&["index", "album"]).await;
     rename(second, third);
     let (report, code) = place.run(&["index", "album", "--prune"]).await;
-    assert_eq!((some(&report, &["created", "deleted", "kept"]), code), (json!([0, 0, 2]), Some(1)), "{report}");
-    assert!(report["failed"][0]["reason"].as_str().unwrap().contains("c.jpg or d.jpg"), "{report}");
+    assert_eq!(
+        (some(&report, &["created", "deleted", "kept"]), code),
+        (json!([0, 0, 2]), Some(1)),
+        "{report}"
+    );
+    assert!(
+        report["failed"][0]["reason"]
+            .as_str()
+            .unwrap()
+            .contains("c.jpg or d.jpg"),
+        "{report}"
+    );
     place.table("id,price\ne.jpg,10\nf.jpg,99\n");
     place.index_with_table(&["--prune"]).await;
     assert_eq!((prices(third).await, place.ids().len()), ([json!(10), json!(99)], 2));
@@ -146,8 +177,10 @@ async fn renamed_copies_of_a_picture_keep_their_own_attributes() {
 async fn the_attributes_of_a_film_follow_it_when_it_is_edited_or_renamed() {
     let place = Place::new().await;
     let write = |colours: &[&str]| {
-        let scenes: String =
-            colours.iter().map(|colour| format!("color={colour}:s=64x64:r=5:d=2[{colour}];")).collect();
+        let scenes: String = colours
+            .iter()
+            .map(|colour| format!("color={colour}:s=64x64:r=5:d=2[{colour}];"))
+            .collect();
         let source = format!("{scenes}[{}]concat=n={}", colours.join("]["), colours.len());
         folders::film(&place.disk.path().join("album/a.mp4"), &[&source, "-c:v", "mpeg4"])
     };
@@ -184,7 +217,12 @@ async fn an_old_name_that_was_not_pruned_keeps_nothing_of_its_picture() {
         place.index_with_table(&[]).await;
     };
     set_price("a.jpg", 0).await;
-    let moves = [("a.jpg", "b.jpg", ""), ("b.jpg", "c.jpg", ""), ("c.jpg", "a.jpg", ""), ("a.jpg", "sub/d.jpg", "sub")];
+    let moves = [
+        ("a.jpg", "b.jpg", ""),
+        ("b.jpg", "c.jpg", ""),
+        ("c.jpg", "a.jpg", ""),
+        ("a.jpg", "sub/d.jpg", "sub"),
+    ];
     for (price, (from, to, indexed)) in (0..).zip(moves) {
         place.rename(&format!("album/{from}"), &format!("album/{to}"));
         place.run(&["index", &format!("album/{indexed}")]).await;

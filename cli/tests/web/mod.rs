@@ -27,7 +27,10 @@ pub(crate) struct Web {
 impl Web {
     pub(crate) async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let web = Self { address: listener.local_addr().unwrap(), files: Arc::default() };
+        let web = Self {
+            address: listener.local_addr().unwrap(),
+            files: Arc::default(),
+        };
         let files = web.files.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -91,10 +94,14 @@ fn file(files: &mut Files, path: String, request: &str) -> Vec<u8> {
     let range = request.lines().find_map(|line| {
         let (name, value) = line.split_once(": bytes=")?;
         let (first, last) = value.split_once('-')?;
-        name.eq_ignore_ascii_case("range").then_some((first.parse::<usize>().ok()?, last.parse::<usize>().ok()?))
+        name.eq_ignore_ascii_case("range")
+            .then_some((first.parse::<usize>().ok()?, last.parse::<usize>().ok()?))
     });
     files.fetched.push(path);
-    let about = format!("ETag: \"{version}\"\r\nLast-Modified: Tue, 01 Oct 2024 10:00:{:02} GMT\r\n", version % 60);
+    let about = format!(
+        "ETag: \"{version}\"\r\nLast-Modified: Tue, 01 Oct 2024 10:00:{:02} GMT\r\n",
+        version % 60
+    );
     match range {
         None => response("200 OK", &about, &bytes),
         Some((first, last)) => {
@@ -106,7 +113,11 @@ fn file(files: &mut Files, path: String, request: &str) -> Vec<u8> {
 }
 
 fn list(files: &Files, bucket: &str, query: &str) -> Vec<u8> {
-    let prefix = query.split('&').find_map(|part| part.strip_prefix("prefix=")).unwrap_or_default().replace("%2F", "/");
+    let prefix = query
+        .split('&')
+        .find_map(|part| part.strip_prefix("prefix="))
+        .unwrap_or_default()
+        .replace("%2F", "/");
     let mut text = format!("<ListBucketResult><IsTruncated>{}</IsTruncated>", files.truncates);
     for (path, (bytes, version)) in &files.files {
         let key = path.strip_prefix(&format!("{}/", bucket.trim_end_matches('/')));
@@ -123,6 +134,9 @@ fn list(files: &Files, bucket: &str, query: &str) -> Vec<u8> {
 }
 
 fn response(status: &str, about: &str, body: &[u8]) -> Vec<u8> {
-    let head = format!("HTTP/1.1 {status}\r\nConnection: close\r\n{about}Content-Length: {}\r\n\r\n", body.len());
+    let head = format!(
+        "HTTP/1.1 {status}\r\nConnection: close\r\n{about}Content-Length: {}\r\n\r\n",
+        body.len()
+    );
     [head.as_bytes(), body].concat()
 }

@@ -70,5 +70,8 @@ pub(super) fn for_failure(failure: TransportFailure) -> &'static str {
 
 /// Whether the last attempt's error explains the missing answer better than the passed deadline.
 pub(super) fn explains_timeout(reason: Option<Reason>) -> bool {
-    matches!(reason, Some(Reason::Overloaded | Reason::IndexBehind | Reason::DiskFull | Reason::MemoryFull))
+    matches!(
+        reason,
+        Some(Reason::Overloaded | Reason::IndexBehind | Reason::DiskFull | Reason::MemoryFull)
+    )
 }

@@ -31,7 +31,9 @@ impl TransportFailure {
 
     /// The kind of failure behind `error`.
     pub(crate) fn of(error: &(dyn Error + 'static)) -> Self {
-        causes(error).find_map(|cause| of_io(cause.downcast_ref()?)).unwrap_or(Self::Broken)
+        causes(error)
+            .find_map(|cause| of_io(cause.downcast_ref()?))
+            .unwrap_or(Self::Broken)
     }
 }
 
@@ -88,8 +90,14 @@ mod tests {
         assert_eq!(of(ErrorKind::ConnectionReset), TransportFailure::Broken);
         let eof = || io::Error::from(ErrorKind::UnexpectedEof);
         let refused = || io::Error::from(ErrorKind::ConnectionRefused);
-        assert_eq!(TransportFailure::of(&Wrapped(DialError::Tls { source: eof() }.into())), TransportFailure::Tls);
-        let name = DialError::Name { host: "x".into(), source: refused() };
+        assert_eq!(
+            TransportFailure::of(&Wrapped(DialError::Tls { source: eof() }.into())),
+            TransportFailure::Tls
+        );
+        let name = DialError::Name {
+            host: "x".into(),
+            source: refused(),
+        };
         assert_eq!(TransportFailure::of(&Wrapped(name.into())), TransportFailure::Name);
         assert!(is_timeout(&TimeoutExpired(())) && !is_timeout(&Wrapped(eof())));
     }

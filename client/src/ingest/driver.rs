@@ -143,8 +143,14 @@ impl Driver {
         self.last_sign = now;
         (self.failures, self.backoff) = (0, reconnect_backoff());
         self.window.pin(answer.collection_uid);
-        let Some(pending) = self.window.get_mut(answer.sequence) else { return };
-        let dropped_fields = answer.result.as_ref().map(|result| result.dropped_fields.clone()).unwrap_or_default();
+        let Some(pending) = self.window.get_mut(answer.sequence) else {
+            return;
+        };
+        let dropped_fields = answer
+            .result
+            .as_ref()
+            .map(|result| result.dropped_fields.clone())
+            .unwrap_or_default();
         let outcome = match answer.result {
             Some(result) => PutOutcome::from_result(result).result,
             None => Err(ClientError::malformed("result for an image")),
@@ -168,7 +174,15 @@ impl Driver {
         let position = pending.request.sequence - 1;
         let id = pending.request.image.map(|image| image.id).unwrap_or_default();
         // Fails only if the receiver is gone, which ends the ingest.
-        let _ = self.outcomes.send(Ok(Ingested { position, id, result, dropped_fields })).await;
+        let _ = self
+            .outcomes
+            .send(Ok(Ingested {
+                position,
+                id,
+                result,
+                dropped_fields,
+            }))
+            .await;
     }
 
     /// Returns `error` as the outcome of every unanswered image, then the error itself.

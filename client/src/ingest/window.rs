@@ -36,14 +36,23 @@ pub(super) struct Window {
 impl Window {
     pub(super) fn new(most_images: usize, most_bytes: usize) -> Self {
         let most_images = most_images.max(1);
-        Self { pending: BTreeMap::new(), bytes: 0, next_sequence: 1, most_images, most_bytes, collection_uid: 0 }
+        Self {
+            pending: BTreeMap::new(),
+            bytes: 0,
+            next_sequence: 1,
+            most_images,
+            most_bytes,
+            collection_uid: 0,
+        }
     }
 
     /// Keeps all images in the collection of the first answer, even if its alias is switched before the next stream.
     pub(super) fn pin(&mut self, collection_uid: u64) {
         if self.collection_uid == 0 {
             self.collection_uid = collection_uid;
-            self.pending.values_mut().for_each(|pending| pending.request.collection_uid = collection_uid);
+            self.pending
+                .values_mut()
+                .for_each(|pending| pending.request.collection_uid = collection_uid);
         }
     }
 
@@ -74,8 +83,20 @@ impl Window {
         self.next_sequence += 1;
         self.bytes += bytes;
         let (collection, collection_uid) = (collection.to_owned(), self.collection_uid);
-        let request = IngestImagesRequest { collection, collection_uid, sequence, image: Some(image), request_id };
-        let pending = Pending { request: request.clone(), bytes, since: now, refusals: 0, due: None };
+        let request = IngestImagesRequest {
+            collection,
+            collection_uid,
+            sequence,
+            image: Some(image),
+            request_id,
+        };
+        let pending = Pending {
+            request: request.clone(),
+            bytes,
+            since: now,
+            refusals: 0,
+            due: None,
+        };
         self.pending.insert(sequence, pending);
         request
     }
@@ -99,13 +120,19 @@ impl Window {
 
     /// Requests of all images that are due now.
     pub(super) fn take_due(&mut self, now: Instant) -> Vec<IngestImagesRequest> {
-        let due = self.pending.values_mut().filter(|p| p.due.is_some_and(|due| due <= now));
+        let due = self
+            .pending
+            .values_mut()
+            .filter(|p| p.due.is_some_and(|due| due <= now));
         due.map(|p| (p.due = None, p.request.clone()).1).collect()
     }
 
     /// Requests of all unanswered images, in their order, for a new connection.
     pub(super) fn resend(&mut self) -> Vec<IngestImagesRequest> {
-        self.pending.values_mut().map(|p| (p.due = None, p.request.clone()).1).collect()
+        self.pending
+            .values_mut()
+            .map(|p| (p.due = None, p.request.clone()).1)
+            .collect()
     }
 
     /// Empties the window.
@@ -133,7 +160,9 @@ mod tests {
 
     fn push(window: &mut Window, id: &str, bytes: usize) -> u64 {
         let image = image_from_picture(id, vec![0u8; bytes]);
-        window.push("c", image, format!("request-{id}"), Instant::now()).sequence
+        window
+            .push("c", image, format!("request-{id}"), Instant::now())
+            .sequence
     }
 
     #[test]
@@ -164,9 +193,22 @@ mod tests {
         let mut window = Window::new(10, 1 << 20);
         let sequences: Vec<u64> = ["a", "b", "c"].iter().map(|id| push(&mut window, id, 1)).collect();
         window.answer(sequences[1]);
-        let again: Vec<_> = window.resend().into_iter().map(|r| (r.sequence, r.request_id)).collect();
-        assert_eq!(again, [(sequences[0], "request-a".to_owned()), (sequences[2], "request-c".to_owned())]);
-        assert!(window.answer(sequences[1]).is_none(), "an answer that comes twice is dropped");
+        let again: Vec<_> = window
+            .resend()
+            .into_iter()
+            .map(|r| (r.sequence, r.request_id))
+            .collect();
+        assert_eq!(
+            again,
+            [
+                (sequences[0], "request-a".to_owned()),
+                (sequences[2], "request-c".to_owned())
+            ]
+        );
+        assert!(
+            window.answer(sequences[1]).is_none(),
+            "an answer that comes twice is dropped"
+        );
     }
 
     #[test]

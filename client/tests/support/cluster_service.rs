@@ -10,8 +10,9 @@ use super::services::GROUPS;
 use super::store::space;
 
 fn find_node(node: &str) -> Result<u64, Status> {
-    let found =
-        [11, 12, 13].into_iter().find(|id: &u64| *node == id.to_string() || *node == format!("127.0.0.1:77{id}"));
+    let found = [11, 12, 13]
+        .into_iter()
+        .find(|id: &u64| *node == id.to_string() || *node == format!("127.0.0.1:77{id}"));
     found.ok_or_else(|| ApiError::new(Reason::NodeNotFound, format!("there is no shard node {node:?}")).into())
 }
 
@@ -33,7 +34,12 @@ impl ClusterService for Shared {
         let replica = |node_id: u64| ReplicaStatus {
             node_id,
             reachable: true,
-            role: if node_id == 11 { ReplicaRole::Leader } else { ReplicaRole::Follower }.into(),
+            role: if node_id == 11 {
+                ReplicaRole::Leader
+            } else {
+                ReplicaRole::Follower
+            }
+            .into(),
             applied_index: state.store.applied,
             image_count: state.store.count(),
             digest: vec![7; 32],
@@ -146,6 +152,11 @@ impl ClusterService for Shared {
             _ => (vec![moving(2)], String::new()),
         };
         let slot_moves = state.slot_moves.clone();
-        Ok(Response::new(ListMovesResponse { moves, next_page_token, paused: state.moves_paused, slot_moves }))
+        Ok(Response::new(ListMovesResponse {
+            moves,
+            next_page_token,
+            paused: state.moves_paused,
+            slot_moves,
+        }))
     }
 }

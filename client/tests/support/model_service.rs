@@ -32,7 +32,9 @@ impl ModelService for Shared {
         if file.len() as u64 == r.size_bytes && blake3::hash(file).as_bytes()[..] != r.digest {
             file.clear();
         }
-        Ok(Response::new(UploadModelFileResponse { received_bytes: file.len() as u64 }))
+        Ok(Response::new(UploadModelFileResponse {
+            received_bytes: file.len() as u64,
+        }))
     }
 
     async fn load_model(&self, _: Request<LoadModelRequest>) -> Result<Response<LoadModelResponse>, Status> {

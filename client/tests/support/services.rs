@@ -39,18 +39,50 @@ fn put_one(state: &mut State, collection: &str, image: NewImage, request_id: &st
 
 fn put_result(id: String, outcome: Result<PutEffect, ApiError>) -> PutResult {
     match outcome {
-        Ok(effect) => PutResult { id, effect: effect.into(), error: None, ..Default::default() },
-        Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()), ..Default::default() },
+        Ok(effect) => PutResult {
+            id,
+            effect: effect.into(),
+            error: None,
+            ..Default::default()
+        },
+        Err(error) => PutResult {
+            id,
+            effect: 0,
+            error: Some(error.to_rpc_status()),
+            ..Default::default()
+        },
     }
 }
 
 fn answer(hits: Vec<Hit>, include_attributes: bool) -> SearchResponse {
-    let strip = |hit: Hit| if include_attributes { hit } else { Hit { attributes: Default::default(), ..hit } };
-    let took = |micros: i32| Some(prost_types::Duration { seconds: 0, nanos: micros * 1000 });
+    let strip = |hit: Hit| {
+        if include_attributes {
+            hit
+        } else {
+            Hit {
+                attributes: Default::default(),
+                ..hit
+            }
+        }
+    };
+    let took = |micros: i32| {
+        Some(prost_types::Duration {
+            seconds: 0,
+            nanos: micros * 1000,
+        })
+    };
     SearchResponse {
         hits: hits.into_iter().map(strip).collect(),
-        coverage: Some(Coverage { groups_asked: GROUPS, groups_answered: GROUPS, failures: vec![] }),
-        timings: Some(SearchTimings { total: took(900), fan_out: took(500), ..Default::default() }),
+        coverage: Some(Coverage {
+            groups_asked: GROUPS,
+            groups_answered: GROUPS,
+            failures: vec![],
+        }),
+        timings: Some(SearchTimings {
+            total: took(900),
+            fan_out: took(500),
+            ..Default::default()
+        }),
         unknown_words: vec![],
         ..Default::default()
     }
@@ -66,7 +98,9 @@ impl CollectionService for Shared {
         let mut state = self.lock();
         maybe_unavailable(&mut state)?;
         let collection = state.store.create(&r.collection, r.vector_space)?;
-        Ok(Response::new(CreateCollectionResponse { collection: Some(collection) }))
+        Ok(Response::new(CreateCollectionResponse {
+            collection: Some(collection),
+        }))
     }
 
     async fn get_collection(
@@ -74,7 +108,9 @@ impl CollectionService for Shared {
         request: Request<GetCollectionRequest>,
     ) -> Result<Response<GetCollectionResponse>, Status> {
         let collection = self.lock().store.get(&request.get_ref().collection)?;
-        Ok(Response::new(GetCollectionResponse { collection: Some(collection) }))
+        Ok(Response::new(GetCollectionResponse {
+            collection: Some(collection),
+        }))
     }
 
     async fn list_collections(
@@ -85,8 +121,15 @@ impl CollectionService for Shared {
         let after = request.into_inner().page_token;
         let all = self.lock().store.list();
         let mut page: Vec<_> = all.into_iter().filter(|c| c.name > after).take(3).collect();
-        let next_page_token = if page.len() == 3 { (page.pop(), page[1].name.clone()).1 } else { String::new() };
-        Ok(Response::new(ListCollectionsResponse { collections: page, next_page_token }))
+        let next_page_token = if page.len() == 3 {
+            (page.pop(), page[1].name.clone()).1
+        } else {
+            String::new()
+        };
+        Ok(Response::new(ListCollectionsResponse {
+            collections: page,
+            next_page_token,
+        }))
     }
 
     async fn delete_collection(
@@ -148,7 +191,11 @@ impl CollectionService for Shared {
 #[tonic::async_trait]
 impl SearchService for Shared {
     async fn search(&self, request: Request<SearchRequest>) -> Result<Response<SearchResponse>, Status> {
-        let timeout = request.metadata().get("grpc-timeout").and_then(|t| t.to_str().ok()).map(str::to_owned);
+        let timeout = request
+            .metadata()
+            .get("grpc-timeout")
+            .and_then(|t| t.to_str().ok())
+            .map(str::to_owned);
         let r = request.into_inner();
         let mut state = self.lock();
         state.last_timeout = timeout;
@@ -172,10 +219,18 @@ impl SearchService for Shared {
         let r = request.into_inner();
         let state = self.lock();
         let one = |query: &Query| match state.store.search(&r.collection, query) {
-            Ok(hits) => BatchSearchResult { response: Some(answer(hits, r.include_attributes)), error: None },
-            Err(error) => BatchSearchResult { response: None, error: Some(error.to_rpc_status()) },
+            Ok(hits) => BatchSearchResult {
+                response: Some(answer(hits, r.include_attributes)),
+                error: None,
+            },
+            Err(error) => BatchSearchResult {
+                response: None,
+                error: Some(error.to_rpc_status()),
+            },
         };
-        Ok(Response::new(BatchSearchResponse { results: r.queries.iter().map(one).collect() }))
+        Ok(Response::new(BatchSearchResponse {
+            results: r.queries.iter().map(one).collect(),
+        }))
     }
 }
 
@@ -188,14 +243,22 @@ impl ImageService for Shared {
         let mut state = self.lock();
         maybe_unavailable(&mut state)?;
         state.store.get(&r.collection)?;
-        let mut results: Vec<_> =
-            r.images.into_iter().map(|i| put_one(&mut state, &r.collection, i, &r.request_id)).collect();
+        let mut results: Vec<_> = r
+            .images
+            .into_iter()
+            .map(|i| put_one(&mut state, &r.collection, i, &r.request_id))
+            .collect();
         if let Some(last) = results.last_mut().filter(|_| state.faults.unknown_outcomes > 0) {
             state.faults.unknown_outcomes -= 1;
-            (last.effect, last.error) =
-                (0, Some(ApiError::new(Reason::OutcomeUnknown, "the leader died").to_rpc_status()));
+            (last.effect, last.error) = (
+                0,
+                Some(ApiError::new(Reason::OutcomeUnknown, "the leader died").to_rpc_status()),
+            );
         }
-        Ok(Response::new(PutImagesResponse { results, session_token: token(&state) }))
+        Ok(Response::new(PutImagesResponse {
+            results,
+            session_token: token(&state),
+        }))
     }
 
     async fn ingest_images(
@@ -212,8 +275,11 @@ impl ImageService for Shared {
             state.streams_opened += 1;
             state.store.get(&first.collection)?;
             let faults = &mut state.faults;
-            let plan =
-                if faults.break_stream_after.is_empty() { None } else { Some(faults.break_stream_after.remove(0)) };
+            let plan = if faults.break_stream_after.is_empty() {
+                None
+            } else {
+                Some(faults.break_stream_after.remove(0))
+            };
             (plan, faults.silent)
         };
         let (responses, receiver) = mpsc::channel(4);
@@ -259,7 +325,10 @@ impl ImageService for Shared {
         }
         let update = |one: AttributeUpdate| put_result(one.id.clone(), state.store.update(&r.collection, one));
         let results = r.updates.into_iter().map(update).collect();
-        Ok(Response::new(UpdateAttributesResponse { results, session_token: token(&state) }))
+        Ok(Response::new(UpdateAttributesResponse {
+            results,
+            session_token: token(&state),
+        }))
     }
 
     async fn update_matching_images(
@@ -279,7 +348,9 @@ impl ImageService for Shared {
     async fn get_image(&self, request: Request<GetImageRequest>) -> Result<Response<GetImageResponse>, Status> {
         let r = request.into_inner();
         let image = self.lock().store.image(&r.collection, &r.id, r.include_embeddings)?;
-        Ok(Response::new(GetImageResponse { image: Some(image.ok_or_else(|| no_image(&r.id))?) }))
+        Ok(Response::new(GetImageResponse {
+            image: Some(image.ok_or_else(|| no_image(&r.id))?),
+        }))
     }
 
     async fn batch_get_images(
@@ -293,7 +364,10 @@ impl ImageService for Shared {
         for id in &r.ids {
             images.extend(state.store.image(&r.collection, id, r.include_embeddings)?);
         }
-        Ok(Response::new(BatchGetImagesResponse { images, remaining_ids: Vec::new() }))
+        Ok(Response::new(BatchGetImagesResponse {
+            images,
+            remaining_ids: Vec::new(),
+        }))
     }
 
     async fn delete_images(
@@ -305,11 +379,26 @@ impl ImageService for Shared {
         for other in std::mem::take(&mut state.faults.meanwhile) {
             put_one(&mut state, &r.collection, other, "");
         }
-        let etag = |id: &str| state.store.image(&r.collection, id, false).ok().flatten().map(|image| image.etag);
-        let is_unchanged = |id: &&String| r.if_match.get(*id).is_none_or(|wanted| etag(id).as_ref() == Some(wanted));
+        let etag = |id: &str| {
+            state
+                .store
+                .image(&r.collection, id, false)
+                .ok()
+                .flatten()
+                .map(|image| image.etag)
+        };
+        let is_unchanged = |id: &&String| {
+            r.if_match
+                .get(*id)
+                .is_none_or(|wanted| etag(id).as_ref() == Some(wanted))
+        };
         let ids: Vec<_> = r.ids.iter().filter(is_unchanged).cloned().collect();
         let deleted_count = state.store.delete(&r.collection, &ids)?;
-        Ok(Response::new(DeleteImagesResponse { deleted_count, session_token: token(&state), ..Default::default() }))
+        Ok(Response::new(DeleteImagesResponse {
+            deleted_count,
+            session_token: token(&state),
+            ..Default::default()
+        }))
     }
 }
 
@@ -320,7 +409,11 @@ fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -
         put_one(&mut state, collection, other, "");
     }
     state.arrivals.push((image.id.clone(), request.request_id.clone()));
-    let tries = *state.tries.entry(image.id.clone()).and_modify(|tries| *tries += 1).or_insert(1);
+    let tries = *state
+        .tries
+        .entry(image.id.clone())
+        .and_modify(|tries| *tries += 1)
+        .or_insert(1);
     let refused = |reason, why: &str| Some(ApiError::new(reason, why).to_rpc_status());
     let result = if state.faults.disk_full {
         PutResult {

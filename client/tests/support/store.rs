@@ -19,7 +19,11 @@ const FIELD: &str = "fake";
 /// Replaces the encoder: counts the values of byte / 4. Refuses bytes that do not look like a picture.
 pub fn embed(picture: &[u8]) -> Result<Vec<f32>, ApiError> {
     if picture.starts_with(b"broken") || picture.is_empty() {
-        return Err(ApiError::bad_field(Reason::InvalidPicture, "picture", "is no picture of a known format"));
+        return Err(ApiError::bad_field(
+            Reason::InvalidPicture,
+            "picture",
+            "is no picture of a known format",
+        ));
     }
     let mut counts = vec![0f32; DIMENSION];
     picture.iter().for_each(|b| counts[usize::from(b / 4)] += 1.0);
@@ -39,7 +43,8 @@ impl Stored {
     /// As a server shows it afterwards.
     fn add(&mut self, of_file: BTreeMap<String, AttributeValue>) {
         omma_common::file_attributes::add(&mut self.file_attributes, of_file);
-        self.file_attributes.retain(|name, _| !omma_common::file_attributes::is_evidence(name));
+        self.file_attributes
+            .retain(|name, _| !omma_common::file_attributes::is_evidence(name));
     }
 
     fn etag(&self) -> String {
@@ -57,14 +62,20 @@ pub struct Store {
 }
 
 pub fn space() -> VectorSpace {
-    VectorSpace { id: "omma-enc-fake".into(), dimension: DIMENSION as u32 }
+    VectorSpace {
+        id: "omma-enc-fake".into(),
+        dimension: DIMENSION as u32,
+    }
 }
 
 impl Store {
     pub fn create(&mut self, name: &str, space_asked: Option<VectorSpace>) -> Result<Collection, ApiError> {
         omma_common::ids::check_collection_name(name).map_err(|e| ApiError::field("collection", e))?;
         if self.collections.contains_key(name) {
-            return Err(ApiError::new(Reason::CollectionExists, format!("the collection {name:?} exists")));
+            return Err(ApiError::new(
+                Reason::CollectionExists,
+                format!("the collection {name:?} exists"),
+            ));
         }
         self.next_uid += 1;
         let vector_space = Some(space_asked.unwrap_or_else(space));
@@ -88,7 +99,8 @@ impl Store {
             fields: vec![field],
             ..Collection::default()
         };
-        self.collections.insert(name.into(), (collection.clone(), BTreeMap::new()));
+        self.collections
+            .insert(name.into(), (collection.clone(), BTreeMap::new()));
         Ok(collection)
     }
 
@@ -105,7 +117,11 @@ impl Store {
             hasher.update(format!("{id}\n{:?}{:?}", image.digest, image.attributes).as_bytes());
         }
         let digest = hasher.finalize().as_bytes().to_vec();
-        let mut collection = Collection { image_count: Some(images.len() as u64), digest, ..collection.clone() };
+        let mut collection = Collection {
+            image_count: Some(images.len() as u64),
+            digest,
+            ..collection.clone()
+        };
         collection.fields[0].image_count = collection.image_count;
         Ok(collection)
     }
@@ -117,7 +133,11 @@ impl Store {
 
     /// Ids of all images of a collection.
     pub fn ids(&self, name: &str) -> std::collections::BTreeSet<String> {
-        self.collections.get(name).into_iter().flat_map(|(_, images)| images.keys().cloned()).collect()
+        self.collections
+            .get(name)
+            .into_iter()
+            .flat_map(|(_, images)| images.keys().cloned())
+            .collect()
     }
 
     pub fn list(&self) -> Vec<Collection> {
@@ -125,11 +145,17 @@ impl Store {
     }
 
     pub fn delete_collection(&mut self, name: &str) -> Result<(), ApiError> {
-        self.collections.remove(name).map(|_| ()).ok_or_else(|| no_collection(name))
+        self.collections
+            .remove(name)
+            .map(|_| ())
+            .ok_or_else(|| no_collection(name))
     }
 
     pub fn put(&mut self, collection: &str, image: NewImage, request_id: &str) -> Result<PutEffect, ApiError> {
-        let (_, images) = self.collections.get_mut(collection).ok_or_else(|| no_collection(collection))?;
+        let (_, images) = self
+            .collections
+            .get_mut(collection)
+            .ok_or_else(|| no_collection(collection))?;
         omma_common::ids::check_image_id(&image.id).map_err(|e| ApiError::field("image.id", e))?;
         let key = format!("{request_id}/{}", image.id);
         if let Some(&effect) = self.effects.get(&key).filter(|_| !request_id.is_empty()) {
@@ -145,7 +171,12 @@ impl Store {
             }
             None => return Err(ApiError::field("image.content", "must be set")),
         };
-        let mut stored = Stored { embedding, attributes: image.attributes, file_attributes: BTreeMap::new(), digest };
+        let mut stored = Stored {
+            embedding,
+            attributes: image.attributes,
+            file_attributes: BTreeMap::new(),
+            digest,
+        };
         stored.add(image.file_attributes);
         let effect = match images.get(&image.id) {
             None => PutEffect::Created,
@@ -172,36 +203,55 @@ impl Store {
     /// Only as `omma index` sends it: with an etag, and with all attributes or none.
     pub fn update(&mut self, collection: &str, update: AttributeUpdate) -> Result<PutEffect, ApiError> {
         assert!(update.remove_others || update.set.is_empty());
-        let (_, images) = self.collections.get_mut(collection).ok_or_else(|| no_collection(collection))?;
-        let stored = images.get_mut(&update.id).filter(|stored| stored.etag() == update.if_match);
+        let (_, images) = self
+            .collections
+            .get_mut(collection)
+            .ok_or_else(|| no_collection(collection))?;
+        let stored = images
+            .get_mut(&update.id)
+            .filter(|stored| stored.etag() == update.if_match);
         let stored = stored.ok_or_else(|| ApiError::new(Reason::ImageChanged, "the image has changed"))?;
         if update.remove_others {
             stored.attributes = update.set;
         }
         stored.add(update.file_attributes);
         self.applied += 1;
-        Ok(if stored.etag() == update.if_match { PutEffect::Unchanged } else { PutEffect::Replaced })
+        Ok(if stored.etag() == update.if_match {
+            PutEffect::Unchanged
+        } else {
+            PutEffect::Replaced
+        })
     }
 
     pub fn image(&self, collection: &str, id: &str, embedding: bool) -> Result<Option<Image>, ApiError> {
-        let (_, images) = self.collections.get(collection).ok_or_else(|| no_collection(collection))?;
+        let (_, images) = self
+            .collections
+            .get(collection)
+            .ok_or_else(|| no_collection(collection))?;
         Ok(images.get(id).map(|s| Image {
             id: id.into(),
             attributes: s.attributes.clone(),
             file_attributes: s.file_attributes.clone(),
             content_digest: s.digest.clone(),
             etag: s.etag(),
-            embeddings: BTreeMap::from_iter(
-                embedding.then(|| (FIELD.into(), Embedding { values: s.embedding.clone() })),
-            ),
+            embeddings: BTreeMap::from_iter(embedding.then(|| {
+                (
+                    FIELD.into(),
+                    Embedding {
+                        values: s.embedding.clone(),
+                    },
+                )
+            })),
             ..Image::default()
         }))
     }
 
     /// All images whose ids begin with a prefix, or that have an attribute, in one page.
     pub fn list_images(&self, request: &ListImagesRequest) -> Result<ListImagesResponse, Status> {
-        let (_, images) =
-            self.collections.get(&request.collection).ok_or_else(|| no_collection(&request.collection))?;
+        let (_, images) = self
+            .collections
+            .get(&request.collection)
+            .ok_or_else(|| no_collection(&request.collection))?;
         let attribute = match request.filter.as_ref().map(|filter| &filter.condition) {
             None => None,
             Some(Some(Condition::Exists(exists))) => Some(&exists.attribute),
@@ -211,12 +261,20 @@ impl Store {
             id.starts_with(&request.id_prefix) && attribute.is_none_or(|name| image.attributes.contains_key(name))
         };
         let ids = images.iter().filter(is_wanted).map(|(id, _)| id);
-        let images = ids.filter_map(|id| self.image(&request.collection, id, false).ok().flatten()).collect();
-        Ok(ListImagesResponse { images, ..Default::default() })
+        let images = ids
+            .filter_map(|id| self.image(&request.collection, id, false).ok().flatten())
+            .collect();
+        Ok(ListImagesResponse {
+            images,
+            ..Default::default()
+        })
     }
 
     pub fn delete(&mut self, collection: &str, ids: &[String]) -> Result<u32, ApiError> {
-        let (_, images) = self.collections.get_mut(collection).ok_or_else(|| no_collection(collection))?;
+        let (_, images) = self
+            .collections
+            .get_mut(collection)
+            .ok_or_else(|| no_collection(collection))?;
         self.applied += 1;
         Ok(ids.iter().filter(|id| images.remove(*id).is_some()).count() as u32)
     }
@@ -226,7 +284,10 @@ impl Store {
     }
 
     pub fn search(&self, collection: &str, query: &Query) -> Result<Vec<Hit>, ApiError> {
-        let (_, images) = self.collections.get(collection).ok_or_else(|| no_collection(collection))?;
+        let (_, images) = self
+            .collections
+            .get(collection)
+            .ok_or_else(|| no_collection(collection))?;
         let (vector, itself) = match &query.target {
             Some(query::Target::Picture(bytes)) => (embed(bytes)?, None),
             Some(query::Target::Embedding(e)) => {
@@ -240,7 +301,10 @@ impl Store {
                 (stored.embedding.clone(), Some(id.as_str()))
             }
             None | Some(query::Target::Text(_)) => {
-                return Err(ApiError::field("query.target", "must be set to something that is known here"));
+                return Err(ApiError::field(
+                    "query.target",
+                    "must be set to something that is known here",
+                ));
             }
         };
         let k = if query.k == 0 { 10 } else { query.k };

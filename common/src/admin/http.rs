@@ -47,7 +47,9 @@ pub(super) async fn serve(listener: TcpListener, probes: Vec<Probes>) {
             Ok((stream, _)) => {
                 open.retain(|connection| !connection.task.is_finished());
                 if open.len() >= CONNECTIONS {
-                    let silent = open.iter().position(|connection| !connection.asked.load(Ordering::Relaxed));
+                    let silent = open
+                        .iter()
+                        .position(|connection| !connection.asked.load(Ordering::Relaxed));
                     if let Some(oldest) = open.remove(silent.unwrap_or(0)) {
                         oldest.task.abort();
                     }
@@ -58,7 +60,10 @@ pub(super) async fn serve(listener: TcpListener, probes: Vec<Probes>) {
                     // A client that is too slow loses its connection.
                     let _ = tokio::time::timeout(CONNECTION_TIMEOUT, answered).await;
                 });
-                open.push_back(OpenConnection { task: task.abort_handle(), asked });
+                open.push_back(OpenConnection {
+                    task: task.abort_handle(),
+                    asked,
+                });
             }
             Err(error) => {
                 tracing::warn!(%error, "the admin port cannot take a connection");
@@ -127,7 +132,9 @@ fn text(status: StatusCode, body: String) -> Response<Full<Bytes>> {
 fn with_type(status: StatusCode, content_type: &'static str, body: String) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::from(body));
     *response.status_mut() = status;
-    response.headers_mut().insert(header::CONTENT_TYPE, header::HeaderValue::from_static(content_type));
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, header::HeaderValue::from_static(content_type));
     response
 }
 
@@ -180,7 +187,10 @@ mod tests {
             ("/x", "404 Not Found", "not found"),
         ] {
             let answer = get(&admin, &format!("GET {path} HTTP/1.1\r\nhost: x\r\n\r\n")).await;
-            assert!(answer.starts_with(&format!("HTTP/1.1 {status}")) && answer.contains(body), "{path}: {answer}");
+            assert!(
+                answer.starts_with(&format!("HTTP/1.1 {status}")) && answer.contains(body),
+                "{path}: {answer}"
+            );
         }
         let answer = get(&admin, "POST /metrics HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\n\r\n").await;
         assert!(answer.starts_with("HTTP/1.1 405"), "{answer}");
@@ -189,7 +199,11 @@ mod tests {
     #[tokio::test]
     async fn a_too_large_request_is_refused() {
         let admin = Admin::serve("127.0.0.1:0", vec![]).await.unwrap().unwrap();
-        let answer = get(&admin, &format!("GET /livez HTTP/1.1\r\nx: {}\r\n\r\n", "y".repeat(20_000))).await;
+        let answer = get(
+            &admin,
+            &format!("GET /livez HTTP/1.1\r\nx: {}\r\n\r\n", "y".repeat(20_000)),
+        )
+        .await;
         assert!(answer.starts_with("HTTP/1.1 431"), "{answer}");
     }
 

@@ -63,7 +63,9 @@ impl Probes {
         if self.0.started.load(Ordering::Acquire) {
             return None;
         }
-        let Some(source) = self.source() else { return Some(self.0.step.read().clone()) };
+        let Some(source) = self.source() else {
+            return Some(self.0.step.read().clone());
+        };
         let starting = source.startup_step();
         if starting.is_none() {
             self.0.started.store(true, Ordering::Release);
@@ -113,7 +115,10 @@ mod tests {
         let probes = Probes::default();
         probes.step("opening");
         assert_eq!(probes.startup_step().as_deref(), Some("opening"));
-        let server = Arc::new(Server { starting: AtomicBool::new(true), ready: true });
+        let server = Arc::new(Server {
+            starting: AtomicBool::new(true),
+            ready: true,
+        });
         let source: Arc<dyn HealthSource> = server.clone();
         probes.watch(&source);
         assert_eq!(probes.not_ready_reason().as_deref(), Some("3 of 5"));
@@ -122,13 +127,19 @@ mod tests {
         server.starting.store(true, Ordering::Relaxed);
         assert_eq!(probes.startup_step(), None, "a completed start stays complete");
         probes.stopping();
-        assert_eq!((probes.startup_step(), probes.not_ready_reason().as_deref()), (None, Some("shutting down")));
+        assert_eq!(
+            (probes.startup_step(), probes.not_ready_reason().as_deref()),
+            (None, Some("shutting down"))
+        );
     }
 
     #[test]
     fn a_stopped_server_is_not_ready() {
         let probes = Probes::default();
-        let source: Arc<dyn HealthSource> = Arc::new(Server { starting: AtomicBool::new(false), ready: false });
+        let source: Arc<dyn HealthSource> = Arc::new(Server {
+            starting: AtomicBool::new(false),
+            ready: false,
+        });
         probes.watch(&source);
         assert_eq!(probes.not_ready_reason().as_deref(), Some("no map"));
         drop(source);

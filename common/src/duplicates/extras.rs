@@ -6,21 +6,41 @@ use crate::file_attributes::{SIDECAR_NOTES, SOURCE, UTC, differ_by_zone};
 /// What people write, and what a camera notes.
 const TEXTS: [&str; 4] = ["title", "caption", "camera", "exposure"];
 /// Traits that say that a file has more than the pixels that were compared.
-const CONTENTS: [&str; 6] = ["animation", "document", "film", "attachments", "transparency", "high_depth"];
+const CONTENTS: [&str; 6] = [
+    "animation",
+    "document",
+    "film",
+    "attachments",
+    "transparency",
+    "high_depth",
+];
 /// Places are the same within so many degrees: about ten metres.
 const SAME_PLACE: f64 = 1e-4;
 
 /// The names of what would be lost with `copy`, if `kept` stayed. `is_identical`: they have the same bytes, though perhaps other sidecars.
 pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a str> {
     let is_elsewhere = |name| {
-        copy.float(name).is_some_and(|own| kept.float(name).is_none_or(|other| (own - other).abs() > SAME_PLACE))
+        copy.float(name)
+            .is_some_and(|own| kept.float(name).is_none_or(|other| (own - other).abs() > SAME_PLACE))
     };
     let has_place = copy.flag("has_place") && !kept.flag("has_place");
     let found = [
         ("taken", lacks_time(copy, kept)),
-        ("place", has_place || is_elsewhere("place.latitude") || is_elsewhere("place.longitude")),
-        ("keywords", copy.texts("keywords").iter().any(|keyword| !kept.texts("keywords").contains(keyword))),
-        ("rating", copy.integer("rating").is_some_and(|stars| stars != 0 && kept.integer("rating") != Some(stars))),
+        (
+            "place",
+            has_place || is_elsewhere("place.latitude") || is_elsewhere("place.longitude"),
+        ),
+        (
+            "keywords",
+            copy.texts("keywords")
+                .iter()
+                .any(|keyword| !kept.texts("keywords").contains(keyword)),
+        ),
+        (
+            "rating",
+            copy.integer("rating")
+                .is_some_and(|stars| stars != 0 && kept.integer("rating") != Some(stars)),
+        ),
         // A photo is not replaced by a document that shows it.
         ("format", kept.has("document") && !copy.has("document")),
         ("pages", !is_identical && copy.integer("page").is_some()),
@@ -28,8 +48,9 @@ pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a
     let texts = TEXTS.map(|name| (name, copy.text(name).is_some_and(|own| kept.text(name) != Some(own))));
     // Nothing has compared these, so it is not enough that the other has some, too.
     let contents = CONTENTS.map(|name| (name, !is_identical && copy.has(name)));
-    let unread =
-        notes(copy).filter(|note| notes(kept).all(|other| other != *note)).filter_map(|note| note.split('=').next());
+    let unread = notes(copy)
+        .filter(|note| notes(kept).all(|other| other != *note))
+        .filter_map(|note| note.split('=').next());
     found
         .into_iter()
         .chain(texts)
@@ -73,7 +94,10 @@ mod tests {
         let kept =
             of(json!({ "taken": "2020-01-01T10:00:00.5Z", "keywords": ["a", "b"], "rating": 3, "traits": ["film"] }));
         for (copy, expected) in [
-            (json!({ "taken": "2020-01-01T10:00:00Z", "keywords": ["b"], "rating": 0, "traits": ["text"] }), &[][..]),
+            (
+                json!({ "taken": "2020-01-01T10:00:00Z", "keywords": ["b"], "rating": 0, "traits": ["text"] }),
+                &[][..],
+            ),
             (json!({ "taken": "2021-01-01", "taken_source": "created" }), &[]),
             (json!({ "taken": "2020-01-01T17:00:00Z", "taken_source": "utc" }), &[]),
             (
@@ -81,7 +105,10 @@ mod tests {
                 &["taken", "people"],
             ),
             (json!({ "taken": "2019-01-01", "taken_source": "guessed" }), &[]),
-            (json!({ "taken": "2020-01-01T10:00:00.7Z", "has_place": true }), &["taken", "place"]),
+            (
+                json!({ "taken": "2020-01-01T10:00:00.7Z", "has_place": true }),
+                &["taken", "place"],
+            ),
             (
                 json!({ "keywords": ["c"], "rating": 5, "caption": "x", "traits": ["film"] }),
                 &["keywords", "rating", "caption", "film"],

@@ -36,19 +36,35 @@ impl<'a> File<'a> {
     }
 
     pub fn integer(self, name: &str) -> Option<i64> {
-        if let Kind::IntegerValue(number) = self.kind(name)? { Some(*number) } else { None }
+        if let Kind::IntegerValue(number) = self.kind(name)? {
+            Some(*number)
+        } else {
+            None
+        }
     }
 
     pub fn float(self, name: &str) -> Option<f64> {
-        if let Kind::FloatValue(number) = self.kind(name)? { Some(*number) } else { None }
+        if let Kind::FloatValue(number) = self.kind(name)? {
+            Some(*number)
+        } else {
+            None
+        }
     }
 
     pub fn text(self, name: &str) -> Option<&'a str> {
-        if let Kind::StringValue(text) = self.kind(name)? { Some(text) } else { None }
+        if let Kind::StringValue(text) = self.kind(name)? {
+            Some(text)
+        } else {
+            None
+        }
     }
 
     pub fn texts(self, name: &str) -> &'a [String] {
-        if let Some(Kind::StringListValue(list)) = self.kind(name) { &list.values } else { &[] }
+        if let Some(Kind::StringListValue(list)) = self.kind(name) {
+            &list.values
+        } else {
+            &[]
+        }
     }
 
     pub fn flag(self, name: &str) -> bool {
@@ -56,7 +72,11 @@ impl<'a> File<'a> {
     }
 
     pub fn taken(self) -> Option<Timestamp> {
-        if let Kind::TimestampValue(time) = self.kind(TAKEN)? { Some(*time) } else { None }
+        if let Kind::TimestampValue(time) = self.kind(TAKEN)? {
+            Some(*time)
+        } else {
+            None
+        }
     }
 }
 

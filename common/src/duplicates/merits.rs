@@ -71,8 +71,10 @@ impl Merits {
             // A thumbnail may have kept the camera's data that a large copy has lost.
             Some(KeepReason::MorePixels) => Some(KeepReason::MorePixels),
             _ if self.has_camera_data && !other.has_camera_data => {
-                let has_more =
-                    matches!(other.evidence_over(self), Some(KeepReason::MorePixels | KeepReason::LessCompressed));
+                let has_more = matches!(
+                    other.evidence_over(self),
+                    Some(KeepReason::MorePixels | KeepReason::LessCompressed)
+                );
                 (!has_more).then_some(KeepReason::HasDate)
             }
             reason => reason.filter(|_| self.has_camera_data == other.has_camera_data),
@@ -81,8 +83,14 @@ impl Merits {
 
     /// Whether their tones or colours differ by more than compression explains, though too little for thumbnails to show it.
     pub fn has_other_tint_than(&self, other: &Self) -> bool {
-        let Some((own, theirs)) = self.tint.zip(other.tint) else { return false };
-        let quality = [self, other].iter().map(|one| one.compression.quality().unwrap_or(60)).min().unwrap_or(100);
+        let Some((own, theirs)) = self.tint.zip(other.tint) else {
+            return false;
+        };
+        let quality = [self, other]
+            .iter()
+            .map(|one| one.compression.quality().unwrap_or(60))
+            .min()
+            .unwrap_or(100);
         let slack = 1.0 + 75.0 / f32::from(quality.max(1));
         let means = |shift: u32| [own, theirs].map(|all| f32::from((all >> shift) as u16) / 64.0);
         let [one, another] = means(0);
@@ -98,8 +106,9 @@ impl Merits {
     fn evidence_over(&self, other: &Self) -> Option<KeepReason> {
         let scale = (self.pixels as f32 / other.pixels as f32).sqrt();
         if self.pixels == other.pixels {
-            let reason =
-                self.compression.reason_over(&other.compression, [self.has_camera_data, other.has_camera_data]);
+            let reason = self
+                .compression
+                .reason_over(&other.compression, [self.has_camera_data, other.has_camera_data]);
             // Whoever turns the pixels upright drops the orientation, and moves the blocks with their traces.
             reason.filter(|reason| *reason != KeepReason::LessCompressed || self.is_upright >= other.is_upright)
         } else if scale > 1.0 {

@@ -13,16 +13,24 @@ pub fn identical() -> Relation {
 
 /// Whether one of two pictures of this kind could do for both.
 pub fn is_copy(kind: DuplicateKind) -> bool {
-    matches!(kind, DuplicateKind::Identical | DuplicateKind::SamePicture | DuplicateKind::PartOf)
+    matches!(
+        kind,
+        DuplicateKind::Identical | DuplicateKind::SamePicture | DuplicateKind::PartOf
+    )
 }
 
 /// Whether two pictures differ in nothing but size and compression.
 pub fn is_plain(relation: &Relation) -> bool {
     // As a share of the sides; thumbnails are aligned no better.
     const SLACK: f32 = 0.015;
-    let is_in_place =
-        relation.transform.iter().zip(identical().transform).all(|(own, plain)| (own - plain).abs() <= SLACK);
-    let is_unchanged = relation.differences().all(|difference| difference == Difference::Sharpness);
+    let is_in_place = relation
+        .transform
+        .iter()
+        .zip(identical().transform)
+        .all(|(own, plain)| (own - plain).abs() <= SLACK);
+    let is_unchanged = relation
+        .differences()
+        .all(|difference| difference == Difference::Sharpness);
     matches!(relation.kind(), DuplicateKind::Identical | DuplicateKind::SamePicture)
         && is_in_place
         && is_unchanged
@@ -32,7 +40,9 @@ pub fn is_plain(relation: &Relation) -> bool {
 /// Whether two pictures may be in one group. Other shots must show about the same view, as those of a burst do: two products
 /// that only share a logo are none.
 pub fn is_close(relation: &Relation) -> bool {
-    let &[a, b, c, d, e, f] = &relation.transform[..] else { return false };
+    let &[a, b, c, d, e, f] = &relation.transform[..] else {
+        return false;
+    };
     let moved = ((a + c) / 2.0 + e - 0.5).hypot((b + d) / 2.0 + f - 0.5);
     let is_same_view = (0.5..=2.0).contains(&(a * d - b * c)) && moved < 0.25;
     is_copy(relation.kind()) || (relation.kind() == DuplicateKind::AnotherShot && is_same_view)
@@ -41,9 +51,20 @@ pub fn is_close(relation: &Relation) -> bool {
 /// The same relation, seen from the other picture.
 pub fn reversed(relation: &Relation) -> Relation {
     let is_whole = relation.kind() == DuplicateKind::PartOf && !relation.is_whole;
-    let transform = relation.transform[..].try_into().ok().and_then(inverse).map(Vec::from).unwrap_or_default();
+    let transform = relation.transform[..]
+        .try_into()
+        .ok()
+        .and_then(inverse)
+        .map(Vec::from)
+        .unwrap_or_default();
     let (is_edited, other_is_edited) = (relation.other_is_edited, relation.is_edited);
-    Relation { is_whole, transform, is_edited, other_is_edited, ..relation.clone() }
+    Relation {
+        is_whole,
+        transform,
+        is_edited,
+        other_is_edited,
+        ..relation.clone()
+    }
 }
 
 /// The inverse of a [`Relation::transform`]; `None` if it has none.
@@ -59,12 +80,28 @@ mod tests {
     #[test]
     fn a_turned_part_is_reversed() {
         let (kind, transform) = (DuplicateKind::PartOf.into(), vec![0.0, 0.5, -0.25, 0.0, 0.75, 0.125]);
-        let part = Relation { kind, transform, ..Relation::default() };
+        let part = Relation {
+            kind,
+            transform,
+            ..Relation::default()
+        };
         let whole = reversed(&part);
-        assert_eq!((whole.is_whole, &whole.transform[..]), (true, &[0.0, -4.0, 2.0, 0.0, -0.25, 3.0][..]));
+        assert_eq!(
+            (whole.is_whole, &whole.transform[..]),
+            (true, &[0.0, -4.0, 2.0, 0.0, -0.25, 3.0][..])
+        );
         assert_eq!(reversed(&whole), part);
-        assert!(is_close(&part) && !is_close(&Relation { kind: DuplicateKind::AnotherShot.into(), ..part }));
-        assert!(is_close(&Relation { kind: DuplicateKind::AnotherShot.into(), ..identical() }));
+        assert!(
+            is_close(&part)
+                && !is_close(&Relation {
+                    kind: DuplicateKind::AnotherShot.into(),
+                    ..part
+                })
+        );
+        assert!(is_close(&Relation {
+            kind: DuplicateKind::AnotherShot.into(),
+            ..identical()
+        }));
         assert_eq!(inverse([1.0, 2.0, 2.0, 4.0, 0.0, 0.0]), None);
     }
 }

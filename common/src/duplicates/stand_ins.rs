@@ -19,8 +19,12 @@ impl Vacancies {
     /// Those by the answers of all shard groups. The images of a group that has not answered stand in for none.
     pub fn of<'a>(groups: impl Iterator<Item = &'a GetStandInsResponse> + Clone) -> Self {
         let is_present = |picture: &i64| groups.clone().any(|group| group.present.binary_search(picture).is_ok());
-        let mut vacant: Vec<i64> =
-            groups.clone().flat_map(|group| &group.wanted).filter(|one| !is_present(one)).copied().collect();
+        let mut vacant: Vec<i64> = groups
+            .clone()
+            .flat_map(|group| &group.wanted)
+            .filter(|one| !is_present(one))
+            .copied()
+            .collect();
         vacant.sort_unstable();
         vacant.dedup();
         Self(vacant)
@@ -28,7 +32,11 @@ impl Vacancies {
 
     /// Those that are in either.
     pub fn union(&self, other: &Self) -> Self {
-        Self(std::collections::BTreeSet::from_iter(self.0.iter().chain(&other.0).copied()).into_iter().collect())
+        Self(
+            std::collections::BTreeSet::from_iter(self.0.iter().chain(&other.0).copied())
+                .into_iter()
+                .collect(),
+        )
     }
 
     /// Bytes of memory by which a filter grows for each condition on being hidden, with its copies on the way to a group.
@@ -46,7 +54,10 @@ impl Vacancies {
         match &mut filter.condition {
             _ if self.0.is_empty() => {}
             Some(Condition::AllOf(list) | Condition::AnyOf(list)) => {
-                list.filters = std::mem::take(&mut list.filters).into_iter().map(|part| self.resolve(part)).collect();
+                list.filters = std::mem::take(&mut list.filters)
+                    .into_iter()
+                    .map(|part| self.resolve(part))
+                    .collect();
             }
             Some(Condition::Not(part)) => **part = self.resolve(std::mem::take(part)),
             _ => {
@@ -86,7 +97,11 @@ mod tests {
     use crate::filter::parse;
 
     fn group(wanted: &[i64], present: &[i64]) -> GetStandInsResponse {
-        GetStandInsResponse { wanted: wanted.to_vec(), present: present.to_vec(), digest: 0 }
+        GetStandInsResponse {
+            wanted: wanted.to_vec(),
+            present: present.to_vec(),
+            digest: 0,
+        }
     }
 
     #[test]

@@ -54,10 +54,13 @@ pub fn to_value(state: &DuplicateState) -> Bytes {
     add(HIDDEN, is_hidden.then(|| boolean(true)));
     add(STAND_IN, is_hidden.then(|| integer(state.stand_in)));
     if let Some(membership) = &state.membership {
-        let kind = membership
-            .relation
-            .as_ref()
-            .map(|own| if membership.is_twin { DuplicateKind::Identical } else { own.kind() });
+        let kind = membership.relation.as_ref().map(|own| {
+            if membership.is_twin {
+                DuplicateKind::Identical
+            } else {
+                own.kind()
+            }
+        });
         add(KIND, kind.map(|kind| string(name_of(kind))));
         add(KINDS, kind.is_none().then(|| strings(membership.kinds().map(name_of))));
         add(GROUP, Some(string(&membership.group_id)));
@@ -76,19 +79,26 @@ pub fn matches_value(matches: &Matches) -> Bytes {
     let matched = (!matches.matches.is_empty()).then(|| (MATCHED.to_owned(), boolean(true)));
     let is_skipped = matches.skip_reason() != SkipReason::Unspecified;
     let skipped = is_skipped.then(|| (SKIPPED.to_owned(), integer(i64::from(matches.skip_reason))));
-    values::of_attributes(matched.into_iter().chain(skipped).collect(), matches.encode_to_vec().into())
+    values::of_attributes(
+        matched.into_iter().chain(skipped).collect(),
+        matches.encode_to_vec().into(),
+    )
 }
 
 /// The state after a change.
 pub fn changed(mut state: DuplicateState, change: &DuplicateChange) -> DuplicateState {
     if change.reset {
-        state = DuplicateState { membership: state.membership, ..DuplicateState::default() };
+        state = DuplicateState {
+            membership: state.membership,
+            ..DuplicateState::default()
+        };
     }
     if let Some(membership) = &change.membership {
         state.membership = Some(membership.clone()).filter(|membership| !membership.group_id.is_empty());
     }
-    if let Some(decision) =
-        change.decision.filter(|_| state.membership.is_some() || change.decision() == Decision::Unspecified)
+    if let Some(decision) = change
+        .decision
+        .filter(|_| state.membership.is_some() || change.decision() == Decision::Unspecified)
     {
         (state.decision, state.stand_in) = (decision, change.stand_in);
     }
@@ -119,20 +129,34 @@ mod tests {
     use crate::duplicates::relation::identical;
 
     fn member() -> DuplicateChange {
-        let membership =
-            Membership { group_id: "a".into(), relation: Some(identical()), picture: 7, ..Default::default() };
-        DuplicateChange { membership: Some(membership), ..Default::default() }
+        let membership = Membership {
+            group_id: "a".into(),
+            relation: Some(identical()),
+            picture: 7,
+            ..Default::default()
+        };
+        DuplicateChange {
+            membership: Some(membership),
+            ..Default::default()
+        }
     }
 
     fn hide() -> DuplicateChange {
-        DuplicateChange { decision: Some(Decision::Hidden.into()), stand_in: 9, ..Default::default() }
+        DuplicateChange {
+            decision: Some(Decision::Hidden.into()),
+            stand_in: 9,
+            ..Default::default()
+        }
     }
 
     fn attributes(changes: &[DuplicateChange]) -> Vec<String> {
         let state = changes.iter().fold(DuplicateState::default(), changed);
         let values = Values::from([(DUPLICATES, to_value(&state))]);
         assert_eq!(read(&values), state);
-        values::attributes_value(&values, DUPLICATES).attributes.into_keys().collect()
+        values::attributes_value(&values, DUPLICATES)
+            .attributes
+            .into_keys()
+            .collect()
     }
 
     #[test]
@@ -140,13 +164,26 @@ mod tests {
         assert!(attributes(&[hide()]).is_empty());
         assert_eq!(attributes(&[member()]), [GROUP, KIND, PICTURE]);
         assert_eq!(attributes(&[member(), hide()]), [GROUP, HIDDEN, KIND, STAND_IN]);
-        let leave = DuplicateChange { membership: Some(Membership::default()), ..Default::default() };
-        let separate = DuplicateChange { separation: "s".into(), ..Default::default() };
+        let leave = DuplicateChange {
+            membership: Some(Membership::default()),
+            ..Default::default()
+        };
+        let separate = DuplicateChange {
+            separation: "s".into(),
+            ..Default::default()
+        };
         for last in [leave, separate] {
             assert!(attributes(&[member(), hide(), last]).is_empty());
         }
         assert_eq!(
-            attributes(&[member(), hide(), DuplicateChange { reset: true, ..Default::default() }]),
+            attributes(&[
+                member(),
+                hide(),
+                DuplicateChange {
+                    reset: true,
+                    ..Default::default()
+                }
+            ]),
             [GROUP, KIND, PICTURE]
         );
     }

@@ -46,8 +46,15 @@ pub(super) fn pip_download(pin: &Pin, folder: &Path, log: &Path) -> Result<(), F
 /// Runs `npm pack` for one package into `folder`, without the package's scripts.
 pub(super) fn npm_pack(pin: &Pin, folder: &Path, log: &Path) -> Result<(), FetchError> {
     let package = format!("{}@{}", pin.name, pin.version);
-    let arguments = ["pack", &package, "--ignore-scripts", "--silent", "--fetch-retries=1", "--fetch-timeout=20000"]
-        .map(String::from);
+    let arguments = [
+        "pack",
+        &package,
+        "--ignore-scripts",
+        "--silent",
+        "--fetch-retries=1",
+        "--fetch-timeout=20000",
+    ]
+    .map(String::from);
     first_that_works(pin, &["npm"], &arguments, folder, log)
 }
 
@@ -68,7 +75,9 @@ fn first_that_works(
             Ok(Some(output)) if output.contains("No module named pip") => {}
             Ok(Some(output)) => {
                 let (package, arguments) = (spec(pin), arguments.join(" "));
-                return Err(FetchError(format!("`{client} {arguments}` did not deliver {package}: {output}")));
+                return Err(FetchError(format!(
+                    "`{client} {arguments}` did not deliver {package}: {output}"
+                )));
             }
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {}
             Err(error) => return Err(FetchError::io(log)(error)),
@@ -84,7 +93,11 @@ fn first_that_works(
 /// file and not to a pipe, which somebody would have to read while the process runs.
 fn run(command: &mut Command, log: &Path, timeout: Duration) -> std::io::Result<Option<String>> {
     let output = fs::File::create(log)?;
-    let mut child = command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).spawn()?;
+    let mut child = command
+        .stdin(Stdio::null())
+        .stdout(output.try_clone()?)
+        .stderr(output)
+        .spawn()?;
     let end = Instant::now() + timeout;
     let failure = loop {
         match child.try_wait()? {
@@ -109,7 +122,12 @@ mod tests {
 
     fn shell(script: &str, timeout: Duration) -> Option<String> {
         let folder = tempfile::tempdir().unwrap();
-        run(Command::new("sh").args(["-c", script]), &folder.path().join("log"), timeout).unwrap()
+        run(
+            Command::new("sh").args(["-c", script]),
+            &folder.path().join("log"),
+            timeout,
+        )
+        .unwrap()
     }
 
     #[test]
@@ -119,18 +137,29 @@ mod tests {
         let failure = shell("echo why >&2; exit 3", long).unwrap();
         assert!(failure.contains("why") && failure.contains('3'), "{failure}");
         let start = Instant::now();
-        assert!(shell("exec sleep 30", Duration::from_millis(100)).unwrap().contains("stopped"));
+        assert!(
+            shell("exec sleep 30", Duration::from_millis(100))
+                .unwrap()
+                .contains("stopped")
+        );
         assert!(start.elapsed() < Duration::from_secs(20));
     }
 
     #[test]
     fn a_missing_client_is_named() {
         let folder = tempfile::tempdir().unwrap();
-        let pin = Pin { name: "x", version: "1", sha256: "", wheel: None };
+        let pin = Pin {
+            name: "x",
+            version: "1",
+            sha256: "",
+            wheel: None,
+        };
         let clients = ["omma-no-such-client -m"];
         let error = first_that_works(&pin, &clients, &[], folder.path(), &folder.path().join("log")).unwrap_err();
         assert!(
-            error.to_string().contains("none of these could be run to get it: `omma-no-such-client -m`"),
+            error
+                .to_string()
+                .contains("none of these could be run to get it: `omma-no-such-client -m`"),
             "{error}"
         );
     }

@@ -22,9 +22,17 @@ pub(super) fn unpack_zip(
     let file = fs::File::open(archive).map_err(FetchError::io(archive))?;
     let mut zip = zip::ZipArchive::new(file).map_err(|e| bad(e.to_string()))?;
     if zip.len() > MAX_FILES {
-        return Err(bad(format!("it holds {} files; at most {MAX_FILES} are accepted", zip.len())));
+        return Err(bad(format!(
+            "it holds {} files; at most {MAX_FILES} are accepted",
+            zip.len()
+        )));
     }
-    let mut writer = Writer { archive, folder, left: MAX_BYTES, files: Vec::new() };
+    let mut writer = Writer {
+        archive,
+        folder,
+        left: MAX_BYTES,
+        files: Vec::new(),
+    };
     for index in 0..zip.len() {
         let mut entry = zip.by_index(index).map_err(|e| bad(e.to_string()))?;
         let name = entry.name().map_err(|e| bad(e.to_string()))?.into_owned();
@@ -46,7 +54,12 @@ pub(super) fn unpack_tgz(
     // Also limits headers and skipped files, which the writer does not see.
     let stream = flate2::read::GzDecoder::new(std::io::BufReader::new(file)).take(2 * MAX_BYTES);
     let mut tar = tar::Archive::new(stream);
-    let mut writer = Writer { archive, folder, left: MAX_BYTES, files: Vec::new() };
+    let mut writer = Writer {
+        archive,
+        folder,
+        left: MAX_BYTES,
+        files: Vec::new(),
+    };
     for (count, entry) in tar.entries().map_err(|e| bad(e.to_string()))?.enumerate() {
         let mut entry = entry.map_err(|e| bad(e.to_string()))?;
         if count >= MAX_FILES {
@@ -79,8 +92,10 @@ impl Writer<'_> {
         // Sizes in headers may be wrong. Reading one byte more than allowed shows whether the file is too large.
         let written =
             std::io::copy(&mut content.take(self.left + 1), &mut file).map_err(|e| bad(format!("{name:?}: {e}")))?;
-        self.left =
-            self.left.checked_sub(written).ok_or_else(|| bad(format!("it unpacks to more than {MAX_BYTES} bytes")))?;
+        self.left = self
+            .left
+            .checked_sub(written)
+            .ok_or_else(|| bad(format!("it unpacks to more than {MAX_BYTES} bytes")))?;
         self.files.push(path);
         Ok(())
     }
@@ -104,8 +119,10 @@ mod tests {
     fn tgz(entries: &[(&str, &[u8])]) -> (TempDir, PathBuf) {
         let scratch = tempdir().unwrap();
         let path = scratch.path().join("a.tgz");
-        let mut tar =
-            tar::Builder::new(flate2::write::GzEncoder::new(fs::File::create(&path).unwrap(), Default::default()));
+        let mut tar = tar::Builder::new(flate2::write::GzEncoder::new(
+            fs::File::create(&path).unwrap(),
+            Default::default(),
+        ));
         for (name, content) in entries {
             let mut header = tar::Header::new_gnu();
             // Bypasses tar's own checks, as an attacker would.
@@ -139,7 +156,12 @@ mod tests {
     #[test]
     fn refuses_more_than_allowed() {
         let scratch = tempdir().unwrap();
-        let mut writer = Writer { archive: Path::new("a"), folder: scratch.path(), left: 10, files: Vec::new() };
+        let mut writer = Writer {
+            archive: Path::new("a"),
+            folder: scratch.path(),
+            left: 10,
+            files: Vec::new(),
+        };
         writer.write("fits", &mut [0u8; 10].as_slice()).unwrap();
         assert!(writer.write("more", &mut [0u8; 1].as_slice()).is_err());
     }

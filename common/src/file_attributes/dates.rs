@@ -20,8 +20,12 @@ const SLACK: u64 = 3;
 
 /// Whether the time that is `sent` replaces the one that is `known`. Of equally good ones it does: sidecars have corrections.
 pub(super) fn replaces(sent: &Attributes, known: &Attributes) -> bool {
-    let Some((new, new_source)) = time(sent) else { return false };
-    let Some((old, old_source)) = time(known) else { return true };
+    let Some((new, new_source)) = time(sent) else {
+        return false;
+    };
+    let Some((old, old_source)) = time(known) else {
+        return true;
+    };
     let [new_is_utc, old_is_utc] = [new_source, old_source].map(|source| source == UTC);
     // They are the same moment, and the local clock has the photographer's day.
     if new_is_utc != old_is_utc && differ_by_zone(new, old) {
@@ -39,7 +43,9 @@ pub(crate) fn differ_by_zone(one: i64, other: i64) -> bool {
 
 /// In seconds, with its source.
 fn time(file: &Attributes) -> Option<(i64, &str)> {
-    let Some(Kind::TimestampValue(time)) = file.get(TAKEN)?.kind else { return None };
+    let Some(Kind::TimestampValue(time)) = file.get(TAKEN)?.kind else {
+        return None;
+    };
     match file.get(SOURCE).and_then(|source| source.kind.as_ref()) {
         Some(Kind::StringValue(source)) => Some((time.seconds, source)),
         _ => Some((time.seconds, "")),

@@ -20,7 +20,10 @@ fn the_users_attributes_win_and_nothing_is_lost() {
         Values::from(both.map(|(id, some)| (id, values::of_attributes(some.clone(), Default::default()))))
     };
     let all = values::filterable(&Default::default(), &stored(&own));
-    assert_eq!([&all["camera"], &all["width"], &all["year"]], [&integer(7), &integer(4), &integer(2023)]);
+    assert_eq!(
+        [&all["camera"], &all["width"], &all["year"]],
+        [&integer(7), &integer(4), &integer(2023)]
+    );
     let mut with_own_year = file.clone();
     with_own_year.insert("year".to_owned(), integer(2023));
     assert_eq!(values::own_and_file(&stored(&own)), (own, with_own_year));
@@ -57,13 +60,19 @@ fn the_better_time_stays_in_whatever_order_they_come() {
             assert!(is_known_to(&file, &worse) && is_known_to(&file, &better));
         }
     }
-    assert!(!is_known_to(&camera, &at("06-01T12:00", Some(UTC))), "its owner has corrected it");
+    assert!(
+        !is_known_to(&camera, &at("06-01T12:00", Some(UTC))),
+        "its owner has corrected it"
+    );
 }
 
 #[test]
 fn a_flag_goes_and_evidence_is_no_news() {
     let mut file = of(json!({ "missing": true, "width": 4 }));
-    assert!(is_known_to(&file, &of(json!({ "link": false, "evidence.identity": 7 }))));
+    assert!(is_known_to(
+        &file,
+        &of(json!({ "link": false, "evidence.identity": 7 }))
+    ));
     add(&mut file, of(json!({ "missing": false })));
     assert_eq!(file, of(json!({ "width": 4 })));
 }

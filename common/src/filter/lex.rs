@@ -86,11 +86,17 @@ pub(super) fn tokens(text: &str, given: &Filter) -> Result<Vec<(usize, Token)>, 
 
 /// The value of the `$name` at the beginning of `rest`, and the length of that.
 fn parameter(rest: &str, at: usize, given: &Filter) -> Result<(Token, usize), Problem> {
-    let name = rest[1..].split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default();
+    let name = rest[1..]
+        .split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
+        .next()
+        .unwrap_or_default();
     let token = match (given.parameters.get(name), given.list_parameters.get(name)) {
-        (Some(AttributeValue { kind: Some(Kind::StringListValue(list)) }), None) => {
-            Token::List(list.values.iter().map(attributes::string).collect())
-        }
+        (
+            Some(AttributeValue {
+                kind: Some(Kind::StringListValue(list)),
+            }),
+            None,
+        ) => Token::List(list.values.iter().map(attributes::string).collect()),
         (Some(value), None) => Token::Value(value.clone()),
         (None, Some(list)) => Token::List(list.values.clone()),
         (None, None) => return Err(Problem::at(at, format!("the parameter ${name:.40} has no value"))),
@@ -118,7 +124,9 @@ fn quoted(rest: &str, quote: char, at: usize) -> Result<(String, usize), Problem
 
 /// The number or time at the beginning of `rest`, and its length. `at` is its place in the filter.
 pub(super) fn number_or_time(rest: &str, at: usize) -> Result<(Token, usize), Problem> {
-    let len = rest.find(|c: char| c.is_whitespace() || "(),=<>!\"'`".contains(c)).unwrap_or(rest.len());
+    let len = rest
+        .find(|c: char| c.is_whitespace() || "(),=<>!\"'`".contains(c))
+        .unwrap_or(rest.len());
     let word = &rest[..len];
     let value = if let Ok(n) = word.parse::<i64>() {
         attributes::integer(n)

@@ -28,32 +28,52 @@ fn of(condition: Condition) -> Filter {
 
 /// Reads a filter that the metadata keep encoded; `None` if there is none, or it is unreadable.
 pub fn decode(encoded: &[u8]) -> Option<Filter> {
-    <Filter as prost::Message>::decode(encoded).ok().filter(|filter| filter.condition.is_some())
+    <Filter as prost::Message>::decode(encoded)
+        .ok()
+        .filter(|filter| filter.condition.is_some())
 }
 
 /// The attribute has this value, or is a list of strings that contains it.
 pub fn equals(attribute: impl Into<String>, value: AttributeValue) -> Filter {
-    of(Condition::Equals(EqualsCondition { attribute: attribute.into(), value: Some(value) }))
+    of(Condition::Equals(EqualsCondition {
+        attribute: attribute.into(),
+        value: Some(value),
+    }))
 }
 
 /// The attribute equals one of the values.
 pub fn is_in(attribute: impl Into<String>, values: impl IntoIterator<Item = AttributeValue>) -> Filter {
-    of(Condition::In(InCondition { attribute: attribute.into(), values: values.into_iter().collect() }))
+    of(Condition::In(InCondition {
+        attribute: attribute.into(),
+        values: values.into_iter().collect(),
+    }))
 }
 
 /// The image has one of the ids.
 pub fn ids(ids: impl IntoIterator<Item = impl Into<String>>) -> Filter {
-    of(Condition::Ids(IdCondition { ids: ids.into_iter().map(Into::into).collect() }))
+    of(Condition::Ids(IdCondition {
+        ids: ids.into_iter().map(Into::into).collect(),
+    }))
 }
 
 /// A text in the [`GRAMMAR`] with the value of each `$name`, which the server parses. It may be a part of another filter.
 pub fn text<'a>(text: impl Into<String>, parameters: impl IntoIterator<Item = (&'a str, AttributeValue)>) -> Filter {
-    let parameters = parameters.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-    Filter { parameters, ..of(Condition::Text(text.into())) }
+    let parameters = parameters
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect();
+    Filter {
+        parameters,
+        ..of(Condition::Text(text.into()))
+    }
 }
 
 fn range(attribute: impl Into<String>, lower: Option<Lower>, upper: Option<Upper>) -> Filter {
-    of(Condition::Range(RangeCondition { attribute: attribute.into(), lower, upper }))
+    of(Condition::Range(RangeCondition {
+        attribute: attribute.into(),
+        lower,
+        upper,
+    }))
 }
 
 /// The attribute is greater than a number or timestamp.
@@ -83,12 +103,17 @@ pub fn between(attribute: impl Into<String>, least: AttributeValue, most: Attrib
 
 /// The image has the attribute.
 pub fn exists(attribute: impl Into<String>) -> Filter {
-    of(Condition::Exists(ExistsCondition { attribute: attribute.into() }))
+    of(Condition::Exists(ExistsCondition {
+        attribute: attribute.into(),
+    }))
 }
 
 /// The strings of the attribute have all words of the text. An empty name means the image's id.
 pub fn contains(attribute: impl Into<String>, text: impl Into<String>) -> Filter {
-    of(Condition::Contains(TextCondition { attribute: attribute.into(), text: text.into() }))
+    of(Condition::Contains(TextCondition {
+        attribute: attribute.into(),
+        text: text.into(),
+    }))
 }
 
 /// One of the attributes [`contains`] the words.
@@ -98,22 +123,34 @@ pub fn any_contains(attributes: &[String], words: &str) -> Filter {
 
 /// A string of the attribute begins with the text. An empty name means the image's id.
 pub fn begins_with(attribute: impl Into<String>, text: impl Into<String>) -> Filter {
-    of(Condition::BeginsWith(TextCondition { attribute: attribute.into(), text: text.into() }))
+    of(Condition::BeginsWith(TextCondition {
+        attribute: attribute.into(),
+        text: text.into(),
+    }))
 }
 
 /// The place in the attributes `NAME.latitude` and `NAME.longitude` is at most so many `meters` away from a point, in degrees.
 pub fn within(attribute: impl Into<String>, meters: f64, (latitude, longitude): (f64, f64)) -> Filter {
-    of(Condition::Within(WithinCondition { attribute: attribute.into(), latitude, longitude, meters }))
+    of(Condition::Within(WithinCondition {
+        attribute: attribute.into(),
+        latitude,
+        longitude,
+        meters,
+    }))
 }
 
 /// All of the filters hold.
 pub fn all_of(filters: impl IntoIterator<Item = Filter>) -> Filter {
-    of(Condition::AllOf(FilterList { filters: filters.into_iter().collect() }))
+    of(Condition::AllOf(FilterList {
+        filters: filters.into_iter().collect(),
+    }))
 }
 
 /// At least one of the filters holds.
 pub fn any_of(filters: impl IntoIterator<Item = Filter>) -> Filter {
-    of(Condition::AnyOf(FilterList { filters: filters.into_iter().collect() }))
+    of(Condition::AnyOf(FilterList {
+        filters: filters.into_iter().collect(),
+    }))
 }
 
 /// The filter does not hold.

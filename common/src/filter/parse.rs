@@ -70,7 +70,11 @@ pub fn parse_with(text: &str, given: &Filter) -> Result<Filter, ParseError> {
         shown.extend(rest.next().map(|_| '…'));
         let before = text[..problem.at].chars().count() - skipped;
         match skipped {
-            0 => ParseError { problem: problem.what, text: shown, before },
+            0 => ParseError {
+                problem: problem.what,
+                text: shown,
+                before,
+            },
             _ => ParseError {
                 problem: format!("at character {}: {}", skipped + before + 1, problem.what),
                 text: format!("…{shown}"),
@@ -81,7 +85,11 @@ pub fn parse_with(text: &str, given: &Filter) -> Result<Filter, ParseError> {
 }
 
 fn read(text: &str, given: &Filter) -> Result<Filter, Problem> {
-    let mut parser = Parser { tokens: tokens(text, given)?, next: 0, depth: 0 };
+    let mut parser = Parser {
+        tokens: tokens(text, given)?,
+        next: 0,
+        depth: 0,
+    };
     let filter = parser.filter()?;
     match parser.peek() {
         Token::End => Ok(filter),
@@ -117,7 +125,13 @@ fn any_value(name: String, values: Vec<Value>) -> Filter {
 
 /// The same comparison for the id instead of an attribute, if there is one.
 fn on_ids(filter: Filter) -> Option<Filter> {
-    let id = |value: AttributeValue| if let Some(Kind::StringValue(id)) = value.kind { Some(id) } else { None };
+    let id = |value: AttributeValue| {
+        if let Some(Kind::StringValue(id)) = value.kind {
+            Some(id)
+        } else {
+            None
+        }
+    };
     match filter.condition? {
         Condition::Equals(one) => Some(ids([id(one.value?)?])),
         Condition::In(list) => list.values.into_iter().map(id).collect::<Option<Vec<_>>>().map(ids),
@@ -167,7 +181,11 @@ impl Parser {
     }
 
     fn sign(&mut self, sign: &str) -> Result<(), Problem> {
-        if self.took_sign(sign) { Ok(()) } else { Err(self.expected(&format!("{sign:?}"))) }
+        if self.took_sign(sign) {
+            Ok(())
+        } else {
+            Err(self.expected(&format!("{sign:?}")))
+        }
     }
 
     fn filter(&mut self) -> Result<Filter, Problem> {
@@ -188,7 +206,10 @@ impl Parser {
 
     fn condition(&mut self) -> Result<Filter, Problem> {
         if self.depth == DEEPEST {
-            return Err(Problem::at(self.tokens[self.next].0, format!("more than {DEEPEST} levels")));
+            return Err(Problem::at(
+                self.tokens[self.next].0,
+                format!("more than {DEEPEST} levels"),
+            ));
         }
         self.depth += 1;
         let found = self.condition_within();
@@ -211,11 +232,18 @@ impl Parser {
             self.sign(")")?;
             return Ok(exists(name));
         }
-        let (at, is_id) = (self.tokens[self.next].0, matches!(self.peek(), Token::Word(word) if word == "id"));
+        let (at, is_id) = (
+            self.tokens[self.next].0,
+            matches!(self.peek(), Token::Word(word) if word == "id"),
+        );
         let name = self.name()?;
         let filter = self.comparison(name)?;
         let problem = "an image's id is only compared with texts, by =, !=, in, contains or begins with; for an attribute of that name, write `id`";
-        if is_id { on_ids(filter).ok_or_else(|| Problem::at(at, problem)) } else { Ok(filter) }
+        if is_id {
+            on_ids(filter).ok_or_else(|| Problem::at(at, problem))
+        } else {
+            Ok(filter)
+        }
     }
 
     fn comparison(&mut self, name: String) -> Result<Filter, Problem> {
@@ -259,7 +287,11 @@ impl Parser {
             return Err(self.expected(&format!("a comparison of {name:?}, such as = or in")));
         };
         self.next += 1;
-        let (value, next) = if ["=", "!="].contains(&sign) { self.value()? } else { self.ordered_value()? };
+        let (value, next) = if ["=", "!="].contains(&sign) {
+            self.value()?
+        } else {
+            self.ordered_value()?
+        };
         Ok(match (sign, next) {
             ("=", next) => is(name, value, next),
             ("!=", next) => not(is(name, value, next)),
@@ -275,14 +307,17 @@ impl Parser {
     /// Parses `5 km of (48.14, 11.58)`.
     fn circle(&mut self, name: String) -> Result<Filter, Problem> {
         let distance = self.number()?;
-        let unit = [("km", 1000.0), ("m", 1.0), ("mi", 1609.344)].into_iter().find(|(unit, _)| self.took_word(unit));
+        let unit = [("km", 1000.0), ("m", 1.0), ("mi", 1609.344)]
+            .into_iter()
+            .find(|(unit, _)| self.took_word(unit));
         let (_, meters) = unit.ok_or_else(|| self.expected("km, m or mi"))?;
         if !self.took_word("of") {
             return Err(self.expected("\"of\""));
         }
         let latitude = self.sign("(").and_then(|()| self.number())?;
         let longitude = self.sign(",").and_then(|()| self.number())?;
-        self.sign(")").map(|()| super::within(name, distance * meters, (latitude, longitude)))
+        self.sign(")")
+            .map(|()| super::within(name, distance * meters, (latitude, longitude)))
     }
 
     fn text(&mut self) -> Result<String, Problem> {
@@ -295,8 +330,12 @@ impl Parser {
 
     fn number(&mut self) -> Result<f64, Problem> {
         let number = match self.peek() {
-            Token::Value(AttributeValue { kind: Some(Kind::IntegerValue(n)) }) => *n as f64,
-            Token::Value(AttributeValue { kind: Some(Kind::FloatValue(x)) }) => *x,
+            Token::Value(AttributeValue {
+                kind: Some(Kind::IntegerValue(n)),
+            }) => *n as f64,
+            Token::Value(AttributeValue {
+                kind: Some(Kind::FloatValue(x)),
+            }) => *x,
             _ => return Err(self.expected("a number")),
         };
         self.next += 1;
@@ -306,14 +345,22 @@ impl Parser {
     /// Parses a number or a time, also in quotes. Nothing else has an order.
     fn ordered_value(&mut self) -> Result<Value, Problem> {
         let at = self.tokens[self.next].0;
-        if let Token::Value(AttributeValue { kind: Some(Kind::StringValue(text)) }) = self.peek() {
+        if let Token::Value(AttributeValue {
+            kind: Some(Kind::StringValue(text)),
+        }) = self.peek()
+        {
             self.tokens[self.next].1 = match number_or_time(text, at) {
                 Ok((token, length)) if length == text.len() => token,
                 _ => return Err(no_order(text, at)),
             };
         }
         match self.value()? {
-            (AttributeValue { kind: Some(Kind::BoolValue(value)) }, _) => Err(no_order(&value.to_string(), at)),
+            (
+                AttributeValue {
+                    kind: Some(Kind::BoolValue(value)),
+                },
+                _,
+            ) => Err(no_order(&value.to_string(), at)),
             value => Ok(value),
         }
     }
@@ -337,11 +384,20 @@ impl Parser {
     fn value(&mut self) -> Result<Value, Problem> {
         const DAY: i64 = 24 * 60 * 60;
         /// No day follows 9999-12-31.
-        const LAST: Timestamp = Timestamp { seconds: 253_402_300_799, nanos: 999_999_999 };
+        const LAST: Timestamp = Timestamp {
+            seconds: 253_402_300_799,
+            nanos: 999_999_999,
+        };
         let value = match self.peek() {
             Token::Value(value) => value.clone(),
             Token::Day(first) => {
-                let (first, next) = (*first, Timestamp { seconds: first.seconds + DAY, ..*first });
+                let (first, next) = (
+                    *first,
+                    Timestamp {
+                        seconds: first.seconds + DAY,
+                        ..*first
+                    },
+                );
                 let next = if next.seconds > LAST.seconds { LAST } else { next };
                 self.next += 1;
                 return Ok((attributes::timestamp(first), Some(attributes::timestamp(next))));
@@ -368,7 +424,11 @@ impl Parser {
         while self.took_sign(",") {
             values.push(self.value()?);
         }
-        if self.took_sign(")") { Ok(values) } else { Err(self.expected("\",\" or \")\"")) }
+        if self.took_sign(")") {
+            Ok(values)
+        } else {
+            Err(self.expected("\",\" or \")\""))
+        }
     }
 }
 

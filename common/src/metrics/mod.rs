@@ -18,8 +18,9 @@ pub use process::{ProcessUsage, process_usage};
 pub use scrape::Scrape;
 
 /// Buckets for durations in seconds: 0.25 ms to 10 s.
-pub const SECONDS: &[f64] =
-    &[0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
+pub const SECONDS: &[f64] = &[
+    0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
+];
 /// Buckets for counts: 1 to 1024.
 pub const COUNTS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0];
 
@@ -29,7 +30,9 @@ static REGISTRY: LazyLock<Registry> = LazyLock::new(Registry::new);
 /// Registers a metric. If its name is invalid or taken, which is a bug, the metric counts nothing.
 fn registered<M: Collector + Clone + 'static>(name: &str, made: prometheus::Result<M>) -> Option<M> {
     let registered = made.and_then(|metric| REGISTRY.register(Box::new(metric.clone())).map(|()| metric));
-    registered.inspect_err(|error| tracing::error!(name, %error, "a metric is not counted")).ok()
+    registered
+        .inspect_err(|error| tracing::error!(name, %error, "a metric is not counted"))
+        .ok()
 }
 
 /// A counter, which only grows.
@@ -81,7 +84,11 @@ impl Counters {
     /// The counter with these values of the labels, in the family's order. Takes a lock: keep the result where it is needed
     /// often.
     pub fn with(&self, labels: &[&str]) -> Counter {
-        Counter(self.0.as_ref().and_then(|family| family.get_metric_with_label_values(labels).ok()))
+        Counter(
+            self.0
+                .as_ref()
+                .and_then(|family| family.get_metric_with_label_values(labels).ok()),
+        )
     }
 }
 
@@ -129,7 +136,11 @@ impl Gauges {
 
     /// Like [`Counters::with`].
     pub fn with(&self, labels: &[&str]) -> Gauge {
-        Gauge(self.0.as_ref().and_then(|family| family.get_metric_with_label_values(labels).ok()))
+        Gauge(
+            self.0
+                .as_ref()
+                .and_then(|family| family.get_metric_with_label_values(labels).ok()),
+        )
     }
 }
 
@@ -170,7 +181,11 @@ impl Histograms {
 
     /// Like [`Counters::with`].
     pub fn with(&self, labels: &[&str]) -> Histogram {
-        Histogram(self.0.as_ref().and_then(|family| family.get_metric_with_label_values(labels).ok()))
+        Histogram(
+            self.0
+                .as_ref()
+                .and_then(|family| family.get_metric_with_label_values(labels).ok()),
+        )
     }
 
     /// What a family with one label has counted so far, for each of its values, which are in order.
@@ -179,12 +194,24 @@ impl Histograms {
         let read = |metric: &prometheus::proto::Metric| {
             let histogram = metric.get_histogram();
             Distribution {
-                label: metric.get_label().first().map(|label| label.value().to_owned()).unwrap_or_default(),
+                label: metric
+                    .get_label()
+                    .first()
+                    .map(|label| label.value().to_owned())
+                    .unwrap_or_default(),
                 count: histogram.get_sample_count(),
-                buckets: histogram.get_bucket().iter().map(|b| (b.upper_bound(), b.cumulative_count())).collect(),
+                buckets: histogram
+                    .get_bucket()
+                    .iter()
+                    .map(|b| (b.upper_bound(), b.cumulative_count()))
+                    .collect(),
             }
         };
-        let mut all: Vec<_> = families.iter().flat_map(|family| family.get_metric()).map(read).collect();
+        let mut all: Vec<_> = families
+            .iter()
+            .flat_map(|family| family.get_metric())
+            .map(read)
+            .collect();
         all.sort_unstable_by(|a, b| a.label.cmp(&b.label));
         all
     }
@@ -231,10 +258,12 @@ pub(crate) fn render(mut scrape: Scrape) -> String {
     let mut families = REGISTRY.gather();
     families.retain(|family| !family.get_metric().is_empty());
     families.extend(scrape.into_families());
-    prometheus::TextEncoder::new().encode_to_string(&families).unwrap_or_else(|error| {
-        tracing::error!(%error, "the metrics cannot be written");
-        String::new()
-    })
+    prometheus::TextEncoder::new()
+        .encode_to_string(&families)
+        .unwrap_or_else(|error| {
+            tracing::error!(%error, "the metrics cannot be written");
+            String::new()
+        })
 }
 
 /// `Content-Type` of [`render`].
@@ -271,8 +300,14 @@ mod tests {
     #[test]
     fn a_distribution_can_be_read() {
         let family = Histograms::new("omma_test_read_seconds", "Time.", &["kind"], &[0.1, 1.0]);
-        [0.05, 0.5, 0.5, 5.0].into_iter().for_each(|seconds| family.with(&["a"]).observe(seconds));
-        let a = Distribution { label: "a".into(), count: 4, buckets: vec![(0.1, 1), (1.0, 3)] };
+        [0.05, 0.5, 0.5, 5.0]
+            .into_iter()
+            .for_each(|seconds| family.with(&["a"]).observe(seconds));
+        let a = Distribution {
+            label: "a".into(),
+            count: 4,
+            buckets: vec![(0.1, 1), (1.0, 3)],
+        };
         assert_eq!(family.distributions(), [a]);
     }
 

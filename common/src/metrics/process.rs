@@ -21,15 +21,39 @@ pub(super) fn scrape(out: &mut Scrape) {
     };
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let resident = field(&status, "VmRSS:").map(|kib| kib * 1024.0);
-    gauge("omma_process_resident_memory_bytes", "Resident memory of the process.", resident);
-    gauge("omma_process_threads", "Threads of the process.", field(&status, "Threads:"));
+    gauge(
+        "omma_process_resident_memory_bytes",
+        "Resident memory of the process.",
+        resident,
+    );
+    gauge(
+        "omma_process_threads",
+        "Threads of the process.",
+        field(&status, "Threads:"),
+    );
     let open = fs::read_dir("/proc/self/fd").ok().map(|all| all.count() as f64);
-    gauge("omma_process_open_files", "Open file descriptors, including sockets.", open);
+    gauge(
+        "omma_process_open_files",
+        "Open file descriptors, including sockets.",
+        open,
+    );
     let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
-    gauge("omma_process_max_open_files", "Most file descriptors.", field(&limits, "Max open files"));
+    gauge(
+        "omma_process_max_open_files",
+        "Most file descriptors.",
+        field(&limits, "Max open files"),
+    );
     let started = STARTED.duration_since(UNIX_EPOCH).ok().map(|t| t.as_secs_f64());
-    gauge("omma_process_start_time_seconds", "When the process started, in seconds since 1970.", started);
-    if let Some(seconds) = fs::read_to_string("/proc/self/stat").ok().as_deref().and_then(cpu_seconds) {
+    gauge(
+        "omma_process_start_time_seconds",
+        "When the process started, in seconds since 1970.",
+        started,
+    );
+    if let Some(seconds) = fs::read_to_string("/proc/self/stat")
+        .ok()
+        .as_deref()
+        .and_then(cpu_seconds)
+    {
         let help = "CPU time, user and system.";
         out.counter("omma_process_cpu_seconds_total", help, &[], seconds);
     }
@@ -53,7 +77,10 @@ pub fn process_usage(pid: u32) -> io::Result<ProcessUsage> {
     let (stat, status) = (read("stat")?, read("status")?);
     let odd = || io::Error::other("unexpected content of /proc");
     let resident = field(&status, "VmRSS:").ok_or_else(odd)?;
-    Ok(ProcessUsage { cpu_seconds: cpu_seconds(&stat).ok_or_else(odd)?, resident_bytes: resident * 1024.0 })
+    Ok(ProcessUsage {
+        cpu_seconds: cpu_seconds(&stat).ok_or_else(odd)?,
+        resident_bytes: resident * 1024.0,
+    })
 }
 
 /// Records the start time. Must be called early.
@@ -63,7 +90,12 @@ pub(crate) fn note_start() {
 
 /// The first number after `name`, on the line that begins with `name`.
 fn field(text: &str, name: &str) -> Option<f64> {
-    text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
+    text.lines()
+        .find_map(|line| line.strip_prefix(name))?
+        .split_whitespace()
+        .next()?
+        .parse()
+        .ok()
 }
 
 /// The sum of fields 14 and 15. Field 2 is in parentheses and may contain anything.
@@ -91,7 +123,10 @@ mod tests {
         assert_eq!(cpu_seconds(stat), Some(3.0));
         assert_eq!(field("Name:\tx\nVmRSS:\t  1234 kB\n", "VmRSS:"), Some(1234.0));
         assert_eq!(
-            field("Max open files            1024                 524288               files", "Max open files"),
+            field(
+                "Max open files            1024                 524288               files",
+                "Max open files"
+            ),
             Some(1024.0)
         );
     }

@@ -20,7 +20,10 @@ pub struct Collapser {
 impl Collapser {
     /// Keeps at most `most` hits for each value.
     pub fn new(most: usize) -> Self {
-        Self { most, kept: HashMap::new() }
+        Self {
+            most,
+            kept: HashMap::new(),
+        }
     }
 
     /// Also counts the hits of earlier pages.
@@ -48,7 +51,9 @@ impl Collapser {
     fn admit(&mut self, values: &[Fingerprint], most_values: usize) -> bool {
         let free = !values.iter().any(|value| self.is_full(value));
         if free && values.len() <= most_values {
-            values.iter().for_each(|value| *self.kept.entry(*value).or_default() += 1);
+            values
+                .iter()
+                .for_each(|value| *self.kept.entry(*value).or_default() += 1);
         }
         free
     }
@@ -59,26 +64,37 @@ impl Collapser {
 
     /// Those values of a hit that already have all their hits.
     pub fn full_among(&self, value: Option<&AttributeValue>) -> Vec<AttributeValue> {
-        single_values(value).into_iter().filter(|value| self.is_full(&fingerprint(value_key(value)))).collect()
+        single_values(value)
+            .into_iter()
+            .filter(|value| self.is_full(&fingerprint(value_key(value))))
+            .collect()
     }
 }
 
 /// The packed fingerprints of the values for which a hit counts. A list of strings counts for each of its strings.
 pub fn value_fingerprints(value: Option<&AttributeValue>) -> Bytes {
-    single_values(value).iter().map(value_key).flat_map(fingerprint).collect()
+    single_values(value)
+        .iter()
+        .map(value_key)
+        .flat_map(fingerprint)
+        .collect()
 }
 
 fn single_values(value: Option<&AttributeValue>) -> Vec<AttributeValue> {
     match value.and_then(|value| value.kind.as_ref()) {
         None => Vec::new(),
         Some(Kind::StringListValue(list)) => {
-            let text = |text: &String| AttributeValue { kind: Some(Kind::StringValue(text.clone())) };
+            let text = |text: &String| AttributeValue {
+                kind: Some(Kind::StringValue(text.clone())),
+            };
             let mut strings: Vec<_> = list.values.iter().map(text).collect();
             strings.sort_by_cached_key(value_key);
             strings.dedup();
             strings
         }
-        Some(kind) => vec![AttributeValue { kind: Some(kind.clone()) }],
+        Some(kind) => vec![AttributeValue {
+            kind: Some(kind.clone()),
+        }],
     }
 }
 
@@ -92,7 +108,9 @@ mod tests {
     fn each_value_gets_at_most_its_hits() {
         let value = |kind| Some(AttributeValue { kind: Some(kind) });
         let list = |texts: &[&str]| {
-            value(Kind::StringListValue(StringList { values: texts.iter().map(|t| (*t).to_owned()).collect() }))
+            value(Kind::StringListValue(StringList {
+                values: texts.iter().map(|t| (*t).to_owned()).collect(),
+            }))
         };
         let mut hits = Collapser::new(2);
         for (value, kept) in [
@@ -109,6 +127,9 @@ mod tests {
         ] {
             assert_eq!(hits.try_admit(&value_fingerprints(value.as_ref())), kept, "{value:?}");
         }
-        assert_eq!(hits.full_among(list(&["7", "5"]).as_ref()), single_values(list(&["5"]).as_ref()));
+        assert_eq!(
+            hits.full_among(list(&["7", "5"]).as_ref()),
+            single_values(list(&["5"]).as_ref())
+        );
     }
 }

@@ -17,32 +17,57 @@ use crate::topk::rank;
 
 /// The retriever of the nearest images by a field. `embedding` is packed.
 pub fn knn(field_id: FieldId, embedding: Bytes) -> Retriever {
-    Retriever { kind: Some(Kind::Knn(Knn { field_id, embedding })), own_hits: 0 }
+    Retriever {
+        kind: Some(Kind::Knn(Knn { field_id, embedding })),
+        own_hits: 0,
+    }
 }
 
 /// The retriever of the images that satisfy a filter.
 pub fn condition(filter: Filter) -> Retriever {
-    Retriever { kind: Some(Kind::Condition(filter)), own_hits: 0 }
+    Retriever {
+        kind: Some(Kind::Condition(filter)),
+        own_hits: 0,
+    }
 }
 
 /// The retriever of the images whose texts have some words.
 pub fn words(words: Words) -> Retriever {
-    Retriever { kind: Some(Kind::Words(words)), own_hits: 0 }
+    Retriever {
+        kind: Some(Kind::Words(words)),
+        own_hits: 0,
+    }
 }
 
 /// The words that a query looks for in texts, and the position of their retriever.
 pub fn words_of(query: &GroupQuery) -> Option<(usize, &Words)> {
-    query.retrievers.iter().enumerate().find_map(|(at, retriever)| match &retriever.kind {
-        Some(Kind::Words(words)) => Some((at, words)),
-        _ => None,
-    })
+    query
+        .retrievers
+        .iter()
+        .enumerate()
+        .find_map(|(at, retriever)| match &retriever.kind {
+            Some(Kind::Words(words)) => Some((at, words)),
+            _ => None,
+        })
 }
 
 /// The query for the `limit` best images of one retriever.
 pub fn single(retriever: Retriever, limit: usize) -> GroupQuery {
-    let signal = Signal { weight: 1.0, baseline: 0.0, inputs: vec![fusion::whole(0)] };
-    let fusion = Some(Fusion { signals: vec![signal], ..Fusion::default() });
-    GroupQuery { retrievers: vec![retriever], fusion, limit: limit as u32, ..GroupQuery::default() }
+    let signal = Signal {
+        weight: 1.0,
+        baseline: 0.0,
+        inputs: vec![fusion::whole(0)],
+    };
+    let fusion = Some(Fusion {
+        signals: vec![signal],
+        ..Fusion::default()
+    });
+    GroupQuery {
+        retrievers: vec![retriever],
+        fusion,
+        limit: limit as u32,
+        ..GroupQuery::default()
+    }
 }
 
 /// The order of hits: by score, then by id.

@@ -51,7 +51,13 @@ pub(super) struct Call {
 impl Call {
     pub(super) fn begin(stats: Arc<Stats>, traced: RpcSpan, running: Option<RunningRequest>) -> Self {
         stats.in_flight.add(1);
-        Self { stats, traced, begun: Instant::now(), ended: false, _running: running }
+        Self {
+            stats,
+            traced,
+            begun: Instant::now(),
+            ended: false,
+            _running: running,
+        }
     }
 
     /// Ends the call with the status in these headers or trailers; `false` if they have none.
@@ -89,7 +95,9 @@ impl Call {
         self.stats.duration.observe_duration(self.begun.elapsed());
         let failure = failure.map(|status| (status.code(), reason_of(status)));
         self.traced.end(failure);
-        let Some((code, reason)) = failure else { return self.stats.ok.inc() };
+        let Some((code, reason)) = failure else {
+            return self.stats.ok.inc();
+        };
         let (rpc, reason) = (self.stats.rpc.as_str(), reason.map_or("NONE", |r| r.name()));
         super::REQUESTS.with(&[rpc, code_name(code)]).inc();
         super::ERRORS.with(&[rpc, reason]).inc();

@@ -37,7 +37,11 @@ pub struct InProcess {
 impl InProcess {
     /// A connection to the services at `address` (`host:port`, as callers write it), which may open later.
     pub fn at(address: &str) -> Self {
-        Self { address: address.into(), services: Arc::default(), calls: Arc::new(Semaphore::new(CALLS as usize)) }
+        Self {
+            address: address.into(),
+            services: Arc::default(),
+            calls: Arc::new(Semaphore::new(CALLS as usize)),
+        }
     }
 
     /// The address, as `host:port`.
@@ -102,7 +106,9 @@ mod tests {
         let services = InProcess::at("127.0.0.1:1");
         let refused = |error: BoxError| assert!(error.is::<ConnectError>(), "{error}");
         refused(services.clone().oneshot(request()).await.unwrap_err());
-        services.open(tower::service_fn(|_| async { Ok(Response::new(Body::new("yes".to_owned()))) }));
+        services.open(tower::service_fn(|_| async {
+            Ok(Response::new(Body::new("yes".to_owned())))
+        }));
         let answer = services.clone().oneshot(request()).await.unwrap();
         assert_eq!(answer.into_body().collect().await.unwrap().to_bytes(), "yes");
         services.close(Duration::ZERO).await;

@@ -39,11 +39,18 @@ impl RpcLayer {
     pub fn new(traces: Traces) -> Self {
         super::init();
         let known = methods().into_iter().map(|(rpc, _)| (rpc, OnceLock::new())).collect();
-        Self { traces, known: Arc::new(known), other: Arc::new(Stats::new("other")) }
+        Self {
+            traces,
+            known: Arc::new(known),
+            other: Arc::new(Stats::new("other")),
+        }
     }
 
     fn begin<B>(&self, request: &Request<B>) -> Call {
-        let running = request.extensions().get::<ConnectInfo>().map(ConnectInfo::begin_request);
+        let running = request
+            .extensions()
+            .get::<ConnectInfo>()
+            .map(ConnectInfo::begin_request);
         match self.known.get_key_value(request.uri().path().trim_start_matches('/')) {
             None => Call::begin(self.other.clone(), RpcSpan::none(), running),
             Some((rpc, stats)) => {
@@ -67,7 +74,10 @@ impl<S> Layer<S> for RpcLayer {
     type Service = RpcService<S>;
 
     fn layer(&self, inner: S) -> RpcService<S> {
-        RpcService { inner, layer: self.clone() }
+        RpcService {
+            inner,
+            layer: self.clone(),
+        }
     }
 }
 
@@ -100,7 +110,11 @@ where
             let response = answer.await.inspect_err(|_| call.end(Some(&Status::unknown(""))))?;
             // If the call failed without a body, the status is in the headers.
             let ended = call.end_with(response.headers());
-            Ok::<_, S::Error>(if ended { response } else { response.map(|body| call.end_with_body(body)) })
+            Ok::<_, S::Error>(if ended {
+                response
+            } else {
+                response.map(|body| call.end_with_body(body))
+            })
         };
         Box::pin(counted.instrument(span))
     }
@@ -127,7 +141,10 @@ mod tests {
     const RPC: &str = "omma.v1.SearchService/Search";
 
     fn request(rpc: &str) -> Request<NoBody<bytes::Bytes>> {
-        Request::builder().uri(format!("http://x/{rpc}")).body(NoBody::new()).unwrap()
+        Request::builder()
+            .uri(format!("http://x/{rpc}"))
+            .body(NoBody::new())
+            .unwrap()
     }
 
     fn count(rpc: &str, code: &str) -> u64 {
@@ -163,7 +180,10 @@ mod tests {
         response.into_body().collect().await.unwrap();
         // A response that the client does not read to its end.
         drop(service.clone().oneshot(request(RPC)).await.unwrap());
-        assert_eq!((count(RPC, "OK"), count(RPC, "CANCELLED")), (before.0 + 1, before.1 + 1));
+        assert_eq!(
+            (count(RPC, "OK"), count(RPC, "CANCELLED")),
+            (before.0 + 1, before.1 + 1)
+        );
         assert_eq!(layer.known[RPC].get().unwrap().in_flight.get(), 0);
 
         let refused = "omma.v1.ImageService/GetImage";

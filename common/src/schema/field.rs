@@ -67,7 +67,10 @@ impl<'a> FieldView<'a> {
 
     /// The names by which filters, counts and orders know its values. Built-in fields of attributes have none of their own.
     pub fn attribute_names(self) -> impl Iterator<Item = &'a String> {
-        self.is_scalar().then_some(&self.field.name).into_iter().chain(&self.field.attributes)
+        self.is_scalar()
+            .then_some(&self.field.name)
+            .into_iter()
+            .chain(&self.field.attributes)
     }
 
     /// Whether the weights of its projection may be so many floats.
@@ -75,9 +78,9 @@ impl<'a> FieldView<'a> {
         let from = self.base().dimension();
         match self.source.as_str() {
             source::TAGS => floats == from * (1 + self.words.len()),
-            source::MAP => {
-                floats.checked_sub(from * (1 + MAP_ROWS)).is_some_and(|rest| rest > 0 && rest % (MAP_ROWS + 3) == 0)
-            }
+            source::MAP => floats
+                .checked_sub(from * (1 + MAP_ROWS))
+                .is_some_and(|rest| rest > 0 && rest % (MAP_ROWS + 3) == 0),
             _ => floats == from * (1 + self.dimension()),
         }
     }
@@ -130,7 +133,8 @@ impl<'a> FieldView<'a> {
 
     /// The field with its regions. A projection has none, but those of its [`base`](Self::base) can verify its hits.
     pub fn regions_field(self) -> Option<Self> {
-        self.others().find(|other| other.is_regions() && other.field.input == self.name)
+        self.others()
+            .find(|other| other.is_regions() && other.field.input == self.name)
     }
 
     /// Whether a model computes it from pictures. After a restore without models, not even regions have one.

@@ -40,16 +40,33 @@ impl Parts {
 
     /// The image of `collection` that has the values of [`Parts::field_ids`].
     pub fn image(self, collection: &Collection, image: GroupImage) -> Image {
-        let (schema, GroupImage { id, content_digest, create_micros, etag, needs_picture, values }) =
-            (Schema::from(collection), image);
+        let (
+            schema,
+            GroupImage {
+                id,
+                content_digest,
+                create_micros,
+                etag,
+                needs_picture,
+                values,
+            },
+        ) = (Schema::from(collection), image);
         let (attributes, file_attributes) = values::own_and_file(&values);
         let embedding = |field: FieldView| {
-            Some((field.name.clone(), Embedding { values: values::whole_embedding(&values, field.id)? }))
+            Some((
+                field.name.clone(),
+                Embedding {
+                    values: values::whole_embedding(&values, field.id)?,
+                },
+            ))
         };
         let mut carried = values.clone();
         carried.retain(|id, _| self.carry_over && schema.get(*id).is_some_and(is_carried_over));
-        let carry_over =
-            CarryOver { collection_uid: collection.uid, content_digest: content_digest.clone(), values: carried };
+        let carry_over = CarryOver {
+            collection_uid: collection.uid,
+            content_digest: content_digest.clone(),
+            values: carried,
+        };
         Image {
             id,
             attributes,
@@ -65,8 +82,15 @@ impl Parts {
                 .filter(|field| self.embeddings && field.is_vector())
                 .filter_map(embedding)
                 .collect(),
-            thumbnail: values.get(&THUMBNAIL).map(|thumbnail| thumbnail.to_vec()).unwrap_or_default(),
-            carry_over: if carry_over.values.is_empty() { Vec::new() } else { carry_over.encode_to_vec() },
+            thumbnail: values
+                .get(&THUMBNAIL)
+                .map(|thumbnail| thumbnail.to_vec())
+                .unwrap_or_default(),
+            carry_over: if carry_over.values.is_empty() {
+                Vec::new()
+            } else {
+                carry_over.encode_to_vec()
+            },
             content_digest: content_digest.to_vec(),
             create_time: Some(timestamp(create_micros)),
             etag,
@@ -85,21 +109,36 @@ pub fn scalars(schema: Schema, values: &Values) -> Attributes {
     let named = |field: FieldView| Some((field.name.clone(), values::scalar(values, field.id)?));
     let several = schema.added().filter(|field| !field.attributes.is_empty());
     let several = several.flat_map(|field| values::attributes_value(values, field.id).attributes);
-    schema.all().filter(|field| field.is_scalar()).filter_map(named).chain(several).collect()
+    schema
+        .all()
+        .filter(|field| field.is_scalar())
+        .filter_map(named)
+        .chain(several)
+        .collect()
 }
 
 /// Converts microseconds since 1970.
 pub fn timestamp(micros: i64) -> Timestamp {
-    Timestamp { seconds: micros.div_euclid(MICROS), nanos: (micros.rem_euclid(MICROS) * 1000) as i32 }
+    Timestamp {
+        seconds: micros.div_euclid(MICROS),
+        nanos: (micros.rem_euclid(MICROS) * 1000) as i32,
+    }
 }
 
 /// The inverse of [`timestamp`].
 pub fn micros(time: Timestamp) -> i64 {
-    time.seconds.saturating_mul(MICROS).saturating_add(i64::from(time.nanos) / 1000)
+    time.seconds
+        .saturating_mul(MICROS)
+        .saturating_add(i64::from(time.nanos) / 1000)
 }
 
 /// As much of an image's record as it takes to recognise a retry, and to answer it.
 pub fn outline(image: &NewImage, intent: &[u8]) -> PutRecord {
     let expected_etag = (image.if_absent || !image.if_match.is_empty()).then(String::new);
-    PutRecord { id: image.id.clone(), intent: intent.to_vec().into(), expected_etag, ..PutRecord::default() }
+    PutRecord {
+        id: image.id.clone(),
+        intent: intent.to_vec().into(),
+        expected_etag,
+        ..PutRecord::default()
+    }
 }

@@ -25,14 +25,36 @@ pub struct Schema<'a> {
 }
 
 impl<'a> From<&'a Collection> for Schema<'a> {
-    fn from(Collection { fields, default_field, embedding_field, .. }: &'a Collection) -> Self {
-        Self { added: fields, default_field, embedding_field }
+    fn from(
+        Collection {
+            fields,
+            default_field,
+            embedding_field,
+            ..
+        }: &'a Collection,
+    ) -> Self {
+        Self {
+            added: fields,
+            default_field,
+            embedding_field,
+        }
     }
 }
 
 impl<'a> From<&'a GroupRequestHeader> for Schema<'a> {
-    fn from(GroupRequestHeader { fields, default_field, embedding_field, .. }: &'a GroupRequestHeader) -> Self {
-        Self { added: fields, default_field, embedding_field }
+    fn from(
+        GroupRequestHeader {
+            fields,
+            default_field,
+            embedding_field,
+            ..
+        }: &'a GroupRequestHeader,
+    ) -> Self {
+        Self {
+            added: fields,
+            default_field,
+            embedding_field,
+        }
     }
 }
 
@@ -44,12 +66,18 @@ impl<'a> Schema<'a> {
 
     /// The built-in fields, and then the added ones.
     pub fn all(self) -> impl Iterator<Item = FieldView<'a>> + Clone {
-        built_in::fields().iter().chain(self.added).map(move |field| self.view(field))
+        built_in::fields()
+            .iter()
+            .chain(self.added)
+            .map(move |field| self.view(field))
     }
 
     /// `field`, which need not be among these yet.
     pub fn view(self, field: &'a Field) -> FieldView<'a> {
-        FieldView { field, added: self.added }
+        FieldView {
+            field,
+            added: self.added,
+        }
     }
 
     /// The added field of this name.
@@ -59,7 +87,8 @@ impl<'a> Schema<'a> {
 
     /// The added field whose values filters know by this name.
     pub fn with_attribute(self, name: &str) -> Option<FieldView<'a>> {
-        self.added().find(|field| field.attribute_names().any(|own| own == name))
+        self.added()
+            .find(|field| field.attribute_names().any(|own| own == name))
     }
 
     /// The added or built-in field with this id.
@@ -85,7 +114,10 @@ impl<'a> Schema<'a> {
         let built_in = self.added().filter(is_sure).find(|field| field.model == built_in_model);
         // A projection has learned to ignore what tells pictures of one class apart.
         let default = self.default_field().map(FieldView::base);
-        built_in.or(default.filter(|field| field.has_model())).or_else(|| self.added().find(is_sure)).or(default)
+        built_in
+            .or(default.filter(|field| field.has_model()))
+            .or_else(|| self.added().find(is_sure))
+            .or(default)
     }
 }
 
@@ -137,13 +169,23 @@ pub fn differences(actual: &Collection, wanted: &Collection) -> Vec<String> {
             traits.extend(field.input().map(|input| format!("of {}", input.name)));
             traits.extend(field.background.then(|| "in the background".to_owned()));
             traits.extend(field.gated.then(|| "gated".to_owned()));
-            traits.extend(field.words.iter().chain([&field.label_attribute]).filter(|own| !own.is_empty()).cloned());
+            traits.extend(
+                field
+                    .words
+                    .iter()
+                    .chain([&field.label_attribute])
+                    .filter(|own| !own.is_empty())
+                    .cloned(),
+            );
             let space = || format!("vector_space {}, dimension {}", field.space_id(), field.dimension());
             traits.extend(field.has_embeddings().then(space));
             format!("{} ({})", field.name, traits.join(", "))
         };
         [
-            ("its schema", Vec::from_iter(Schema::from(collection).added().map(field)).join(" and ")),
+            (
+                "its schema",
+                Vec::from_iter(Schema::from(collection).added().map(field)).join(" and "),
+            ),
             ("embedding_field", format!("{embedding_field:?}")),
             ("quantization", collection.quantization().as_str_name().to_owned()),
             ("without_thumbnails", without_thumbnails.to_string()),
@@ -153,8 +195,13 @@ pub fn differences(actual: &Collection, wanted: &Collection) -> Vec<String> {
             ("expiry_attribute", format!("{expiry_attribute:?}")),
         ]
     });
-    let differing = actual.into_iter().zip(wanted).filter(|(actual, wanted)| actual != wanted);
-    differing.map(|((name, actual), (_, wanted))| format!("{name} is {actual} instead of {wanted}")).collect()
+    let differing = actual
+        .into_iter()
+        .zip(wanted)
+        .filter(|(actual, wanted)| actual != wanted);
+    differing
+        .map(|((name, actual), (_, wanted))| format!("{name} is {actual} instead of {wanted}"))
+        .collect()
 }
 
 #[cfg(test)]

@@ -13,11 +13,22 @@ pub fn of(header: &GroupRequestHeader) -> StoredSchema {
         origin: field.origin().into(),
         input_id: field.computed_from().map_or(0, |input| input.id),
         dimension: field.dimension() as u32,
-        name: if field.is_scalar() { field.name.clone() } else { String::new() },
+        name: if field.is_scalar() {
+            field.name.clone()
+        } else {
+            String::new()
+        },
         attributes: field.attributes.clone(),
     };
-    let fields = Schema::from(header).all().map(|field| (field.id, stored(field))).collect();
-    StoredSchema { last_id: header.last_field_id, fields, quantization: header.quantization }
+    let fields = Schema::from(header)
+        .all()
+        .map(|field| (field.id, stored(field)))
+        .collect();
+    StoredSchema {
+        last_id: header.last_field_id,
+        fields,
+        quantization: header.quantization,
+    }
 }
 
 /// Whether a field has a vector index.
@@ -27,12 +38,19 @@ pub fn has_embeddings(field: &StoredField) -> bool {
 
 /// Whether filters see a field.
 pub fn is_filterable(field: &StoredField) -> bool {
-    matches!(field.kind(), FieldKind::Attributes | FieldKind::Number | FieldKind::Keywords | FieldKind::Text)
+    matches!(
+        field.kind(),
+        FieldKind::Attributes | FieldKind::Number | FieldKind::Keywords | FieldKind::Text
+    )
 }
 
 /// The ids of the fields that filters see.
 pub fn filterable(schema: &StoredSchema) -> impl Iterator<Item = FieldId> + Clone {
-    schema.fields.iter().filter(|(_, field)| is_filterable(field)).map(|(id, _)| *id)
+    schema
+        .fields
+        .iter()
+        .filter(|(_, field)| is_filterable(field))
+        .map(|(id, _)| *id)
 }
 
 /// What it costs to decode and index a value of such a field: its bytes, and more for each name, each string of a list and each word.

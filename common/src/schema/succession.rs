@@ -61,15 +61,32 @@ pub struct Successor {
 /// The image that a write makes of the `old` one. `None` if it is an update, and there is no image.
 pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &PutRecord) -> Option<Successor> {
     let given = |id: &FieldId| write.values.get(id).filter(|value| !value.is_empty());
-    let only_given = || schema.fields.keys().filter_map(|id| Some((*id, given(id)?.clone()))).collect();
+    let only_given = || {
+        schema
+            .fields
+            .keys()
+            .filter_map(|id| Some((*id, given(id)?.clone())))
+            .collect()
+    };
     let Some(old) = old else {
-        let created = Successor { values: only_given(), is_same_document: false, effect: PutEffect::Created };
+        let created = Successor {
+            values: only_given(),
+            is_same_document: false,
+            effect: PutEffect::Created,
+        };
         return (write.mode() != PutMode::Update).then_some(created);
     };
     if write.mode() == PutMode::Restore {
-        let (values, has_same_time) = (only_given(), [0, old.record.create_micros].contains(&write.create_micros));
+        let (values, has_same_time) = (
+            only_given(),
+            [0, old.record.create_micros].contains(&write.create_micros),
+        );
         let is_same = has_same_time && write.content_digest == old.record.content_digest && values == *old.values;
-        return Some(Successor { values, is_same_document: is_same, effect: effect(is_same) });
+        return Some(Successor {
+            values,
+            is_same_document: is_same,
+            effect: effect(is_same),
+        });
     }
     let fate = fate(schema, old, write);
     let says_the_same = fate == Fate::Stays && says_the_same(schema, old, write);
@@ -78,32 +95,50 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &PutRec
         let stored = old.values.get(id);
         let value = match (field.origin(), values.get(&field.input_id)) {
             (Origin::Input, None) => None,
-            (Origin::Input, input) => stored.filter(|_| input == old.values.get(&field.input_id)).or(given(id)),
+            (Origin::Input, input) => stored
+                .filter(|_| input == old.values.get(&field.input_id))
+                .or(given(id)),
             _ if says_the_same => stored.or(given(id)),
             _ if write.values.contains_key(id) => given(id),
             (origin, _) => stored.filter(|_| passes_on(origin, fate)),
         };
         values.extend(value.map(|value| (*id, value.clone())));
     }
-    Some(Successor { values, is_same_document: fate == Fate::Stays, effect: effect(says_the_same) })
+    Some(Successor {
+        values,
+        is_same_document: fate == Fate::Stays,
+        effect: effect(says_the_same),
+    })
 }
 
 /// The fields whose `old` values a write ends without naming them, and which no job will compute from the `new` ones.
 pub fn dropped(schema: &StoredSchema, old: &Values, write: &PutRecord, new: &Values) -> Vec<FieldId> {
     let is_lost = |origin| origin == Origin::Caller || (origin == Origin::Picture && !new.contains_key(&THUMBNAIL));
-    let ended = old.keys().filter(|id| !new.contains_key(id) && !write.values.contains_key(id));
-    ended.filter(|id| schema.fields.get(id).is_some_and(|field| is_lost(field.origin()))).copied().collect()
+    let ended = old
+        .keys()
+        .filter(|id| !new.contains_key(id) && !write.values.contains_key(id));
+    ended
+        .filter(|id| schema.fields.get(id).is_some_and(|field| is_lost(field.origin())))
+        .copied()
+        .collect()
 }
 
 fn effect(is_unchanged: bool) -> PutEffect {
-    if is_unchanged { PutEffect::Unchanged } else { PutEffect::Replaced }
+    if is_unchanged {
+        PutEffect::Unchanged
+    } else {
+        PutEffect::Replaced
+    }
 }
 
 fn fate(schema: &StoredSchema, old: Predecessor, write: &PutRecord) -> Fate {
     let (had_picture, has_picture) = (!old.record.content_digest.is_empty(), !write.content_digest.is_empty());
     let is_update = write.mode() == PutMode::Update;
-    let changes =
-        |id: &FieldId| old.values.get(id).is_some_and(|stored| write.values.get(id).is_some_and(|new| new != stored));
+    let changes = |id: &FieldId| {
+        old.values
+            .get(id)
+            .is_some_and(|stored| write.values.get(id).is_some_and(|new| new != stored))
+    };
     let drops = |id: &FieldId| !is_update && old.values.contains_key(id) && !write.values.contains_key(id);
     let fields = || schema.fields.iter();
     if !had_picture && !has_picture {
@@ -127,7 +162,9 @@ fn fate(schema: &StoredSchema, old: Predecessor, write: &PutRecord) -> Fate {
 /// Whether a write of an image that stays has nothing new but computed values.
 fn says_the_same(schema: &StoredSchema, old: Predecessor, write: &PutRecord) -> bool {
     write.values.iter().all(|(id, new)| {
-        let Some(field) = schema.fields.get(id) else { return true };
+        let Some(field) = schema.fields.get(id) else {
+            return true;
+        };
         let is_computed = !is_sent(field, &old.record.content_digest) && field.origin() != Origin::Annotation;
         match old.values.get(id) {
             // Another machine may compute a slightly different embedding of the same picture.

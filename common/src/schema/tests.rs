@@ -9,28 +9,51 @@ use super::*;
 
 fn field(name: &str, kind: FieldKind, source: &str, input: &str) -> Field {
     let has_space = matches!(kind, FieldKind::Vector | FieldKind::MultiVector);
-    let vector_space = has_space.then(|| VectorSpace { id: format!("space of {name}"), dimension: 4 });
+    let vector_space = has_space.then(|| VectorSpace {
+        id: format!("space of {name}"),
+        dimension: 4,
+    });
     let [name, source, input] = [name, source, input].map(str::to_owned);
-    Field { name, kind: kind.into(), source, input, vector_space, state: FieldState::Ready.into(), ..Field::default() }
+    Field {
+        name,
+        kind: kind.into(),
+        source,
+        input,
+        vector_space,
+        state: FieldState::Ready.into(),
+        ..Field::default()
+    }
 }
 
 /// A collection with one field of each sort.
 fn collection() -> Collection {
     let mut fields = vec![
-        Field { model: "clip".into(), ..field("model", FieldKind::Vector, source::MODEL, "") },
+        Field {
+            model: "clip".into(),
+            ..field("model", FieldKind::Vector, source::MODEL, "")
+        },
         field("regions", FieldKind::MultiVector, source::REGIONS, "model"),
         field("projection", FieldKind::Vector, source::PROJECTION, "model"),
         field("supplied", FieldKind::Vector, source::SUPPLIED, ""),
         // A restore without models leaves such regions.
         field("supplied-regions", FieldKind::MultiVector, source::REGIONS, "supplied"),
         field("supplied-projection", FieldKind::Vector, source::PROJECTION, "supplied"),
-        Field { background: true, ..field("slow", FieldKind::Vector, source::MODEL, "") },
+        Field {
+            background: true,
+            ..field("slow", FieldKind::Vector, source::MODEL, "")
+        },
         field("slow-projection", FieldKind::Vector, source::PROJECTION, "slow"),
         field("number", FieldKind::Number, "sharpness", ""),
         field("keywords", FieldKind::Keywords, "tags", ""),
     ];
-    (built_in::LAST_RESERVED + 1..).zip(&mut fields).for_each(|(id, field)| field.id = id);
-    Collection { fields, default_field: "projection".into(), ..Collection::default() }
+    (built_in::LAST_RESERVED + 1..)
+        .zip(&mut fields)
+        .for_each(|(id, field)| field.id = id);
+    Collection {
+        fields,
+        default_field: "projection".into(),
+        ..Collection::default()
+    }
 }
 
 /// The names of the added and built-in fields for which something holds.
@@ -42,9 +65,18 @@ fn those(holds: impl Fn(FieldView) -> bool) -> String {
 
 #[test]
 fn the_kind_decides_how_a_field_is_searched() {
-    assert_eq!(those(|f| f.is_vector()), "model projection supplied supplied-projection slow slow-projection");
-    assert_eq!(those(|f| f.has_embeddings() && !f.is_vector()), "regions supplied-regions");
-    assert_eq!(those(|f| f.has_embeddings()), those(|f| f.dimension() == 4 && !f.space_id().is_empty()));
+    assert_eq!(
+        those(|f| f.is_vector()),
+        "model projection supplied supplied-projection slow slow-projection"
+    );
+    assert_eq!(
+        those(|f| f.has_embeddings() && !f.is_vector()),
+        "regions supplied-regions"
+    );
+    assert_eq!(
+        those(|f| f.has_embeddings()),
+        those(|f| f.dimension() == 4 && !f.space_id().is_empty())
+    );
     assert_eq!(those(|f| f.is_scalar()), "omma.colours number keywords");
     assert_eq!(those(|f| f.is_regions()), "regions supplied-regions");
     assert_eq!(those(|f| f.has_parts()), "regions supplied-regions");
@@ -54,7 +86,10 @@ fn the_kind_decides_how_a_field_is_searched() {
 fn the_source_decides_where_values_come_from() {
     let from = |origin| those(|f| f.origin() == origin);
     assert_eq!(from(Origin::Caller), "omma.attributes supplied supplied-regions");
-    assert_eq!(from(Origin::Picture), "omma.file omma.thumbnail omma.colours model regions slow number keywords");
+    assert_eq!(
+        from(Origin::Picture),
+        "omma.file omma.thumbnail omma.colours model regions slow number keywords"
+    );
     assert_eq!(from(Origin::Input), "projection supplied-projection slow-projection");
     assert_eq!(from(Origin::Annotation), "omma.duplicates omma.matches");
     assert_eq!(those(|f| f.needs_pictures()), from(Origin::Picture));
@@ -75,15 +110,30 @@ fn a_field_knows_those_that_belong_to_it() {
         ("number", ["", "", "number", ""]),
     ] {
         let field = schema.named(name).unwrap();
-        let related = [field.input(), field.computed_from(), Some(field.base()), field.regions_field()];
-        assert_eq!(related.map(|other| other.map_or("", |other| other.settings().name.as_str())), expected, "{name}");
+        let related = [
+            field.input(),
+            field.computed_from(),
+            Some(field.base()),
+            field.regions_field(),
+        ];
+        assert_eq!(
+            related.map(|other| other.map_or("", |other| other.settings().name.as_str())),
+            expected,
+            "{name}"
+        );
     }
 }
 
 #[test]
 fn only_what_a_model_computes_has_twins() {
-    let renamed = |field: FieldView| Field { name: "other".into(), ..field.settings().clone() };
-    assert_eq!(those(|f| f.is_twin_of(&renamed(f))), "model regions supplied-regions slow");
+    let renamed = |field: FieldView| Field {
+        name: "other".into(),
+        ..field.settings().clone()
+    };
+    assert_eq!(
+        those(|f| f.is_twin_of(&renamed(f))),
+        "model regions supplied-regions slow"
+    );
     let first = collection().fields.remove(0);
     assert_eq!(those(|f| f.is_twin_of(&first)), "model");
 }
@@ -94,7 +144,10 @@ fn duplicates_are_found_by_a_model_and_never_by_a_projection() {
     let chosen = |collection: &Collection, model| Schema::from(collection).for_duplicates(model).unwrap().name.clone();
     assert_eq!(chosen(&collection, "small"), "model");
     collection.default_field = "slow-projection".into();
-    assert_eq!([chosen(&collection, "small"), chosen(&collection, "clip")], ["slow", "model"]);
+    assert_eq!(
+        [chosen(&collection, "small"), chosen(&collection, "clip")],
+        ["slow", "model"]
+    );
     collection.default_field = "supplied".into();
     assert_eq!(chosen(&collection, "small"), "model");
     collection.fields[0].set_state(FieldState::Backfilling);
@@ -105,11 +158,20 @@ fn duplicates_are_found_by_a_model_and_never_by_a_projection() {
 fn replicas_know_names_of_scalars_and_inputs_of_projections() {
     let collection = collection();
     let stored = stored::of(&header(&collection, 30));
-    assert_eq!(those(|f| stored.fields[&f.id].name == f.name), "omma.colours number keywords");
-    assert_eq!(those(|f| stored.fields[&f.id].input_id == collection.fields[0].id), "projection");
+    assert_eq!(
+        those(|f| stored.fields[&f.id].name == f.name),
+        "omma.colours number keywords"
+    );
+    assert_eq!(
+        those(|f| stored.fields[&f.id].input_id == collection.fields[0].id),
+        "projection"
+    );
     let filterable = "omma.attributes omma.file omma.colours omma.duplicates omma.matches number keywords";
     assert_eq!(those(|f| stored::filterable(&stored).any(|id| id == f.id)), filterable);
     let sent = |digest: &[u8]| those(|f| stored::is_sent(&stored.fields[&f.id], digest));
     assert_eq!(sent(b"a picture"), "omma.attributes supplied supplied-regions");
-    assert_eq!(sent(b""), "omma.attributes model regions supplied supplied-regions slow");
+    assert_eq!(
+        sent(b""),
+        "omma.attributes model regions supplied supplied-regions slow"
+    );
 }

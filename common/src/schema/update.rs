@@ -13,7 +13,10 @@ use crate::file_attributes::{self, Attributes};
 
 /// The size of attributes, as their limit counts it.
 pub fn byte_count(attributes: &Attributes) -> usize {
-    attributes.iter().map(|(name, value)| name.len() + value.encoded_len()).sum()
+    attributes
+        .iter()
+        .map(|(name, value)| name.len() + value.encoded_len())
+        .sum()
 }
 
 /// The number of strings in all lists.

@@ -29,7 +29,10 @@ pub fn of_scalar(value: &AttributeValue) -> Bytes {
 
 /// The value of a field of the kind `ATTRIBUTES`; empty if there is none.
 pub fn attributes_value(values: &Values, field: FieldId) -> AttributesValue {
-    values.get(&field).and_then(|value| AttributesValue::decode(value.clone()).ok()).unwrap_or_default()
+    values
+        .get(&field)
+        .and_then(|value| AttributesValue::decode(value.clone()).ok())
+        .unwrap_or_default()
 }
 
 /// A value of the kind `TEXT`, with the first lines that fit. It is not empty, even without any.
@@ -42,13 +45,24 @@ pub fn of_lines(lines: impl IntoIterator<Item = TextLine>) -> Bytes {
             boxes.push(r#box.unwrap_or_default());
         }
     }
-    TextValue { text: Some(texts.join("\n")), boxes }.encode_to_vec().into()
+    TextValue {
+        text: Some(texts.join("\n")),
+        boxes,
+    }
+    .encode_to_vec()
+    .into()
 }
 
 /// The value of a field of the kind `TEXT`.
 pub fn lines(values: &Values, field: FieldId) -> Vec<TextLine> {
-    let value = values.get(&field).and_then(|value| TextValue::decode(value.clone()).ok()).unwrap_or_default();
-    let line = |(text, own): (&str, &_)| TextLine { text: text.to_owned(), r#box: Some(*own) };
+    let value = values
+        .get(&field)
+        .and_then(|value| TextValue::decode(value.clone()).ok())
+        .unwrap_or_default();
+    let line = |(text, own): (&str, &_)| TextLine {
+        text: text.to_owned(),
+        r#box: Some(*own),
+    };
     value.text().split('\n').zip(&value.boxes).map(line).collect()
 }
 

@@ -67,8 +67,17 @@ impl Connection {
                 () = used.evicted.notified() => {}
             }
         };
-        let info = ConnectInfo { address, kind, retires: now + limits.age() + AFTER_RETIREMENT, usage };
-        Self { wire, info, end: end.boxed().fuse() }
+        let info = ConnectInfo {
+            address,
+            kind,
+            retires: now + limits.age() + AFTER_RETIREMENT,
+            usage,
+        };
+        Self {
+            wire,
+            info,
+            end: end.boxed().fuse(),
+        }
     }
 
     fn poll_ended(&mut self, cx: &mut Context<'_>) -> bool {
@@ -146,7 +155,11 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let other = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (tcp, address) = listener.accept().await.unwrap();
-        let limits = ConnectionLimits { max_connections: 1, handshake_seconds: 1, max_connection_age_seconds: 3600 };
+        let limits = ConnectionLimits {
+            max_connections: 1,
+            handshake_seconds: 1,
+            max_connection_age_seconds: 3600,
+        };
         let usage = table.add(address.ip());
         (other, Connection::new(Box::new(tcp), address, None, usage, &limits))
     }

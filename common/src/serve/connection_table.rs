@@ -32,7 +32,10 @@ pub struct RunningRequest(Arc<Usage>);
 impl Usage {
     pub(super) fn begin_request(self: &Arc<Self>) -> RunningRequest {
         let mut requests = self.requests.lock();
-        *requests = Requests { running: requests.running + 1, last: Some(Instant::now()) };
+        *requests = Requests {
+            running: requests.running + 1,
+            last: Some(Instant::now()),
+        };
         RunningRequest(self.clone())
     }
 }
@@ -40,7 +43,10 @@ impl Usage {
 impl Drop for RunningRequest {
     fn drop(&mut self) {
         let mut requests = self.0.requests.lock();
-        *requests = Requests { running: requests.running - 1, last: Some(Instant::now()) };
+        *requests = Requests {
+            running: requests.running - 1,
+            last: Some(Instant::now()),
+        };
     }
 }
 
@@ -62,13 +68,20 @@ pub(super) struct ConnectionTable {
 
 impl ConnectionTable {
     pub(super) fn new(limit: usize) -> Self {
-        Self { limit, open: Mutex::default() }
+        Self {
+            limit,
+            open: Mutex::default(),
+        }
     }
 
     /// Adds a connection from `address`. If there are too many, another one is closed.
     pub(super) fn add(&self, address: IpAddr) -> Arc<Usage> {
         let (network, requests, evicted) = (client_network(address), Mutex::default(), Notify::new());
-        let usage = Arc::new(Usage { network, requests, evicted });
+        let usage = Arc::new(Usage {
+            network,
+            requests,
+            evicted,
+        });
         let mut open = self.open.lock();
         open.retain(|connection| connection.strong_count() > 0);
         open.push(Arc::downgrade(&usage));
@@ -85,7 +98,8 @@ impl ConnectionTable {
         let mut open = self.open.lock();
         let all: Vec<_> = open.iter().filter_map(Weak::upgrade).collect();
         let mut counts = HashMap::<_, usize>::new();
-        all.iter().for_each(|usage| *counts.entry(usage.network).or_default() += 1);
+        all.iter()
+            .for_each(|usage| *counts.entry(usage.network).or_default() += 1);
         let others = all.iter().take(all.len().saturating_sub(1));
         let most = others.clone().map(|usage| counts[&usage.network]).max();
         let greedy = others.filter(|usage| Some(counts[&usage.network]) == most);
@@ -127,7 +141,10 @@ mod tests {
         assert!(!is_evicted(&polite));
         assert_eq!(flood.iter().filter(|usage| is_evicted(usage)).count(), 17);
         let other = add(&table, 3);
-        assert!(!is_evicted(&polite) && !is_evicted(&other), "clients of other addresses can connect");
+        assert!(
+            !is_evicted(&polite) && !is_evicted(&other),
+            "clients of other addresses can connect"
+        );
     }
 
     #[test]
@@ -137,10 +154,16 @@ mod tests {
         let running = busy.begin_request();
         drop(used.begin_request());
         let (first, second) = (add(&table, 1), add(&table, 1));
-        assert!(is_evicted(&unused) && is_evicted(&first), "those without a request first");
+        assert!(
+            is_evicted(&unused) && is_evicted(&first),
+            "those without a request first"
+        );
         assert!(!is_evicted(&used) && !is_evicted(&second));
         drop((used, second));
-        assert!(table.open.lock().iter().filter_map(Weak::upgrade).count() == 1, "closed ones are forgotten");
+        assert!(
+            table.open.lock().iter().filter_map(Weak::upgrade).count() == 1,
+            "closed ones are forgotten"
+        );
         drop(running);
     }
 }

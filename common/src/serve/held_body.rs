@@ -14,7 +14,13 @@ const PIECE: usize = 64 << 10;
 
 /// Keeps `guard` until the response was sent or dropped. A response without a body counts as sent at once.
 pub fn hold_until_sent<G: Send + Unpin + 'static>(response: Response<Body>, guard: G) -> Response<Body> {
-    response.map(|inner| Body::new(HeldBody { inner, rest: Bytes::new(), _guard: guard }))
+    response.map(|inner| {
+        Body::new(HeldBody {
+            inner,
+            rest: Bytes::new(),
+            _guard: guard,
+        })
+    })
 }
 
 struct HeldBody<G> {
@@ -44,7 +50,11 @@ impl<G: Unpin> http_body::Body for HeldBody<G> {
     }
 
     fn size_hint(&self) -> SizeHint {
-        if self.rest.is_empty() { self.inner.size_hint() } else { SizeHint::default() }
+        if self.rest.is_empty() {
+            self.inner.size_hint()
+        } else {
+            SizeHint::default()
+        }
     }
 }
 

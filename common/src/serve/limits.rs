@@ -46,6 +46,11 @@ mod tests {
 
     #[test]
     fn a_handshake_always_has_some_time() {
-        assert_eq!(Cli::parse_from(["x", "--handshake-seconds", "0"]).limits.handshake_seconds, 1);
+        assert_eq!(
+            Cli::parse_from(["x", "--handshake-seconds", "0"])
+                .limits
+                .handshake_seconds,
+            1
+        );
     }
 }

@@ -69,7 +69,13 @@ pub fn listen(
 ) -> ReceiverStream<std::io::Result<Connection>> {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     // If one of these fails, its limit stays as it was.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum.or(Some(MACOS_OPEN_MAX)), maximum });
+    let _ = setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: maximum.or(Some(MACOS_OPEN_MAX)),
+            maximum,
+        },
+    );
     let _ = rustix::net::listen(&listener, BACKLOG);
     let (ready, connections) = mpsc::channel(READY);
     tokio::spawn(async move {
@@ -94,7 +100,10 @@ async fn accept(
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(%error, "cannot take a connection");
-                if [Errno::MFILE, Errno::NFILE].map(|e| Some(e.raw_os_error())).contains(&error.raw_os_error()) {
+                if [Errno::MFILE, Errno::NFILE]
+                    .map(|e| Some(e.raw_os_error()))
+                    .contains(&error.raw_os_error())
+                {
                     table.evict_one();
                 }
                 tokio::time::sleep(AFTER_FAILURE).await;
@@ -111,7 +120,9 @@ async fn accept(
             };
             if let Some((wire, kind)) = secured {
                 // Fails only if the server has stopped.
-                let _ = ready.send(Ok(Connection::new(wire, address, kind, usage, &limits))).await;
+                let _ = ready
+                    .send(Ok(Connection::new(wire, address, kind, usage, &limits)))
+                    .await;
             }
         });
     }
@@ -124,7 +135,9 @@ async fn secure(
     config: Option<Arc<ServerConfig>>,
     longest: Duration,
 ) -> Option<(MaybeTlsStream, Option<PeerKind>)> {
-    let Some(config) = config else { return Some((Box::new(tcp), None)) };
+    let Some(config) = config else {
+        return Some((Box::new(tcp), None));
+    };
     let handshake = async {
         if config.alpn_protocols == [HTTP_1] {
             refuse_plain_http(&mut tcp).await?;

@@ -41,7 +41,11 @@ pub struct TelemetryArgs {
 
 fn share(text: &str) -> Result<f64, String> {
     let share: f64 = text.parse().map_err(|e| format!("{e}"))?;
-    if (0.0..=1.0).contains(&share) { Ok(share) } else { Err("must be between 0 and 1".to_owned()) }
+    if (0.0..=1.0).contains(&share) {
+        Ok(share)
+    } else {
+        Err("must be between 0 and 1".to_owned())
+    }
 }
 
 /// Why logs and traces could not be set up.
@@ -85,10 +89,17 @@ impl TelemetryArgs {
             .with_ansi(std::io::stderr().is_terminal())
             .with_writer(std::io::stderr.with_filter(is_written));
         // The list of spans ends with the current one.
-        let logs = if self.log_json { plain.json().with_current_span(false).boxed() } else { plain.boxed() };
+        let logs = if self.log_json {
+            plain.json().with_current_span(false).boxed()
+        } else {
+            plain.boxed()
+        };
         let mut layers = vec![logs.with_filter(filter).boxed()];
 
-        let endpoint = self.otlp_endpoint.clone().or_else(|| std::env::var(STANDARD_ENDPOINT).ok());
+        let endpoint = self
+            .otlp_endpoint
+            .clone()
+            .or_else(|| std::env::var(STANDARD_ENDPOINT).ok());
         let endpoint = endpoint.filter(|endpoint| !endpoint.is_empty());
         let provider = endpoint.map(|endpoint| self.exporter(service, &endpoint)).transpose()?;
         // Without this layer no spans are created.
@@ -99,7 +110,9 @@ impl TelemetryArgs {
             layers.push(spans.with_tracer(provider.tracer(TRACER)).with_filter(ours).boxed());
         }
         let subscriber = tracing_subscriber::registry().with(layers);
-        subscriber.try_init().map_err(|_| TelemetryError("logging is set up already".to_owned()))?;
+        subscriber
+            .try_init()
+            .map_err(|_| TelemetryError("logging is set up already".to_owned()))?;
         if let Some(provider) = &provider {
             opentelemetry::global::set_tracer_provider(provider.clone());
         }
@@ -114,7 +127,9 @@ impl TelemetryArgs {
             .map_err(|error| TelemetryError(format!("cannot export traces to {endpoint}: {error}")))?;
         Ok(SdkTracerProvider::builder()
             .with_batch_exporter(exporter)
-            .with_sampler(Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(self.trace_sample))))
+            .with_sampler(Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(
+                self.trace_sample,
+            ))))
             .with_resource(Resource::builder().with_service_name(service).build())
             .build())
     }
@@ -134,9 +149,15 @@ mod tests {
 
     #[test]
     fn the_sampled_share_is_between_0_and_1() {
-        let share =
-            |text: &str| Cli::try_parse_from(["x", "--trace-sample", text]).map(|c| c.telemetry.trace_sample).ok();
-        assert_eq!((share("0"), share("0.25"), share("1")), (Some(0.0), Some(0.25), Some(1.0)));
+        let share = |text: &str| {
+            Cli::try_parse_from(["x", "--trace-sample", text])
+                .map(|c| c.telemetry.trace_sample)
+                .ok()
+        };
+        assert_eq!(
+            (share("0"), share("0.25"), share("1")),
+            (Some(0.0), Some(0.25), Some(1.0))
+        );
         assert_eq!((share("1.5"), share("NaN"), share("all")), (None, None, None));
     }
 }

@@ -36,7 +36,9 @@ mod tests {
             WRITTEN.fetch_add(1, Ordering::Relaxed);
             std::io::sink()
         };
-        let subscriber = tracing_subscriber::fmt().with_writer(write.with_filter(is_written)).finish();
+        let subscriber = tracing_subscriber::fmt()
+            .with_writer(write.with_filter(is_written))
+            .finish();
         let lines = || WRITTEN.swap(0, Ordering::Relaxed);
         tracing::subscriber::with_default(subscriber, || {
             (0..1000).for_each(|n| tracing::warn!(target: "h2::proto::ping_pong", n, "never sent"));

@@ -33,7 +33,11 @@ impl TracePoint {
         let now = (Instant::now(), SystemTime::now());
         let at = |instant: Instant| now.1 - now.0.saturating_duration_since(instant);
         let facts = facts.iter().map(|(name, value)| KeyValue::new(*name, *value));
-        let builder = SpanBuilder::from_name(name).with_start_time(at(from)).with_attributes(facts);
-        global::tracer(TRACER).build_with_context(builder, context).end_with_timestamp(at(to));
+        let builder = SpanBuilder::from_name(name)
+            .with_start_time(at(from))
+            .with_attributes(facts);
+        global::tracer(TRACER)
+            .build_with_context(builder, context)
+            .end_with_timestamp(at(to));
     }
 }

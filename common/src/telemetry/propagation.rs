@@ -61,7 +61,11 @@ pub fn trace_id() -> Option<String> {
 /// Creates a span with `make` if the current work belongs to a request. Background work gets none, as each span would begin
 /// a trace of its own.
 pub fn child(make: impl FnOnce() -> Span) -> Span {
-    if Span::current().is_none() { Span::none() } else { make() }
+    if Span::current().is_none() {
+        Span::none()
+    } else {
+        make()
+    }
 }
 
 /// Links `span` to `other`, which is not its parent. Does nothing if `other` belongs to no trace.

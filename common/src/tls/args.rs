@@ -20,7 +20,10 @@ pub struct PublicTlsArgs {
 impl PublicTlsArgs {
     /// The certificate files, if TLS is on.
     pub fn files(&self) -> Option<PublicTls> {
-        Some(PublicTls { cert: self.tls_cert.clone()?, key: self.tls_key.clone()? })
+        Some(PublicTls {
+            cert: self.tls_cert.clone()?,
+            key: self.tls_key.clone()?,
+        })
     }
 
     /// The scheme of the public ports' URLs.
@@ -51,7 +54,11 @@ impl PeerTlsArgs {
     /// The certificate files, if TLS is on.
     pub fn files(&self) -> Option<PeerTls> {
         let (cert, key) = (self.peer_tls_cert.clone()?, self.peer_tls_key.clone()?);
-        Some(PeerTls { cert, key, ca: self.peer_tls_ca.clone()? })
+        Some(PeerTls {
+            cert,
+            key,
+            ca: self.peer_tls_ca.clone()?,
+        })
     }
 
     /// Where plaintext is allowed.
@@ -64,7 +71,9 @@ const PUBLIC_FLAGS: &str = "--tls-cert and --tls-key";
 const PEER_FLAGS: &str = "--peer-tls-cert, --peer-tls-key and --peer-tls-ca";
 
 fn plain_port(plaintext: Plaintext, address: SocketAddr, flags: &str) -> Result<Security, SecurityError> {
-    plaintext.check("the listening address", &address.to_string(), flags).map(|()| Security::Plain)
+    plaintext
+        .check("the listening address", &address.to_string(), flags)
+        .map(|()| Security::Plain)
 }
 
 /// Chooses TLS or plaintext for a public port at `address`.
@@ -112,7 +121,9 @@ pub fn peer_dialer(
     addresses: &[String],
 ) -> Result<Dialer, SecurityError> {
     let Some(files) = files else {
-        addresses.iter().try_for_each(|address| plaintext.check("the shard node", address, PEER_FLAGS))?;
+        addresses
+            .iter()
+            .try_for_each(|address| plaintext.check("the shard node", address, PEER_FLAGS))?;
         return Ok(Dialer::plain(plaintext));
     };
     Dialer::peer(files)

@@ -116,13 +116,18 @@ impl Dialer {
     /// # Errors
     /// If `address` is invalid.
     pub fn endpoint(&self, address: &str) -> Result<Endpoint, InvalidAddress> {
-        let invalid = |reason: String| InvalidAddress { address: address.to_owned(), reason };
+        let invalid = |reason: String| InvalidAddress {
+            address: address.to_owned(),
+            reason,
+        };
         // The dialer does TLS, so the endpoint has http. The origin tells the server the real scheme.
         let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|e| invalid(e.to_string()))?;
         if matches!(self.0, DialMode::Plain(_)) {
             return Ok(endpoint);
         }
-        let origin = format!("https://{address}").parse().map_err(|e: http::uri::InvalidUri| invalid(e.to_string()))?;
+        let origin = format!("https://{address}")
+            .parse()
+            .map_err(|e: http::uri::InvalidUri| invalid(e.to_string()))?;
         Ok(endpoint.origin(origin))
     }
 
@@ -136,7 +141,12 @@ impl Dialer {
 
     async fn connect(self, uri: Uri) -> std::io::Result<TokioIo<MaybeTlsStream>> {
         let none = || std::io::Error::new(std::io::ErrorKind::InvalidInput, "the address has no host");
-        let host = uri.host().ok_or_else(none)?.trim_start_matches('[').trim_end_matches(']').to_owned();
+        let host = uri
+            .host()
+            .ok_or_else(none)?
+            .trim_start_matches('[')
+            .trim_end_matches(']')
+            .to_owned();
         let tls = self.tls();
         let port = uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
         let allowed = |ip: IpAddr| match self.0 {
@@ -149,15 +159,24 @@ impl Dialer {
         // A literal address is checked before the connection.
         host.parse().map_or(Ok(()), allowed)?;
         let found = lookup_host((host.as_str(), port)).await;
-        let addresses: Vec<SocketAddr> =
-            found.map_err(|source| DialError::Name { host: host.clone(), source })?.collect();
+        let addresses: Vec<SocketAddr> = found
+            .map_err(|source| DialError::Name {
+                host: host.clone(),
+                source,
+            })?
+            .collect();
         let tcp = TcpStream::connect(addresses.as_slice()).await?;
         tcp.set_nodelay(true)?;
         allowed(tcp.peer_addr()?.ip())?;
-        let Some(tls) = tls else { return Ok(TokioIo::new(Box::new(tcp))) };
+        let Some(tls) = tls else {
+            return Ok(TokioIo::new(Box::new(tcp)));
+        };
         let name = ServerName::try_from(host)
             .map_err(|e| std::io::Error::new(std::io::ErrorKind::InvalidInput, e.to_string()))?;
-        let stream = TlsConnector::from(tls).connect(name, tcp).await.map_err(|source| DialError::Tls { source })?;
+        let stream = TlsConnector::from(tls)
+            .connect(name, tcp)
+            .await
+            .map_err(|source| DialError::Tls { source })?;
         Ok(TokioIo::new(Box::new(stream)))
     }
 }

@@ -119,7 +119,10 @@ impl PeerTls {
             .map_err(unusable(&self.cert))?;
         client.alpn_protocols = alpn();
         client.resumption = Resumption::disabled();
-        Ok(PeerConfigs { server: Arc::new(server), client: Arc::new(client) })
+        Ok(PeerConfigs {
+            server: Arc::new(server),
+            client: Arc::new(client),
+        })
     }
 }
 
@@ -157,8 +160,10 @@ pub fn config_without_authorities() -> Result<ClientConfig, SecurityError> {
 
 fn client_config(roots: RootCertStore, alpn: Vec<Vec<u8>>) -> Result<ClientConfig, SecurityError> {
     let config = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-    let mut config =
-        config.map_err(|e| SecurityError(e.to_string()))?.with_root_certificates(roots).with_no_client_auth();
+    let mut config = config
+        .map_err(|e| SecurityError(e.to_string()))?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
     config.alpn_protocols = alpn;
     Ok(config)
 }
@@ -176,7 +181,10 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, SecurityErr
     let all: Vec<_> = all.collect::<Result<_, _>>().map_err(unreadable(path))?;
     if all.is_empty() {
         let needed = "a PEM block that begins with -----BEGIN CERTIFICATE-----";
-        return Err(SecurityError(format!("{} holds no certificate ({needed})", path.display())));
+        return Err(SecurityError(format!(
+            "{} holds no certificate ({needed})",
+            path.display()
+        )));
     }
     Ok(all)
 }
@@ -206,7 +214,10 @@ fn system_roots() -> Result<RootCertStore, SecurityError> {
     // Most systems have a few authorities that are too old to parse.
     roots.add_parsable_certificates(found.certs);
     if roots.is_empty() {
-        let why = found.errors.first().map_or_else(|| "there are none".to_owned(), ToString::to_string);
+        let why = found
+            .errors
+            .first()
+            .map_or_else(|| "there are none".to_owned(), ToString::to_string);
         let advice = "name a file with --ca, or in SSL_CERT_FILE";
         let text = format!("the system's certificate authorities cannot be read ({why}): {advice}");
         return Err(SecurityError(text));

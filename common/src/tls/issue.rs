@@ -39,9 +39,15 @@ impl Authority {
     /// # Errors
     /// If the system has no randomness.
     pub fn new(life: Duration) -> Result<Self, IssueError> {
-        let (params, key) = (with_validity(authority_params(), SystemTime::now(), life), KeyPair::generate()?);
+        let (params, key) = (
+            with_validity(authority_params(), SystemTime::now(), life),
+            KeyPair::generate()?,
+        );
         let cert = params.self_signed(&key)?.pem();
-        Ok(Self { cert, issuer: Issuer::new(params, key) })
+        Ok(Self {
+            cert,
+            issuer: Issuer::new(params, key),
+        })
     }
 
     /// Opens an authority that [`Authority::new`] created, from its PEM files.
@@ -49,7 +55,10 @@ impl Authority {
     /// # Errors
     /// If `key` is not a private key.
     pub fn open(cert: String, key: &str) -> Result<Self, IssueError> {
-        Ok(Self { cert, issuer: Issuer::new(authority_params(), KeyPair::from_pem(key)?) })
+        Ok(Self {
+            cert,
+            issuer: Issuer::new(authority_params(), KeyPair::from_pem(key)?),
+        })
     }
 
     /// Its certificate, as PEM.
@@ -85,7 +94,10 @@ impl Authority {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let key = KeyPair::generate()?;
         let cert = params.signed_by(&key, &self.issuer)?;
-        Ok(Issued { cert: cert.pem(), key: key.serialize_pem() })
+        Ok(Issued {
+            cert: cert.pem(),
+            key: key.serialize_pem(),
+        })
     }
 }
 

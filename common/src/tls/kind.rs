@@ -27,7 +27,9 @@ impl PeerKind {
     pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
         let is_named = |kind: &Self| parsed.valid_uri_names().any(|uri| uri == kind.uri());
-        let mut named = [Self::Shard, Self::Coordinator, Self::Encoder].into_iter().filter(is_named);
+        let mut named = [Self::Shard, Self::Coordinator, Self::Encoder]
+            .into_iter()
+            .filter(is_named);
         named.next().filter(|_| named.next().is_none())
     }
 }

@@ -129,7 +129,11 @@ mod tests {
         let told = reload_failed_since(|since| since > 0);
         std::fs::write(&file, "no number either").unwrap();
         std::thread::sleep(Duration::from_millis(1100));
-        assert_eq!(reload_failed_since(|since| since > 0), told, "since the first that could not be used");
+        assert_eq!(
+            reload_failed_since(|since| since > 0),
+            told,
+            "since the first that could not be used"
+        );
         std::fs::write(&file, "23").unwrap();
         assert!(becomes(23));
         assert_eq!(reload_failed_since(|since| since == 0), 0);

@@ -49,10 +49,15 @@ fn issue(ca: &Authority, kind: Option<PeerKind>, host: &str) -> Issued {
 async fn talk(server: &PeerTls, client: &PeerTls) -> Result<(), String> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
-    let (server, client) = (server.watch().map_err(|e| e.to_string())?, client.watch().map_err(|e| e.to_string())?);
+    let (server, client) = (
+        server.watch().map_err(|e| e.to_string())?,
+        client.watch().map_err(|e| e.to_string())?,
+    );
     let echo = tokio::spawn(async move {
         let (tcp, _) = listener.accept().await.unwrap();
-        let mut stream = tokio_rustls::TlsAcceptor::from(server.get().server.clone()).accept(tcp).await?;
+        let mut stream = tokio_rustls::TlsAcceptor::from(server.get().server.clone())
+            .accept(tcp)
+            .await?;
         let byte = stream.read_u8().await?;
         stream.write_u8(byte).await?;
         stream.flush().await
@@ -60,7 +65,9 @@ async fn talk(server: &PeerTls, client: &PeerTls) -> Result<(), String> {
     let dial = async {
         let tcp = tokio::net::TcpStream::connect(("127.0.0.1", port)).await?;
         let name = "127.0.0.1".try_into().unwrap();
-        let mut stream = tokio_rustls::TlsConnector::from(client.get().client.clone()).connect(name, tcp).await?;
+        let mut stream = tokio_rustls::TlsConnector::from(client.get().client.clone())
+            .connect(name, tcp)
+            .await?;
         stream.write_u8(7).await?;
         stream.read_u8().await
     };
@@ -79,20 +86,48 @@ async fn peers_are_verified_by_authority_host_and_kind() {
     talk(&shard, &shard).await.unwrap();
     talk(&shard, &coordinator).await.unwrap();
 
-    assert!(talk(&coordinator, &shard).await.is_err(), "a coordinator posed as a shard node");
+    assert!(
+        talk(&coordinator, &shard).await.is_err(),
+        "a coordinator posed as a shard node"
+    );
     let elsewhere = folder.peer("elsewhere", &ca, &issue(&ca, Some(PeerKind::Shard), "10.0.0.1"));
-    assert!(talk(&elsewhere, &shard).await.is_err(), "the server's certificate is for another host");
+    assert!(
+        talk(&elsewhere, &shard).await.is_err(),
+        "the server's certificate is for another host"
+    );
     let strangers = folder.peer("strangers", &other, &issue(&other, Some(PeerKind::Shard), "127.0.0.1"));
-    assert!(talk(&strangers, &shard).await.is_err(), "the server's certificate is another authority's");
-    assert!(talk(&shard, &strangers).await.is_err(), "the client's certificate is another authority's");
+    assert!(
+        talk(&strangers, &shard).await.is_err(),
+        "the server's certificate is another authority's"
+    );
+    assert!(
+        talk(&shard, &strangers).await.is_err(),
+        "the client's certificate is another authority's"
+    );
     let hour = Duration::from_secs(3600);
-    let old = ca.issue("x", Some(PeerKind::Shard), &["127.0.0.1".into()], SystemTime::now() - hour * 2, hour).unwrap();
+    let old = ca
+        .issue(
+            "x",
+            Some(PeerKind::Shard),
+            &["127.0.0.1".into()],
+            SystemTime::now() - hour * 2,
+            hour,
+        )
+        .unwrap();
     let old = folder.peer("old", &ca, &old);
-    assert!(talk(&old, &shard).await.is_err() && talk(&shard, &old).await.is_err(), "an expired certificate");
+    assert!(
+        talk(&old, &shard).await.is_err() && talk(&shard, &old).await.is_err(),
+        "an expired certificate"
+    );
     let early = SystemTime::now() + hour * 3;
-    let early = ca.issue("x", Some(PeerKind::Shard), &["127.0.0.1".into()], early, hour).unwrap();
+    let early = ca
+        .issue("x", Some(PeerKind::Shard), &["127.0.0.1".into()], early, hour)
+        .unwrap();
     let early = folder.peer("early", &ca, &early);
-    assert!(talk(&early, &shard).await.is_err() && talk(&shard, &early).await.is_err(), "not valid yet");
+    assert!(
+        talk(&early, &shard).await.is_err() && talk(&shard, &early).await.is_err(),
+        "not valid yet"
+    );
 }
 
 #[tokio::test]
@@ -108,7 +143,10 @@ async fn a_client_certificate_without_a_kind_is_refused() {
     let server = shard.watch().unwrap();
     let accepted = tokio::spawn(async move {
         let (tcp, _) = listener.accept().await.unwrap();
-        tokio_rustls::TlsAcceptor::from(server.get().server.clone()).accept(tcp).await.map(drop)
+        tokio_rustls::TlsAcceptor::from(server.get().server.clone())
+            .accept(tcp)
+            .await
+            .map(drop)
     });
     let (chain, key) = super::files::certificate_and_key(&plain.cert, &plain.key).unwrap();
     let config = rustls::ClientConfig::builder_with_provider(super::provider())
@@ -130,7 +168,10 @@ fn errors_name_the_invalid_file() {
     let (one, two) = (issue(&ca, None, "a.example"), issue(&ca, None, "a.example"));
     let (cert, key) = (folder.file("cert", &one.cert), folder.file("key", &one.key));
     let problem = |cert: &Path, key: &Path| {
-        let files = PublicTls { cert: cert.to_owned(), key: key.to_owned() };
+        let files = PublicTls {
+            cert: cert.to_owned(),
+            key: key.to_owned(),
+        };
         files.watch().map(drop).map_err(|e| e.to_string())
     };
     assert_eq!(problem(&cert, &key), Ok(()));
@@ -152,9 +193,14 @@ fn an_authority_is_restored_from_its_files() {
     let folder = Folder::new("authority");
     let ca = Authority::new(DAY).unwrap();
     let again = Authority::open(ca.cert().to_owned(), &ca.key()).unwrap();
-    let (old, new) =
-        (issue(&ca, Some(PeerKind::Shard), "127.0.0.1"), issue(&again, Some(PeerKind::Shard), "127.0.0.1"));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let (old, new) = (
+        issue(&ca, Some(PeerKind::Shard), "127.0.0.1"),
+        issue(&again, Some(PeerKind::Shard), "127.0.0.1"),
+    );
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     let (old, new) = (folder.peer("old", &ca, &old), folder.peer("new", &ca, &new));
     runtime.block_on(talk(&old, &new)).unwrap();
 }

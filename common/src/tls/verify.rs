@@ -66,7 +66,9 @@ pub(super) struct ShardServerVerifier(Arc<WebPkiServerVerifier>);
 
 impl ShardServerVerifier {
     pub(super) fn new(roots: Arc<RootCertStore>) -> Result<Self, VerifierBuilderError> {
-        Ok(Self(WebPkiServerVerifier::builder_with_provider(roots, provider()).build()?))
+        Ok(Self(
+            WebPkiServerVerifier::builder_with_provider(roots, provider()).build()?,
+        ))
     }
 }
 
@@ -79,8 +81,14 @@ impl ServerCertVerifier for ShardServerVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let verified = self.0.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)?;
-        if PeerKind::of(end_entity) == Some(PeerKind::Shard) { Ok(verified) } else { Err(no_kind()) }
+        let verified = self
+            .0
+            .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)?;
+        if PeerKind::of(end_entity) == Some(PeerKind::Shard) {
+            Ok(verified)
+        } else {
+            Err(no_kind())
+        }
     }
 
     fn verify_tls12_signature(

@@ -25,7 +25,10 @@ pub fn fit(asked: &Word, written: &str) -> Option<TextFit> {
 pub fn add_compounds(words: &mut [Word]) {
     for second in 1..words.len() {
         let pair = &mut words[second - 1..=second];
-        if pair.iter().all(|word| !word.is_quoted && word.text != "a" && is_spelt(&word.text)) {
+        if pair
+            .iter()
+            .all(|word| !word.is_quoted && word.text != "a" && is_spelt(&word.text))
+        {
             let compound = format!("{}{}", pair[0].text, pair[1].text);
             pair.iter_mut().for_each(|word| word.compounds.push(compound.clone()));
         }
@@ -39,7 +42,10 @@ pub fn is_prefix(asked: &Word) -> bool {
 
 /// The word without a final "s", if that matches it.
 pub fn singular(asked: &Word) -> Option<&str> {
-    asked.text.strip_suffix('s').filter(|stem| !asked.is_quoted && stem.chars().count() >= LEAST_OF_PREFIX)
+    asked
+        .text
+        .strip_suffix('s')
+        .filter(|stem| !asked.is_quoted && stem.chars().count() >= LEAST_OF_PREFIX)
 }
 
 /// Whether words match that differ from this one by one error. A "horse" is no "house", and 0417 is not 0471.
@@ -71,7 +77,10 @@ mod tests {
 
     #[test]
     fn exact_comes_before_a_prefix_and_that_before_an_error() {
-        let word = |text: &str| Word { text: text.to_owned(), ..Word::default() };
+        let word = |text: &str| Word {
+            text: text.to_owned(),
+            ..Word::default()
+        };
         assert_eq!(fit(&word("felix"), "felix"), Some(TextFit::Exact));
         for longer in ["felixs", "felixstowe"] {
             assert_eq!(fit(&word("felix"), longer), Some(TextFit::Prefix));
@@ -79,11 +88,35 @@ mod tests {
         assert_eq!(fit(&word("dogs"), "dog"), Some(TextFit::Prefix));
         for wrong in ["elix", "feli", "felxi", "eflix", "helix", "fellix", "felıx", "afelix"] {
             assert_eq!(fit(&word("felix"), wrong), Some(TextFit::Typo), "{wrong}");
-            assert_eq!(fit(&Word { is_common: true, ..word("felix") }, wrong), None);
+            assert_eq!(
+                fit(
+                    &Word {
+                        is_common: true,
+                        ..word("felix")
+                    },
+                    wrong
+                ),
+                None
+            );
         }
-        for (asked, other) in [("felix", "fexil"), ("felix", "fel"), ("0417", "0471"), ("tom", "tim"), ("to", "tom")] {
+        for (asked, other) in [
+            ("felix", "fexil"),
+            ("felix", "fel"),
+            ("0417", "0471"),
+            ("tom", "tim"),
+            ("to", "tom"),
+        ] {
             assert_eq!(fit(&word(asked), other), None, "{asked} {other}");
         }
-        assert_eq!(fit(&Word { is_quoted: true, ..word("felix") }, "felixs"), None);
+        assert_eq!(
+            fit(
+                &Word {
+                    is_quoted: true,
+                    ..word("felix")
+                },
+                "felixs"
+            ),
+            None
+        );
     }
 }

@@ -35,7 +35,10 @@ pub fn is_long(value: &AttributeValue) -> bool {
 
 /// Stands in for the rarity of a word, which would differ between shard groups, and change with each write.
 fn weight(word: &Word) -> u32 {
-    let (length, first) = (word.text.chars().count() as u32, word.text.chars().next().unwrap_or_default());
+    let (length, first) = (
+        word.text.chars().count() as u32,
+        word.text.chars().next().unwrap_or_default(),
+    );
     match length {
         _ if is_unspaced(first) => 4,
         1 => 1,
@@ -81,7 +84,12 @@ fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(T
     let (mut best, mut fitting) = (vec![None; words.len()], Vec::new());
     for part in indexed(value).flat_map(|text| text.split(|c: char| c.is_whitespace() || c == '/')) {
         written(part, |word| {
-            fitting.extend(words.iter().enumerate().filter_map(|(at, asked)| Some((at, fit(asked, word)?))))
+            fitting.extend(
+                words
+                    .iter()
+                    .enumerate()
+                    .filter_map(|(at, asked)| Some((at, fit(asked, word)?))),
+            )
         });
         let count = Reverse(fitting.len());
         for (at, fit) in fitting.drain(..) {
@@ -90,16 +98,27 @@ fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(T
             }
         }
     }
-    best.into_iter().map(|found| found.map(|((fit, _), part)| (fit, part))).collect()
+    best.into_iter()
+        .map(|found| found.map(|((fit, _), part)| (fit, part)))
+        .collect()
 }
 
 /// The score of an image, and where it matches. This defines what the index must find.
 pub fn of_image(query: &Words, id: &str, attributes: &Attributes) -> Option<(f32, Vec<TextMatch>)> {
-    let (id, mut best, mut matches) = (omma_proto::attributes::string(id), vec![0; query.words.len()], Vec::new());
+    let (id, mut best, mut matches) = (
+        omma_proto::attributes::string(id),
+        vec![0; query.words.len()],
+        Vec::new(),
+    );
     for name in &query.attributes {
-        let Some(value) = (if name == ID { Some(&id) } else { attributes.get(name) }) else { continue };
+        let Some(value) = (if name == ID { Some(&id) } else { attributes.get(name) }) else {
+            continue;
+        };
         let is_casual = is_path(name) || is_long(value);
-        let mut own = TextMatch { attribute: if name == ID { "id" } else { name }.to_owned(), ..TextMatch::default() };
+        let mut own = TextMatch {
+            attribute: if name == ID { "id" } else { name }.to_owned(),
+            ..TextMatch::default()
+        };
         for ((asked, best), found) in query.words.iter().zip(&mut best).zip(best_parts(&query.words, value)) {
             let Some((fit, part)) = found else { continue };
             *best = points(asked, fit, is_casual).max(*best);
@@ -127,16 +146,26 @@ mod tests {
 
     fn of(text: &str) -> Option<(f32, Vec<TextMatch>)> {
         const COMMON: [&str; 8] = ["a", "dog", "on", "the", "beach", "asleep", "sofa", "sun"];
-        let word = |text: String| Word { is_common: COMMON.contains(&text.as_str()), text, ..Word::default() };
-        let mut query =
-            Words { words: asked(text).into_iter().map(word).collect(), attributes: SEARCHED.map(Into::into).into() };
+        let word = |text: String| Word {
+            is_common: COMMON.contains(&text.as_str()),
+            text,
+            ..Word::default()
+        };
+        let mut query = Words {
+            words: asked(text).into_iter().map(word).collect(),
+            attributes: SEARCHED.map(Into::into).into(),
+        };
         add_compounds(&mut query.words);
         let attributes = [
             ("keywords", strings(["Félix", "sunset"])),
             ("folder", string("2019/Oberdorf")),
             ("brand", string("Acme")),
         ];
-        of_image(&query, "2019/Oberdorf/dog_0417.jpg", &attributes.map(|(name, value)| (name.to_owned(), value)).into())
+        of_image(
+            &query,
+            "2019/Oberdorf/dog_0417.jpg",
+            &attributes.map(|(name, value)| (name.to_owned(), value)).into(),
+        )
     }
 
     #[test]
@@ -153,7 +182,13 @@ mod tests {
         let shown = |one: TextMatch| format!("{} {} {:?}", one.attribute, one.words.join("+"), one.fit());
         let matches = Vec::from_iter(of("oberdorf 0417 felxi").unwrap().1.into_iter().map(shown));
         assert_eq!(matches, ["id Oberdorf+dog_0417.jpg Exact", "keywords Félix Typo"]);
-        let words = Vec::from_iter(asked("47.11").into_iter().map(|text| Word { text, ..Word::default() }));
-        assert_eq!(best_parts(&words, &string("11.20 47.11")), [Some((TextFit::Exact, "47.11")); 3]);
+        let words = Vec::from_iter(asked("47.11").into_iter().map(|text| Word {
+            text,
+            ..Word::default()
+        }));
+        assert_eq!(
+            best_parts(&words, &string("11.20 47.11")),
+            [Some((TextFit::Exact, "47.11")); 3]
+        );
     }
 }

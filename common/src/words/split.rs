@@ -40,7 +40,9 @@ pub fn written(text: &str, each: impl FnMut(&str)) {
 /// The different words that a text must have to match this one, in their order.
 pub fn asked(text: &str) -> Vec<String> {
     let (mut words, mut known) = (Vec::new(), std::collections::HashSet::new());
-    split(text, false, |word| words.extend(known.insert(word.to_owned()).then(|| word.to_owned())));
+    split(text, false, |word| {
+        words.extend(known.insert(word.to_owned()).then(|| word.to_owned()))
+    });
     words
 }
 
@@ -52,7 +54,9 @@ fn split(text: &str, is_written: bool, mut each: impl FnMut(&str)) {
     let (mut start, mut number, mut letters) = (0, None, None);
     while let Some(first) = text[start..].chars().next() {
         let own = class(first);
-        let end = text[start..].find(|c| class(c) != own).map_or(text.len(), |length| start + length);
+        let end = text[start..]
+            .find(|c| class(c) != own)
+            .map_or(text.len(), |length| start + length);
         let run = &text[start..end];
         match own {
             Class::Sign => {}
@@ -83,7 +87,10 @@ fn split(text: &str, is_written: bool, mut each: impl FnMut(&str)) {
                     if is_written || run.len() == c.len_utf8() {
                         emit(&run[at..after]);
                     }
-                    previous.replace(at).into_iter().for_each(|before| emit(&run[before..after]));
+                    previous
+                        .replace(at)
+                        .into_iter()
+                        .for_each(|before| emit(&run[before..after]));
                 }
             }
         }
@@ -102,7 +109,11 @@ fn folded(text: &str) -> Cow<'_, str> {
 
 fn folded_unicode(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
-    for c in DecomposingNormalizerBorrowed::new_nfkd().normalize(text).chars().flat_map(char::to_lowercase) {
+    for c in DecomposingNormalizerBorrowed::new_nfkd()
+        .normalize(text)
+        .chars()
+        .flat_map(char::to_lowercase)
+    {
         match c {
             // Accents, the vowel points of Hebrew and Arabic, and the soft hyphen.
             '\u{300}'..='\u{36f}' | '\u{5b0}'..='\u{5bd}' | '\u{64b}'..='\u{655}' | '\u{ad}' => {}
@@ -146,7 +157,10 @@ mod tests {
 
     #[test]
     fn joined_words_and_parts_of_an_unspaced_text_are_found() {
-        assert!(contain(["A T-Shirt", "photo\u{2010}synthesis"].into_iter(), "tshirt photosynthesis synthesis"));
+        assert!(contain(
+            ["A T-Shirt", "photo\u{2010}synthesis"].into_iter(),
+            "tshirt photosynthesis synthesis"
+        ));
         let has = |wanted| contain(["我的猫在睡觉"].into_iter(), wanted);
         assert!(has("猫") && has("睡觉") && has("猫在睡") && !has("觉睡") && !has("狗") && !has("!"));
     }

@@ -12,9 +12,12 @@ pub fn diverse(scores: &[f32], embeddings: &[Vec<f32>], k: usize, diversity: f32
     let mut left: Vec<(usize, f32)> = (0..scores.len()).map(|candidate| (candidate, 0.0)).collect();
     let gain = |(candidate, nearest): (usize, f32)| (1.0 - diversity) * score(scores[candidate]) - diversity * nearest;
     let choose = || {
-        let best = (0..left.len()).rev().max_by(|a, b| gain(left[*a]).total_cmp(&gain(left[*b])))?;
+        let best = (0..left.len())
+            .rev()
+            .max_by(|a, b| gain(left[*a]).total_cmp(&gain(left[*b])))?;
         let (chosen, _) = left.remove(best);
-        left.iter_mut().for_each(|(other, nearest)| *nearest = nearest.max(like(likeness[(*other, chosen)])));
+        left.iter_mut()
+            .for_each(|(other, nearest)| *nearest = nearest.max(like(likeness[(*other, chosen)])));
         Some(chosen)
     };
     std::iter::from_fn(choose).take(k).collect()
@@ -22,7 +25,9 @@ pub fn diverse(scores: &[f32], embeddings: &[Vec<f32>], k: usize, diversity: f32
 
 /// Maps the least of the numbers to 0, and the greatest to 1.
 fn to_unit_range(numbers: &[f32]) -> impl Fn(f32) -> f32 + use<> {
-    let (least, most) = numbers.iter().fold((f32::MAX, f32::MIN), |(least, most), x| (least.min(*x), most.max(*x)));
+    let (least, most) = numbers
+        .iter()
+        .fold((f32::MAX, f32::MIN), |(least, most), x| (least.min(*x), most.max(*x)));
     move |number| (number - least) / (most - least).max(1e-6)
 }
 

@@ -69,13 +69,20 @@ impl Scatter {
         }
         let within = &deviations * deviations.transpose();
         let variance = within.trace() / centre.len() as f32;
-        (classes.len() > 1 && variance > 1e-9).then(|| Self { centre, within: within / variance, means })
+        (classes.len() > 1 && variance > 1e-9).then(|| Self {
+            centre,
+            within: within / variance,
+            means,
+        })
     }
 
     /// `shrinkage` is added to each variance: the fewer images there are, the less the small ones can be trusted.
     pub(crate) fn whitening(&self, shrinkage: f32) -> Option<Projection> {
         let shrunk = &self.within + Matrix::from_diagonal_element(self.centre.len(), self.centre.len(), shrinkage);
-        Some(Projection { centre: self.centre.clone(), matrix: inverse_root(shrunk)? })
+        Some(Projection {
+            centre: self.centre.clone(),
+            matrix: inverse_root(shrunk)?,
+        })
     }
 
     /// The analysis after a [`Scatter::whitening`]; `None` if fewer than two directions tell the classes apart.
@@ -88,7 +95,10 @@ impl Scatter {
         for _ in 0..if kept < all { ITERATIONS } else { 0 } {
             directions = (&means * products(&means, &directions)).qr().q();
         }
-        Some(Projection { centre: self.centre.clone(), matrix: products(&directions, &whitening.matrix) })
+        Some(Projection {
+            centre: self.centre.clone(),
+            matrix: products(&directions, &whitening.matrix),
+        })
     }
 }
 
@@ -96,13 +106,17 @@ impl Scatter {
 fn inverse_root(covariance: Matrix) -> Option<Matrix> {
     let (size, half) = (covariance.nrows(), covariance.nrows() / 2);
     if size <= 64 {
-        return covariance.cholesky()?.unpack().solve_lower_triangular(&Matrix::identity(size, size));
+        return covariance
+            .cholesky()?
+            .unpack()
+            .solve_lower_triangular(&Matrix::identity(size, size));
     }
     let first = inverse_root(covariance.view_range(..half, ..half).into_owned())?;
     let factor = covariance.view_range(half.., ..half) * first.transpose();
     let second = inverse_root(covariance.view_range(half.., half..) - &factor * factor.transpose())?;
     let mut root = Matrix::zeros(size, size);
-    root.view_range_mut(half.., ..half).copy_from(&-(&second * factor * &first));
+    root.view_range_mut(half.., ..half)
+        .copy_from(&-(&second * factor * &first));
     root.view_range_mut(..half, ..half).copy_from(&first);
     root.view_range_mut(half.., half..).copy_from(&second);
     Some(root)
@@ -119,13 +133,25 @@ mod tests {
     fn the_quick_ways_give_what_the_definitions_do() {
         let (mut rng, size) = (SmallRng::seed_from_u64(1), MAX_DISCRIMINANTS + 45);
         // The classes differ little in the first 45 dimensions.
-        let means = Matrix::from_fn(size, 900, |row, _| rng.random_range(-1.0..1.0) * if row < 45 { 0.1 } else { 1.0 });
+        let means = Matrix::from_fn(size, 900, |row, _| {
+            rng.random_range(-1.0..1.0) * if row < 45 { 0.1 } else { 1.0 }
+        });
         let (within, identity) = (&means * means.transpose(), Matrix::identity(size, size));
         let root = inverse_root(within.clone()).unwrap();
         assert!((&root * &within * root.transpose() - &identity).amax() < 1e-3);
 
-        let scatter = Scatter { centre: DVector::zeros(size), within, means };
-        let kept = scatter.lda(&Projection { centre: DVector::zeros(size), matrix: identity }).unwrap().matrix;
+        let scatter = Scatter {
+            centre: DVector::zeros(size),
+            within,
+            means,
+        };
+        let kept = scatter
+            .lda(&Projection {
+                centre: DVector::zeros(size),
+                matrix: identity,
+            })
+            .unwrap()
+            .matrix;
         assert!(kept.nrows() == MAX_DISCRIMINANTS && kept.columns(0, 45).norm_squared() < 0.5);
     }
 }

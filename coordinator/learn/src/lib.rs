@@ -35,7 +35,11 @@ type Matrix = nalgebra::DMatrix<f32>;
 
 fn columns<E: AsRef<[f32]>>(embeddings: &[E]) -> Matrix {
     let dimension = embeddings.first().map_or(0, |first| first.as_ref().len());
-    Matrix::from_iterator(dimension, embeddings.len(), embeddings.iter().flat_map(AsRef::as_ref).copied())
+    Matrix::from_iterator(
+        dimension,
+        embeddings.len(),
+        embeddings.iter().flat_map(AsRef::as_ref).copied(),
+    )
 }
 
 /// The inner product of each column of `a` (rows of the result) with each one of `b`.

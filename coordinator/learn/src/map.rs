@@ -59,14 +59,21 @@ pub fn lay_out(embeddings: &[Vec<f32>], components: usize) -> Layout {
     let basis = principal_components(&all, components, rng);
     let projected = products(&basis, &all);
     let mut places = Vec::from_iter(projected.column_iter().map(|one| [one[0], one[1]]));
-    umap::optimise(fitted(&mut places), &neighbours::nearest(embeddings, &projected, umap::NEIGHBOURS), rng);
+    umap::optimise(
+        fitted(&mut places),
+        &neighbours::nearest(embeddings, &projected, umap::NEIGHBOURS),
+        rng,
+    );
     close_gaps(&mut places);
     let of_each = clusters::of(fitted(&mut places));
     let centre = |cluster: usize| {
         let members = (0..places.len()).filter(|at| of_each[*at] == cluster);
         let (own, places): (Vec<_>, Vec<_>) = members.map(|at| (&embeddings[at], places[at])).unzip();
         let place = columns(&places).column_mean();
-        Cluster { mean: columns(&own).column_mean().as_slice().to_vec(), place: [place[0], place[1]] }
+        Cluster {
+            mean: columns(&own).column_mean().as_slice().to_vec(),
+            place: [place[0], place[1]],
+        }
     };
     let landmark = |at: usize| Landmark {
         projected: projected.column(at).as_slice().to_vec(),
@@ -76,7 +83,9 @@ pub fn lay_out(embeddings: &[Vec<f32>], components: usize) -> Layout {
     Layout {
         projection: [mean.as_slice(), basis.as_slice()].concat(),
         landmarks: (0..embeddings.len()).map(landmark).collect(),
-        clusters: (0..of_each.iter().max().map_or(0, |last| last + 1)).map(centre).collect(),
+        clusters: (0..of_each.iter().max().map_or(0, |last| last + 1))
+            .map(centre)
+            .collect(),
     }
 }
 
@@ -84,7 +93,9 @@ pub fn lay_out(embeddings: &[Vec<f32>], components: usize) -> Layout {
 fn principal_components(centred: &Matrix, count: usize, rng: &mut SmallRng) -> Matrix {
     let (dimension, transposed) = (centred.nrows(), centred.transpose());
     let first = Matrix::from_fn(dimension, count.min(dimension), |_, _| rng.random_range(-1.0..1.0));
-    (0..ROUNDS).fold(first, |basis, _| (centred * (&transposed * basis)).qr().q()).resize_horizontally(count, 0.0)
+    (0..ROUNDS)
+        .fold(first, |basis, _| (centred * (&transposed * basis)).qr().q())
+        .resize_horizontally(count, 0.0)
 }
 
 /// Narrows the empty bands across the layout. UMAP lets islands drift apart, and their distances mean nothing.
@@ -103,7 +114,9 @@ fn close_gaps(places: &mut [Point]) {
 /// Moves and scales places into the middle of the unit square.
 fn fitted(places: &mut [Point]) -> &mut [Point] {
     let range = |side: usize| {
-        places.iter().fold((f32::MAX, f32::MIN), |(low, high), at| (low.min(at[side]), high.max(at[side])))
+        places.iter().fold((f32::MAX, f32::MIN), |(low, high), at| {
+            (low.min(at[side]), high.max(at[side]))
+        })
     };
     let ranges = [range(0), range(1)];
     let scale = (1.0 - 2.0 * MARGIN) / ranges.iter().map(|(low, high)| high - low).fold(1e-9, f32::max);
@@ -128,17 +141,36 @@ mod tests {
     #[test]
     fn classes_that_two_components_cannot_separate_lie_apart() {
         let rng = &mut SmallRng::seed_from_u64(3);
-        let mut of_class =
-            |class: usize| unit((0..40).map(|at| f32::from(at == class) + rng.random_range(-0.2..0.2)).collect());
+        let mut of_class = |class: usize| {
+            unit(
+                (0..40)
+                    .map(|at| f32::from(at == class) + rng.random_range(-0.2..0.2))
+                    .collect(),
+            )
+        };
         let embeddings = Vec::from_iter((0..600).map(|number| of_class(number % 20)));
-        let Layout { landmarks, clusters, projection } = lay_out(&embeddings, 64);
+        let Layout {
+            landmarks,
+            clusters,
+            projection,
+        } = lay_out(&embeddings, 64);
         let distance = |a: usize, b: usize| squared_distance(landmarks[a].place, landmarks[b].place);
         let nearest = |own: usize| {
-            (0..600).filter(|other| *other != own).min_by(|a, b| distance(own, *a).total_cmp(&distance(own, *b)))
+            (0..600)
+                .filter(|other| *other != own)
+                .min_by(|a, b| distance(own, *a).total_cmp(&distance(own, *b)))
         };
         let right = (0..600).filter(|own| nearest(*own).unwrap() % 20 == own % 20).count();
-        assert!(right > 590 && clusters.len() > 5 && projection.len() == 40 * 65, "{right}");
-        assert!((20..600).filter(|own| landmarks[*own].cluster == landmarks[own - 20].cluster).count() > 550);
+        assert!(
+            right > 590 && clusters.len() > 5 && projection.len() == 40 * 65,
+            "{right}"
+        );
+        assert!(
+            (20..600)
+                .filter(|own| landmarks[*own].cluster == landmarks[own - 20].cluster)
+                .count()
+                > 550
+        );
     }
 
     #[test]
@@ -150,9 +182,16 @@ mod tests {
             vec![one.clone(); 50],
             [vec![one; 30], vec![other]].concat(),
         ] {
-            let Layout { landmarks, clusters, projection } = lay_out(&embeddings, 4);
+            let Layout {
+                landmarks,
+                clusters,
+                projection,
+            } = lay_out(&embeddings, 4);
             assert!(
-                projection.iter().chain(clusters.iter().flat_map(|one| &one.mean)).all(|number| number.is_finite())
+                projection
+                    .iter()
+                    .chain(clusters.iter().flat_map(|one| &one.mean))
+                    .all(|number| number.is_finite())
             );
             assert!(
                 landmarks

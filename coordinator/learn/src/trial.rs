@@ -47,7 +47,10 @@ type Class<'a> = Vec<&'a [f32]>;
 /// Learns from the embeddings of each class, of which there are at least two. Classes and images should be in no telling order. Unless
 /// these are `all_classes` that there will be, a method must not be worse on new ones.
 pub fn learn(classes: &[Vec<Vec<f32>>], all_classes: bool) -> Learned {
-    let classes: Vec<Class> = classes.iter().map(|class| class.iter().map(Vec::as_slice).collect()).collect();
+    let classes: Vec<Class> = classes
+        .iter()
+        .map(|class| class.iter().map(Vec::as_slice).collect())
+        .collect();
     let (first, second): (Vec<Class>, Vec<Class>) = classes.iter().map(|class| halves(class)).unzip();
     let (of_known, (first_classes, second_classes)) = (qualities(&first, &second), halves(&classes));
     let of_new = qualities(&first_classes, &second_classes);
@@ -66,12 +69,22 @@ pub fn learn(classes: &[Vec<Vec<f32>>], all_classes: bool) -> Learned {
             .copied()
     };
     let methods = [None, Some(Method::Whitening), Some(Method::Lda)];
-    let evaluations = methods.iter().filter_map(|method| best(&|trial| trial.method == *method)).collect();
+    let evaluations = methods
+        .iter()
+        .filter_map(|method| best(&|trial| trial.method == *method))
+        .collect();
     let chosen = best(&|trial| merit(trial).0).and_then(|trial| {
         let scatter = Scatter::of(&classes)?;
         let whitening = scatter.whitening(trial.shrinkage)?;
-        let projection = if trial.method == Some(Method::Lda) { scatter.lda(&whitening)? } else { whitening };
-        Some(Chosen { trial, numbers: projection.numbers() })
+        let projection = if trial.method == Some(Method::Lda) {
+            scatter.lda(&whitening)?
+        } else {
+            whitening
+        };
+        Some(Chosen {
+            trial,
+            numbers: projection.numbers(),
+        })
     });
     Learned { evaluations, chosen }
 }
@@ -79,13 +92,23 @@ pub fn learn(classes: &[Vec<Vec<f32>>], all_classes: bool) -> Learned {
 /// Whether a trial is better than that of the embeddings as they were `before`, and its mean gain where it counts.
 fn merit(trial: &Evaluation, before: &Evaluation, all_classes: bool) -> (bool, f32) {
     let precision = |quality: Option<Quality>| quality.map_or(0.0, |quality| quality.mean_average_precision);
-    let known = before.known_classes.map(|_| precision(trial.known_classes) - precision(before.known_classes));
-    let new = before.new_classes.map(|_| precision(trial.new_classes) - precision(before.new_classes));
+    let known = before
+        .known_classes
+        .map(|_| precision(trial.known_classes) - precision(before.known_classes));
+    let new = before
+        .new_classes
+        .map(|_| precision(trial.new_classes) - precision(before.new_classes));
     // Without a trial on new classes, nothing shows that the analysis does not harm them.
     let may_harm = !all_classes && new.is_none() && trial.method == Some(Method::Lda);
-    let gains: Vec<f32> = known.into_iter().chain(new.filter(|_| !all_classes || known.is_none())).collect();
+    let gains: Vec<f32> = known
+        .into_iter()
+        .chain(new.filter(|_| !all_classes || known.is_none()))
+        .collect();
     let mean = gains.iter().sum::<f32>() / gains.len().max(1) as f32;
-    (!may_harm && mean >= MIN_GAIN && gains.iter().all(|gain| *gain >= 0.0), mean)
+    (
+        !may_harm && mean >= MIN_GAIN && gains.iter().all(|gain| *gain >= 0.0),
+        mean,
+    )
 }
 
 /// The first half is not the smaller one.
@@ -111,5 +134,7 @@ fn qualities(learned_from: &[Class], held_back: &[Class]) -> Vec<Option<Quality>
         let lda = whitening.as_ref().and_then(|whitening| scatter.lda(whitening));
         [whitening, lda].map(|projection| projection.as_ref().map(quality))
     };
-    std::iter::once(Some(held.quality(&held.embeddings))).chain(SHRINKAGES.into_iter().flat_map(both)).collect()
+    std::iter::once(Some(held.quality(&held.embeddings)))
+        .chain(SHRINKAGES.into_iter().flat_map(both))
+        .collect()
 }

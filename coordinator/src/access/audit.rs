@@ -45,10 +45,20 @@ fn limit_of_failures(outcome: &str) -> Option<&'static LogLimit> {
 impl Drop for AuditEvent<'_> {
     /// Writes the line, or counts it as skipped.
     fn drop(&mut self) {
-        let Self { who: Some(who), rpc, outcome, .. } = *self else { return };
+        let Self {
+            who: Some(who),
+            rpc,
+            outcome,
+            ..
+        } = *self
+        else {
+            return;
+        };
         let collection = shown_collection_name(self.collection);
         let address = self.address.map(|a| a.to_string()).unwrap_or_default();
-        let is_denied = [Reason::Unauthenticated, Reason::PermissionDenied].map(Reason::name).contains(&outcome);
+        let is_denied = [Reason::Unauthenticated, Reason::PermissionDenied]
+            .map(Reason::name)
+            .contains(&outcome);
         if !is_denied && self.is_read {
             tracing::debug!(target: "audit", who, address, rpc, collection, outcome);
         } else if let Some(LogPermit { skipped }) =

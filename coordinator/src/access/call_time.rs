@@ -17,18 +17,30 @@ pub(crate) struct CallTime {
 
 impl CallTime {
     pub(crate) fn new(headers: &HeaderMap, most: Duration) -> Self {
-        let asked = headers.get(TIMEOUT_HEADER).and_then(|value| parse_timeout(value.to_str().ok()?));
-        Self { begun: tokio::time::Instant::now(), asked, most }
+        let asked = headers
+            .get(TIMEOUT_HEADER)
+            .and_then(|value| parse_timeout(value.to_str().ok()?));
+        Self {
+            begun: tokio::time::Instant::now(),
+            asked,
+            most,
+        }
     }
 
     /// That of a request. One that has passed no layer has the default.
     pub(crate) fn of<T>(request: &tonic::Request<T>) -> Self {
-        request.extensions().get().copied().unwrap_or_else(|| Self::new(&HeaderMap::new(), Duration::MAX))
+        request
+            .extensions()
+            .get()
+            .copied()
+            .unwrap_or_else(|| Self::new(&HeaderMap::new(), Duration::MAX))
     }
 
     /// All of its time.
     pub(super) fn allowed(self) -> Duration {
-        self.asked.unwrap_or(Duration::from_secs(DEFAULT_DEADLINE_SECONDS)).min(self.most)
+        self.asked
+            .unwrap_or(Duration::from_secs(DEFAULT_DEADLINE_SECONDS))
+            .min(self.most)
     }
 
     /// A little before the time is over, so that our typed error arrives before gRPC ends the call.
@@ -40,7 +52,12 @@ impl CallTime {
     /// The deadline of a stream's message that arrives now. The server's limits are for each message, the caller's is for all.
     pub(crate) fn deadline_of_message(self) -> Deadline {
         let asked = self.asked.map(|asked| asked.saturating_sub(self.begun.elapsed()));
-        Self { begun: tokio::time::Instant::now(), asked, ..self }.deadline()
+        Self {
+            begun: tokio::time::Instant::now(),
+            asked,
+            ..self
+        }
+        .deadline()
     }
 
     /// Names the limit in the error of a deadline that was not the caller's own.
@@ -50,12 +67,20 @@ impl CallTime {
         }
         let seconds = self.allowed().as_secs();
         let (name, limit) = match self.allowed() == self.most {
-            true => ("max-request-seconds", format!("the server allows {seconds} s (--max-request-seconds)")),
-            false => {
-                ("default deadline seconds", format!("a call has {seconds} s unless it sets a deadline (grpc-timeout)"))
-            }
+            true => (
+                "max-request-seconds",
+                format!("the server allows {seconds} s (--max-request-seconds)"),
+            ),
+            false => (
+                "default deadline seconds",
+                format!("a call has {seconds} s unless it sets a deadline (grpc-timeout)"),
+            ),
         };
-        ApiError { message: format!("{}; {limit}", error.message), ..error }.with_limit(name, seconds)
+        ApiError {
+            message: format!("{}; {limit}", error.message),
+            ..error
+        }
+        .with_limit(name, seconds)
     }
 }
 
@@ -78,7 +103,11 @@ mod tests {
                 [time.deadline(), time.deadline_of_message()].map(|own| own.left().as_secs().next_multiple_of(10)),
                 seconds
             );
-            assert!(time.explain(ApiError::new(Reason::DeadlineExceeded, "late")).message.ends_with(named));
+            assert!(
+                time.explain(ApiError::new(Reason::DeadlineExceeded, "late"))
+                    .message
+                    .ends_with(named)
+            );
         }
     }
 }

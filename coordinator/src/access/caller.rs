@@ -57,7 +57,11 @@ impl Collections {
     pub(crate) fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Result<Self, String> {
         let names: BTreeSet<String> = names.map(str::to_owned).collect();
         if names.contains("*") {
-            return if names.len() == 1 { Ok(Self::All) } else { Err("* stands alone".to_owned()) };
+            return if names.len() == 1 {
+                Ok(Self::All)
+            } else {
+                Err("* stands alone".to_owned())
+            };
         }
         for name in &names {
             check_collection_name(name).map_err(|problem| format!("the collection name {name:?} {problem}"))?;
@@ -68,7 +72,9 @@ impl Collections {
 
 /// Checks the name of a tenant in credentials.
 pub(super) fn parse_tenant(name: &str) -> Result<String, String> {
-    check_collection_name(name).map(|()| name.to_owned()).map_err(|problem| format!("the tenant {name:?} {problem}"))
+    check_collection_name(name)
+        .map(|()| name.to_owned())
+        .map_err(|problem| format!("the tenant {name:?} {problem}"))
 }
 
 /// An authenticated caller, or one where credentials are not required.
@@ -86,19 +92,35 @@ impl Caller {
     /// A caller where credentials are not required.
     pub(crate) fn unrestricted() -> Self {
         let roles = [Role::Read, Role::Write, Role::Admin].into();
-        Self { name: None, roles, collections: Collections::All, tenant: None }
+        Self {
+            name: None,
+            roles,
+            collections: Collections::All,
+            tenant: None,
+        }
     }
 
     /// The caller of a method that needs no credentials. It has no other rights.
     pub(crate) fn without_rights() -> Self {
-        Self { name: None, roles: BTreeSet::new(), collections: Collections::Named(BTreeSet::new()), tenant: None }
+        Self {
+            name: None,
+            roles: BTreeSet::new(),
+            collections: Collections::Named(BTreeSet::new()),
+            tenant: None,
+        }
     }
 
     /// A hash of the caller's name and of `context`, which is the same in all coordinators.
     pub(crate) fn stable_hash(&self, context: &str) -> u64 {
         let name = self.name.as_deref().unwrap_or_default();
-        let hash = blake3::Hasher::new().update(name.as_bytes()).update(b"\0").update(context.as_bytes()).finalize();
-        hash.as_bytes().first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
+        let hash = blake3::Hasher::new()
+            .update(name.as_bytes())
+            .update(b"\0")
+            .update(context.as_bytes())
+            .finalize();
+        hash.as_bytes()
+            .first_chunk()
+            .map_or(0, |bytes| u64::from_le_bytes(*bytes))
     }
 
     /// Whether the caller's roles hold for the whole cluster.
@@ -119,7 +141,10 @@ impl Caller {
         if self.roles.contains(&role) {
             return Ok(());
         }
-        let text = format!("this call needs the role {}, which these credentials do not have", role.name());
+        let text = format!(
+            "this call needs the role {}, which these credentials do not have",
+            role.name()
+        );
         Err(ApiError::new(Reason::PermissionDenied, text).with("role", role.name()))
     }
 
@@ -168,7 +193,9 @@ impl ClientId {
         if let Some(tenant) = &caller.tenant {
             return Self(omma_common::tenant::id(tenant));
         }
-        let network = address.filter(|_| caller.name.is_none()).map(|address| client_network(address.ip()));
+        let network = address
+            .filter(|_| caller.name.is_none())
+            .map(|address| client_network(address.ip()));
         let mut hasher = DefaultHasher::new();
         (&caller.name, network).hash(&mut hasher);
         Self(hasher.finish())
@@ -183,31 +210,71 @@ mod tests {
 
     #[test]
     fn clients_are_told_apart_by_name_or_else_by_address() {
-        let named = |name: &str| Caller { name: Some(name.into()), ..Caller::unrestricted() };
+        let named = |name: &str| Caller {
+            name: Some(name.into()),
+            ..Caller::unrestricted()
+        };
         let at = |text: &str| Some(text.parse().unwrap());
-        assert_eq!(ClientId::of(&named("a"), at("1.1.1.1:1")), ClientId::of(&named("a"), at("2.2.2.2:2")));
+        assert_eq!(
+            ClientId::of(&named("a"), at("1.1.1.1:1")),
+            ClientId::of(&named("a"), at("2.2.2.2:2"))
+        );
         assert_ne!(ClientId::of(&named("a"), None), ClientId::of(&named("b"), None));
-        let of_acme = |name| ClientId::of(&Caller { tenant: Some("acme".into()), ..named(name) }, None);
+        let of_acme = |name| {
+            ClientId::of(
+                &Caller {
+                    tenant: Some("acme".into()),
+                    ..named(name)
+                },
+                None,
+            )
+        };
         assert_eq!(of_acme("a"), of_acme("b"));
         let unrestricted = Caller::unrestricted();
-        assert_eq!(ClientId::of(&unrestricted, at("1.1.1.1:1")), ClientId::of(&unrestricted, at("1.1.1.1:2")));
-        assert_ne!(ClientId::of(&unrestricted, at("1.1.1.1:1")), ClientId::of(&unrestricted, at("1.1.1.2:1")));
+        assert_eq!(
+            ClientId::of(&unrestricted, at("1.1.1.1:1")),
+            ClientId::of(&unrestricted, at("1.1.1.1:2"))
+        );
+        assert_ne!(
+            ClientId::of(&unrestricted, at("1.1.1.1:1")),
+            ClientId::of(&unrestricted, at("1.1.1.2:1"))
+        );
     }
 
     fn caller(collections: &[&str]) -> Caller {
         let collections = Collections::parse(collections.iter().copied()).unwrap();
-        Caller { name: Some("key:a".into()), roles: [Role::Read].into(), collections, tenant: None }
+        Caller {
+            name: Some("key:a".into()),
+            roles: [Role::Read].into(),
+            collections,
+            tenant: None,
+        }
     }
 
     #[test]
     fn a_caller_stays_in_its_collections() {
         let some = caller(&["a", "b"]);
         assert!(some.authorise(&Scope::Collection("a")).is_ok());
-        for denied in [Scope::Collection("c"), Scope::Collection(""), Scope::Collection("*"), Scope::Cluster] {
-            assert_eq!(some.authorise(&denied).unwrap_err().reason, Reason::PermissionDenied, "{denied:?}");
+        for denied in [
+            Scope::Collection("c"),
+            Scope::Collection(""),
+            Scope::Collection("*"),
+            Scope::Cluster,
+        ] {
+            assert_eq!(
+                some.authorise(&denied).unwrap_err().reason,
+                Reason::PermissionDenied,
+                "{denied:?}"
+            );
         }
         let long = "c".repeat(1 << 20);
-        assert!(some.authorise(&Scope::Collection(&long)).unwrap_err().to_rpc_status().encoded_len() < 1000);
+        assert!(
+            some.authorise(&Scope::Collection(&long))
+                .unwrap_err()
+                .to_rpc_status()
+                .encoded_len()
+                < 1000
+        );
         let all = caller(&["*"]);
         assert!(all.authorise(&Scope::Collection("c")).is_ok() && all.authorise(&Scope::Cluster).is_ok());
         let none = caller(&[]);

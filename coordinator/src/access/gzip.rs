@@ -9,7 +9,9 @@ const MAX_RATIO: usize = 1032;
 
 /// The number of bytes that `compressed` claims to hold; 0 if it cannot hold so many, so that it is refused as damaged, not as too large.
 pub(crate) fn declared_size(compressed: &[u8]) -> usize {
-    let size = compressed.last_chunk().map_or(0, |size| u32::from_le_bytes(*size) as usize);
+    let size = compressed
+        .last_chunk()
+        .map_or(0, |size| u32::from_le_bytes(*size) as usize);
     if size / MAX_RATIO <= compressed.len() { size } else { 0 }
 }
 
@@ -18,9 +20,15 @@ pub(crate) fn inflate(compressed: &[u8], mut into: Vec<u8>) -> Result<Vec<u8>, A
     let (start, mut decoder) = (into.len(), flate2::bufread::GzDecoder::new(compressed));
     into.resize(start + declared_size(compressed), 0);
     // The last read compares the checksum.
-    match decoder.read_exact(&mut into[start..]).and_then(|()| decoder.read(&mut [0])) {
+    match decoder
+        .read_exact(&mut into[start..])
+        .and_then(|()| decoder.read(&mut [0]))
+    {
         Ok(0) if decoder.get_ref().is_empty() => Ok(into),
-        _ => Err(ApiError::new(Reason::InvalidArgument, "the request is not valid gzip: compress it as one piece")),
+        _ => Err(ApiError::new(
+            Reason::InvalidArgument,
+            "the request is not valid gzip: compress it as one piece",
+        )),
     }
 }
 
@@ -30,7 +38,9 @@ pub(crate) mod tests {
 
     pub(crate) fn gzip(bytes: &[u8]) -> Vec<u8> {
         let mut compressed = Vec::new();
-        flate2::read::GzEncoder::new(bytes, flate2::Compression::fast()).read_to_end(&mut compressed).unwrap();
+        flate2::read::GzEncoder::new(bytes, flate2::Compression::fast())
+            .read_to_end(&mut compressed)
+            .unwrap();
         compressed
     }
 

@@ -77,7 +77,10 @@ impl JwtConfig {
 
     fn load(&self) -> Result<Tokens, AccessError> {
         signatures::install();
-        let unusable = |problem: String| AccessError { path: self.jwks.clone(), problem };
+        let unusable = |problem: String| AccessError {
+            path: self.jwks.clone(),
+            problem,
+        };
         let text = std::fs::read(&self.jwks).map_err(|e| unusable(e.to_string()))?;
         let set: KeySet = serde_json::from_slice(&text).map_err(|e| unusable(e.to_string()))?;
         let (count, mut keys, mut problem) = (set.keys.len(), Vec::new(), None);
@@ -89,21 +92,32 @@ impl JwtConfig {
             }
         }
         if keys.is_empty() {
-            let first = problem.map(|problem| format!("; the first {problem}")).unwrap_or_default();
+            let first = problem
+                .map(|problem| format!("; the first {problem}"))
+                .unwrap_or_default();
             return Err(unusable(format!("none of its {count} keys is usable{first}")));
         }
         if let Some(first) = problem {
             let (file, ignored) = (self.jwks.display(), count - keys.len());
             tracing::warn!(%file, ignored, of = count, "keys of the key set are ignored; the first of them {first}");
         }
-        Ok(Tokens { config: self.clone(), keys, checked: Cache::new(MAX_CACHED) })
+        Ok(Tokens {
+            config: self.clone(),
+            keys,
+            checked: Cache::new(MAX_CACHED),
+        })
     }
 }
 
 /// Converts a key, or says why it is not usable; the text continues the sentence "the key …".
 fn token_key(key: serde_json::Value) -> Result<TokenKey, String> {
     let jwk: Jwk = serde_json::from_value(key).map_err(|_| "is of an unknown type".to_owned())?;
-    if jwk.common.public_key_use.as_ref().is_some_and(|usage| *usage != PublicKeyUse::Signature) {
+    if jwk
+        .common
+        .public_key_use
+        .as_ref()
+        .is_some_and(|usage| *usage != PublicKeyUse::Signature)
+    {
         return Err("is not for signatures".to_owned());
     }
     let possible = match &jwk.algorithm {
@@ -120,24 +134,39 @@ fn token_key(key: serde_json::Value) -> Result<TokenKey, String> {
         _ => return Err("is of an unsupported type".to_owned()),
     };
     let named = jwk.common.key_algorithm.as_ref().map(KeyAlgorithm::to_string);
-    let algorithms: Vec<_> =
-        possible.into_iter().filter(|a| named.as_ref().is_none_or(|name| *name == format!("{a:?}"))).collect();
+    let algorithms: Vec<_> = possible
+        .into_iter()
+        .filter(|a| named.as_ref().is_none_or(|name| *name == format!("{a:?}")))
+        .collect();
     if algorithms.is_empty() {
-        return Err(format!("is for the algorithm {}, which its type does not support", named.unwrap_or_default()));
+        return Err(format!(
+            "is for the algorithm {}, which its type does not support",
+            named.unwrap_or_default()
+        ));
     }
     let key = DecodingKey::from_jwk(&jwk).map_err(|e| format!("cannot be read: {e}"))?;
-    Ok(TokenKey { id: jwk.common.key_id.clone(), algorithms, key })
+    Ok(TokenKey {
+        id: jwk.common.key_id.clone(),
+        algorithms,
+        key,
+    })
 }
 
 impl Tokens {
     /// The owner of a token, or why it is invalid. The reason is only for the log.
     pub(super) fn holder(&self, token: &str) -> Result<Caller, String> {
         let digest = blake3::hash(token.as_bytes());
-        if let Some((holder, _)) = self.checked.get(&digest).filter(|(_, until)| get_current_timestamp() < *until) {
+        if let Some((holder, _)) = self
+            .checked
+            .get(&digest)
+            .filter(|(_, until)| get_current_timestamp() < *until)
+        {
             return Ok(holder);
         }
         let header = decode_header(token).map_err(|e| e.to_string())?;
-        let key = self.key(header.kid.as_deref()).ok_or("the key set has no key with its kid")?;
+        let key = self
+            .key(header.kid.as_deref())
+            .ok_or("the key set has no key with its kid")?;
         // The key determines the allowed algorithms, not the token.
         if !key.algorithms.contains(&header.alg) {
             return Err(format!("its key is not for {:?}", header.alg));
@@ -148,7 +177,9 @@ impl Tokens {
         rules.set_issuer(&[&self.config.issuer]);
         rules.set_audience(&[&self.config.audience]);
         rules.set_required_spec_claims(&["exp", "iss", "aud", "sub"]);
-        let claims = decode::<Claims>(token, &key.key, &rules).map_err(|e| e.to_string())?.claims;
+        let claims = decode::<Claims>(token, &key.key, &rules)
+            .map_err(|e| e.to_string())?
+            .claims;
         if claims.sub.is_empty() || claims.sub.len() > MAX_SUBJECT || claims.sub.chars().any(char::is_control) {
             return Err("its sub is not a valid name".to_owned());
         }
@@ -156,8 +187,14 @@ impl Tokens {
         let roles: BTreeSet<_> = claims.omma_roles.iter().filter_map(|role| role.parse().ok()).collect();
         let collections = Collections::parse(claims.omma_collections.iter().map(String::as_str))?;
         let tenant = claims.omma_tenant.as_deref().map(parse_tenant).transpose()?;
-        let caller = Caller { name: Some(format!("jwt:{}", claims.sub)), roles, collections, tenant };
-        self.checked.insert(digest, (caller.clone(), (claims.exp as u64).saturating_add(LEEWAY)));
+        let caller = Caller {
+            name: Some(format!("jwt:{}", claims.sub)),
+            roles,
+            collections,
+            tenant,
+        };
+        self.checked
+            .insert(digest, (caller.clone(), (claims.exp as u64).saturating_add(LEEWAY)));
         Ok(caller)
     }
 

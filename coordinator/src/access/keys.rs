@@ -48,7 +48,10 @@ impl NewKey {
     /// # Errors
     /// If the name is invalid.
     pub fn of_tenant(self, tenant: &str) -> Result<Self, InvalidKey> {
-        Ok(Self { line: format!("{} {}", self.line, parse_tenant(tenant).map_err(InvalidKey)?), ..self })
+        Ok(Self {
+            line: format!("{} {}", self.line, parse_tenant(tenant).map_err(InvalidKey)?),
+            ..self
+        })
     }
 }
 
@@ -65,16 +68,23 @@ pub fn new_key(
     let secret: [u8; 32] = rand::random();
     let key = format!("{PREFIX}{id}.{}", URL_SAFE_NO_PAD.encode(secret));
     let roles: Vec<&str> = roles.iter().map(|role| role.name()).collect();
-    let expires =
-        expires.map_or_else(|| "never".to_owned(), |time| humantime::format_rfc3339_seconds(time).to_string());
+    let expires = expires.map_or_else(
+        || "never".to_owned(),
+        |time| humantime::format_rfc3339_seconds(time).to_string(),
+    );
     let columns: [&str; 5] = [id, &hash(&key), &roles.join(","), &collections.join(","), &expires];
     entry(&columns).map_err(InvalidKey)?;
-    Ok(NewKey { key, line: columns.join(" ") })
+    Ok(NewKey {
+        key,
+        line: columns.join(" "),
+    })
 }
 
 /// The hash of a key as in the file.
 fn hash(key: &str) -> String {
-    Sha256::digest(key).iter().fold(HASH_PREFIX.to_owned(), |text, byte| format!("{text}{byte:02x}"))
+    Sha256::digest(key)
+        .iter()
+        .fold(HASH_PREFIX.to_owned(), |text, byte| format!("{text}{byte:02x}"))
 }
 
 /// Whether a credential is a key and not a token.
@@ -102,7 +112,10 @@ impl Keys {
 
     fn load(path: &Path) -> Result<Self, AccessError> {
         let text = std::fs::read_to_string(path).map_err(|e| e.to_string());
-        text.and_then(|text| Self::parse(&text)).map_err(|problem| AccessError { path: path.to_owned(), problem })
+        text.and_then(|text| Self::parse(&text)).map_err(|problem| AccessError {
+            path: path.to_owned(),
+            problem,
+        })
     }
 
     fn parse(text: &str) -> Result<Self, String> {
@@ -111,7 +124,10 @@ impl Keys {
             let columns: Vec<&str> = line.split('#').next().unwrap_or_default().split_whitespace().collect();
             if !columns.is_empty() {
                 entries.push(entry(&columns).map_err(|problem| {
-                    format!("line {}: {problem}; a line is ID sha256:HASH ROLES COLLECTIONS EXPIRES [TENANT]", i + 1)
+                    format!(
+                        "line {}: {problem}; a line is ID sha256:HASH ROLES COLLECTIONS EXPIRES [TENANT]",
+                        i + 1
+                    )
                 })?);
             }
         }
@@ -126,7 +142,10 @@ impl Keys {
         let same = |entry: &&Entry| entry.id == id && bool::from(entry.hash.as_bytes().ct_eq(given.as_bytes()));
         // The last line counts, so that a line that is appended can prolong or restrict a key.
         let entry = self.0.iter().rfind(same)?;
-        entry.expires.is_none_or(|expires| now < expires).then(|| entry.caller.clone())
+        entry
+            .expires
+            .is_none_or(|expires| now < expires)
+            .then(|| entry.caller.clone())
     }
 }
 
@@ -147,8 +166,18 @@ fn entry(columns: &[&str]) -> Result<Entry, String> {
         "never" => None,
         time => Some(humantime::parse_rfc3339(time).map_err(|e| format!("{time:?} is not a valid time: {e}"))?),
     };
-    let caller = Caller { name: Some(format!("key:{id}")), roles, collections, tenant };
-    Ok(Entry { id: id.to_owned(), hash, expires, caller })
+    let caller = Caller {
+        name: Some(format!("key:{id}")),
+        roles,
+        collections,
+        tenant,
+    };
+    Ok(Entry {
+        id: id.to_owned(),
+        hash,
+        expires,
+        caller,
+    })
 }
 
 #[cfg(test)]
@@ -171,10 +200,21 @@ mod tests {
         assert!(caller.may_see("photos") && !caller.may_see("shop"));
         assert_eq!(keys.holder(&two.key).unwrap().name.as_deref(), Some("key:b"));
         assert_eq!(keys.holder(&again.key), None, "same id, other secret");
-        for bad in ["", "omma.", "omma.a", "omma.a.", "omma.a.x", &one.key[..one.key.len() - 1], &one.line] {
+        for bad in [
+            "",
+            "omma.",
+            "omma.a",
+            "omma.a.",
+            "omma.a.x",
+            &one.key[..one.key.len() - 1],
+            &one.line,
+        ] {
             assert_eq!(keys.holder(bad), None, "{bad}");
         }
-        assert!(!one.line.contains(one.key.rsplit('.').next().unwrap()), "the line must not hold the secret");
+        assert!(
+            !one.line.contains(one.key.rsplit('.').next().unwrap()),
+            "the line must not hold the secret"
+        );
     }
 
     #[test]
@@ -198,8 +238,10 @@ mod tests {
     #[test]
     fn expired_keys_are_refused() {
         let now = SystemTime::now();
-        let (gone, good) =
-            (key("a", Some(now - Duration::from_secs(60))), key("b", Some(now + Duration::from_secs(60))));
+        let (gone, good) = (
+            key("a", Some(now - Duration::from_secs(60))),
+            key("b", Some(now + Duration::from_secs(60))),
+        );
         let keys = Keys::parse(&format!("{}\n{}", gone.line, good.line)).unwrap();
         assert!(keys.holder(&gone.key).is_none() && keys.holder(&good.key).is_some());
     }
@@ -208,7 +250,15 @@ mod tests {
     fn a_bad_line_is_named() {
         let good = key("a", None).line;
         let mut columns: Vec<&str> = good.split(' ').collect();
-        for (column, bad) in [(0, "A"), (1, "sha256:00"), (1, "00"), (2, "root"), (3, "*,x"), (3, "A"), (4, "soon")] {
+        for (column, bad) in [
+            (0, "A"),
+            (1, "sha256:00"),
+            (1, "00"),
+            (2, "root"),
+            (3, "*,x"),
+            (3, "A"),
+            (4, "soon"),
+        ] {
             let kept = std::mem::replace(&mut columns[column], bad);
             let problem = Keys::parse(&format!("{good}\n{}", columns.join(" "))).unwrap_err();
             assert!(problem.starts_with("line 2: "), "{problem}");
@@ -217,14 +267,25 @@ mod tests {
         for short in [1, 2, 3, 4] {
             assert!(Keys::parse(&columns[..short].join(" ")).is_err());
         }
-        assert!(["A", "acme more"].iter().all(|rest| Keys::parse(&format!("{good} {rest}")).is_err()));
+        assert!(
+            ["A", "acme more"]
+                .iter()
+                .all(|rest| Keys::parse(&format!("{good} {rest}")).is_err())
+        );
     }
 
     #[test]
     fn keys_without_roles_or_with_invalid_names_are_not_created() {
         let (all, read) = (["*".to_owned()], [Role::Read]);
-        for (id, roles, collections) in [("A b", &read[..], &all), ("a", &[], &all), ("a", &read, &["A".to_owned()])] {
-            assert!(new_key(id, roles, collections, None).is_err(), "{id} {roles:?} {collections:?}");
+        for (id, roles, collections) in [
+            ("A b", &read[..], &all),
+            ("a", &[], &all),
+            ("a", &read, &["A".to_owned()]),
+        ] {
+            assert!(
+                new_key(id, roles, collections, None).is_err(),
+                "{id} {roles:?} {collections:?}"
+            );
         }
     }
 }

@@ -22,8 +22,10 @@ use crate::metrics::count_request;
 /// The health check has nothing confidential, and the probes of an orchestrator have no credentials.
 const OPEN: &str = "/grpc.health.v1.Health/Check";
 /// Calls that need credentials, but no role.
-const FOR_ANY_CALLER: [&str; 2] =
-    ["/grpc.health.v1.Health/Watch", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"];
+const FOR_ANY_CALLER: [&str; 2] = [
+    "/grpc.health.v1.Health/Watch",
+    "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+];
 const ENCODING: &str = "grpc-encoding";
 
 /// What each admitted request has, as an extension.
@@ -58,14 +60,19 @@ impl AdmissionLayer {
         let roles = (self.roles_of)(path);
         if roles.is_none() && !FOR_ANY_CALLER.contains(&path) {
             // The error does not contain the path, because a stranger's may be long.
-            return Err(ApiError::new(Reason::PermissionDenied, "unknown method: check the client's version"));
+            return Err(ApiError::new(
+                Reason::PermissionDenied,
+                "unknown method: check the client's version",
+            ));
         }
         let caller = self.access.caller(request.headers());
         let caller = caller.inspect_err(|e| audit_refused(request, Some("unknown"), e))?;
         if let Some([usual, others @ ..]) = roles
             && others.iter().all(|other| caller.check_role(*other).is_err())
         {
-            caller.check_role(*usual).inspect_err(|e| audit_refused(request, caller.name.as_deref(), e))?;
+            caller
+                .check_role(*usual)
+                .inspect_err(|e| audit_refused(request, caller.name.as_deref(), e))?;
         }
         Ok(caller)
     }
@@ -78,8 +85,16 @@ impl AdmissionLayer {
         let count = |refusal: &ApiError| count_request(caller.tenant.as_deref(), refusal.reason.name());
         let permit = Arc::new(self.limits.admit(client).await.inspect_err(count)?);
         let memory = RequestMemory::new(&self.limits, client);
-        request.extensions_mut().insert(Admitted { caller, client, memory: memory.clone(), permit });
-        let is_gzip = request.headers().get(ENCODING).is_some_and(|encoding| encoding == "gzip");
+        request.extensions_mut().insert(Admitted {
+            caller,
+            client,
+            memory: memory.clone(),
+            permit,
+        });
+        let is_gzip = request
+            .headers()
+            .get(ENCODING)
+            .is_some_and(|encoding| encoding == "gzip");
         if is_gzip {
             request.headers_mut().remove(ENCODING);
         }
@@ -87,7 +102,14 @@ impl AdmissionLayer {
         let roles = (self.roles_of)(path);
         let message = roles.map(|_| format!("{}Request", path.rsplit('/').next().unwrap_or_default()).into());
         let is_read = roles.is_some_and(|roles| roles.starts_with(&[Role::Read]));
-        Ok(Admission { limits: self.limits.clone(), client, memory, message, is_read, is_gzip })
+        Ok(Admission {
+            limits: self.limits.clone(),
+            client,
+            memory,
+            message,
+            is_read,
+            is_gzip,
+        })
     }
 }
 
@@ -112,13 +134,17 @@ where
                 request.extensions_mut().insert(time);
                 let request = request.map(|body| admission.of_body(body));
                 let Ok(answer) = tokio::time::timeout(time.allowed(), inner.oneshot(request)).await else {
-                    let error =
-                        ApiError::new(Reason::DeadlineExceeded, "the request was not received and answered in time");
+                    let error = ApiError::new(
+                        Reason::DeadlineExceeded,
+                        "the request was not received and answered in time",
+                    );
                     return Ok(time.explain(error).to_status().into_http());
                 };
                 memory.hold_fields(None);
                 let mut answer = hold_until_sent(answer?, memory);
-                answer.headers_mut().insert("grpc-accept-encoding", HeaderValue::from_static("gzip,identity"));
+                answer
+                    .headers_mut()
+                    .insert("grpc-accept-encoding", HeaderValue::from_static("gzip,identity"));
                 Ok(answer)
             }
         }))

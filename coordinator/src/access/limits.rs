@@ -100,7 +100,11 @@ impl ClientLimits {
         REFUSED.with(&["requests"]).inc();
         let (used, total) = (self.requests.used(), self.requests.total());
         if let Ok(_delayed) = self.delayed.try_acquire() {
-            tokio::time::sleep(self.refusals.delay(client, RefusalCost::UNREAD, tokio::time::Instant::now())).await;
+            tokio::time::sleep(
+                self.refusals
+                    .delay(client, RefusalCost::UNREAD, tokio::time::Instant::now()),
+            )
+            .await;
         }
         let text = format!(
             "{used} of {total} requests are being served, and this client already has its share (--max-requests)"
@@ -151,7 +155,11 @@ impl RequestMemory {
     pub(crate) fn reserve_part(&self, bytes: usize) -> Result<(), ApiError> {
         let mut reserved = self.0.lock();
         reserved.uncounted += bytes;
-        let due = if reserved.uncounted > MIN_COUNTED_BYTES { std::mem::take(&mut reserved.uncounted) } else { 0 };
+        let due = if reserved.uncounted > MIN_COUNTED_BYTES {
+            std::mem::take(&mut reserved.uncounted)
+        } else {
+            0
+        };
         drop(reserved);
         self.reserve(due)
     }
@@ -197,13 +205,21 @@ mod tests {
         for one in &mut unpolled {
             let _ = futures::poll!(one);
         }
-        tokio::time::timeout(Duration::from_secs(30), limits.compute(ClientId(1), || ())).await.unwrap().unwrap();
+        tokio::time::timeout(Duration::from_secs(30), limits.compute(ClientId(1), || ()))
+            .await
+            .unwrap()
+            .unwrap();
     }
 
     #[tokio::test]
     async fn one_client_cannot_use_all_permits_and_its_refusals_are_paced() {
-        let (limits, begun) =
-            (ClientLimits::new(&Limits { max_requests: 4, ..Limits::default() }), tokio::time::Instant::now());
+        let (limits, begun) = (
+            ClientLimits::new(&Limits {
+                max_requests: 4,
+                ..Limits::default()
+            }),
+            tokio::time::Instant::now(),
+        );
         let answers = futures::future::join_all((0..60).map(|_| limits.admit(ClientId(1)))).await;
         assert_eq!(answers.iter().flatten().count(), 3);
         assert!(begun.elapsed() > Duration::from_millis(50), "{:?}", begun.elapsed());

@@ -48,11 +48,17 @@ impl Admission {
     }
 
     fn is_stream(&self) -> bool {
-        self.message.as_deref().is_none_or(|name| name == IngestImagesRequest::NAME)
+        self.message
+            .as_deref()
+            .is_none_or(|name| name == IngestImagesRequest::NAME)
     }
 
     fn largest(&self) -> usize {
-        if self.message.is_some() { self.limits.largest_message } else { MIN_COUNTED_BYTES }
+        if self.message.is_some() {
+            self.limits.largest_message
+        } else {
+            MIN_COUNTED_BYTES
+        }
     }
 
     /// The next message with its header; empty at the end. What is too large or incomplete is passed on, for the transport to refuse.
@@ -80,7 +86,9 @@ impl Admission {
                 }
                 arrived.reserve(HEADER_BYTES + length - arrived.len());
             }
-            let Some(frame) = body.frame().await.transpose()? else { break };
+            let Some(frame) = body.frame().await.transpose()? else {
+                break;
+            };
             arrived.extend_from_slice(&frame.into_data().unwrap_or_default());
         }
         Ok(arrived.split().freeze())
@@ -102,12 +110,19 @@ impl Admission {
     }
 
     async fn wait_for_turn(&self, message: Bytes) -> Result<(), ApiError> {
-        let (bytes, Some(name)) = (message.len(), self.message.clone()) else { return Ok(()) };
+        let (bytes, Some(name)) = (message.len(), self.message.clone()) else {
+            return Ok(());
+        };
         let count = move || weight(&name, &message).unwrap_or(bytes);
-        let fields = if bytes <= MIN_COUNTED_BYTES { count() } else { self.limits.compute(self.client, count).await? };
+        let fields = if bytes <= MIN_COUNTED_BYTES {
+            count()
+        } else {
+            self.limits.compute(self.client, count).await?
+        };
         // A stream may be idle for long, so each of its writes has permits of its own.
         if fields > FEW_FIELDS && !self.is_stream() {
-            self.memory.hold_fields(self.limits.admit_fields(self.client, self.is_read, fields).await);
+            self.memory
+                .hold_fields(self.limits.admit_fields(self.client, self.is_read, fields).await);
         }
         Ok(())
     }
@@ -122,7 +137,10 @@ mod tests {
     use crate::config::Limits;
 
     fn limits() -> Arc<ClientLimits> {
-        ClientLimits::new(&Limits { request_memory_mib: 1, ..Limits::default() })
+        ClientLimits::new(&Limits {
+            request_memory_mib: 1,
+            ..Limits::default()
+        })
     }
 
     fn message(bytes: usize) -> Vec<u8> {
@@ -132,7 +150,9 @@ mod tests {
     fn request(limits: &Arc<ClientLimits>, client: u64, name: &str, pieces: Vec<Vec<u8>>) -> (Body, RequestMemory) {
         let (client, message) = (ClientId(client), Some(name.into()));
         let memory = RequestMemory::new(limits, client);
-        let pieces = pieces.into_iter().map(|piece| Ok::<_, Status>(Frame::data(Bytes::from(piece))));
+        let pieces = pieces
+            .into_iter()
+            .map(|piece| Ok::<_, Status>(Frame::data(Bytes::from(piece))));
         let admission = Admission {
             limits: limits.clone(),
             client,
@@ -141,7 +161,10 @@ mod tests {
             is_read: false,
             is_gzip: true,
         };
-        (admission.of_body(Body::new(StreamBody::new(futures::stream::iter(pieces)))), memory)
+        (
+            admission.of_body(Body::new(StreamBody::new(futures::stream::iter(pieces)))),
+            memory,
+        )
     }
 
     /// The memory that is reserved after a client has sent these pieces.
@@ -177,12 +200,17 @@ mod tests {
 
     async fn passed_on(sent: Vec<u8>) -> Result<Bytes, Option<Reason>> {
         let collected = request(&limits(), 1, "PutImagesRequest", vec![sent]).0.collect().await;
-        collected.map(|body| body.to_bytes()).map_err(|status| omma_common::error::reason_of(&status))
+        collected
+            .map(|body| body.to_bytes())
+            .map_err(|status| omma_common::error::reason_of(&status))
     }
 
     #[tokio::test]
     async fn a_call_with_one_message_refuses_a_second() {
-        assert_eq!(passed_on(message(0).repeat(2)).await, Err(Some(Reason::InvalidArgument)));
+        assert_eq!(
+            passed_on(message(0).repeat(2)).await,
+            Err(Some(Reason::InvalidArgument))
+        );
     }
 
     #[tokio::test]

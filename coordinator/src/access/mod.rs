@@ -59,7 +59,11 @@ impl Access {
     pub(crate) fn new(args: &AccessArgs) -> Result<Self, AccessError> {
         let keys = args.api_keys.as_ref().map(|file| Keys::watch(file)).transpose()?;
         let tokens = args.jwt().as_ref().map(JwtConfig::watch).transpose()?;
-        Ok(Self { keys, tokens, unrestricted: Arc::new(Caller::unrestricted()) })
+        Ok(Self {
+            keys,
+            tokens,
+            unrestricted: Arc::new(Caller::unrestricted()),
+        })
     }
 
     /// Whether callers need credentials.
@@ -76,18 +80,29 @@ impl Access {
         let caller = if keys::is_key(credential) {
             self.keys.as_ref().and_then(|keys| keys.get().holder(credential))
         } else {
-            let holder = self.tokens.as_ref().map(|tokens| tokens.get().holder(credential)).transpose();
-            holder.inspect_err(|problem| tracing::debug!(%problem, "refused a token")).ok().flatten()
+            let holder = self
+                .tokens
+                .as_ref()
+                .map(|tokens| tokens.get().holder(credential))
+                .transpose();
+            holder
+                .inspect_err(|problem| tracing::debug!(%problem, "refused a token"))
+                .ok()
+                .flatten()
         };
         // The error is the same in all cases: strangers need not know which part was wrong.
-        caller.map(Arc::new).ok_or_else(|| refused("its credentials are not known here, or have expired"))
+        caller
+            .map(Arc::new)
+            .ok_or_else(|| refused("its credentials are not known here, or have expired"))
     }
 }
 
 /// The credential in the header `authorization: Bearer …`; `None` if there are several headers.
 fn bearer(headers: &HeaderMap) -> Option<&str> {
     let mut all = headers.get_all("authorization").iter();
-    let (only, None) = (all.next()?, all.next()) else { return None };
+    let (only, None) = (all.next()?, all.next()) else {
+        return None;
+    };
     let (scheme, credential) = only.to_str().ok()?.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then_some(credential.trim())
 }

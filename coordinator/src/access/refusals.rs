@@ -119,6 +119,9 @@ mod tests {
         ] {
             assert_eq!(RefusalCost::of_code(free.0, free.1), None, "{free:?}");
         }
-        assert_eq!(RefusalCost::of(&ApiError::new(Reason::Overloaded, "busy"), 0), Some(RefusalCost::Retry(RETRY)));
+        assert_eq!(
+            RefusalCost::of(&ApiError::new(Reason::Overloaded, "busy"), 0),
+            Some(RefusalCost::Retry(RETRY))
+        );
     }
 }

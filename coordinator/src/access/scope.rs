@@ -20,7 +20,11 @@ use Scope::{Cluster, Collection, CollectionOrAlias, Deferred, Pinned};
 impl<'a> Scope<'a> {
     /// The scope of a message with the fields `collection` and `collection_uid`.
     pub(crate) fn of(name: &'a str, uid: u64) -> Self {
-        if uid == 0 { CollectionOrAlias(name) } else { Pinned(name, uid) }
+        if uid == 0 {
+            CollectionOrAlias(name)
+        } else {
+            Pinned(name, uid)
+        }
     }
 
     /// The name that the caller gave the collection; empty if there is none.

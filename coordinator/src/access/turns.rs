@@ -41,7 +41,10 @@ impl Default for Turns {
 
 impl Turns {
     fn new(each: u32) -> Self {
-        Self { of_work: [each; 3].map(ClientSemaphores::new), latest: Mutex::default() }
+        Self {
+            of_work: [each; 3].map(ClientSemaphores::new),
+            latest: Mutex::default(),
+        }
     }
 
     /// Notes a call of `client`.
@@ -92,8 +95,10 @@ mod tests {
     async fn calls_wait_only_for_their_own_client_and_only_while_the_workers_are_busy() {
         let turns = shared();
         let quick = |client, work| Box::pin(turns.run(client, work, || ready(())));
-        let (mut stuck, mut own) =
-            (join_all((0..2).map(|_| turns.run(1, Work::Read, pending::<()>))), quick(1, Work::Read));
+        let (mut stuck, mut own) = (
+            join_all((0..2).map(|_| turns.run(1, Work::Read, pending::<()>))),
+            quick(1, Work::Read),
+        );
         for _ in 0..3 {
             assert!(poll!(&mut stuck).is_pending() && poll!(&mut own).is_pending());
             tokio::join!(quick(2, Work::Read), quick(1, Work::Write));
@@ -108,7 +113,13 @@ mod tests {
     #[tokio::test]
     async fn calls_that_never_wait_take_turns_too() {
         let (turns, order) = (shared(), &std::cell::RefCell::new(Vec::new()));
-        let call = |client| turns.run(client, Work::Read, move || async move { order.borrow_mut().push(client) });
+        let call = |client| {
+            turns.run(
+                client,
+                Work::Read,
+                move || async move { order.borrow_mut().push(client) },
+            )
+        };
         join_all([1; 20].into_iter().chain([2]).map(call)).await;
         assert!(order.borrow()[..10].contains(&2), "{order:?}");
     }

@@ -41,22 +41,33 @@ pub(crate) static CALLS: LazyLock<Table> = LazyLock::new(|| {
 });
 
 fn of_images(t: &mut Table) {
-    t.in_collection(Read, search::search_one, |m| Scope::of(&m.collection, PageToken::collection_of(&m.page_token)))
-        .route(POST, "/v1/collections/{collection}/search", http::search::by_body())
-        .route(GET, "/v1/collections/{collection}/search", http::search::by_parameters());
-    t.in_collection(Read, search::search_many, |m| CollectionOrAlias(&m.collection)).route(
-        POST,
-        "/v1/collections/{collection}/search/batch",
-        http::search::batch(),
+    t.in_collection(Read, search::search_one, |m| {
+        Scope::of(&m.collection, PageToken::collection_of(&m.page_token))
+    })
+    .route(POST, "/v1/collections/{collection}/search", http::search::by_body())
+    .route(
+        GET,
+        "/v1/collections/{collection}/search",
+        http::search::by_parameters(),
     );
+    t.in_collection(Read, search::search_many, |m| CollectionOrAlias(&m.collection))
+        .route(POST, "/v1/collections/{collection}/search/batch", http::search::batch());
     t.in_collection(Write, put::put_images, |m| CollectionOrAlias(&m.collection))
         .route(POST, "/v1/collections/{collection}/images", http::images::put_many())
         .route(PUT, "/v1/collections/{collection}/images/{id}", http::images::put());
     ingest::row::add_stream(t, Write).route(POST, "/v1/collections/{collection}/ingest", http::ingest::ingest());
     t.in_collection(Read, read::get_image, |m| CollectionOrAlias(&m.collection))
         .plain(GET, "/v1/collections/{collection}/images/{id}")
-        .route(GET, "/v1/collections/{collection}/images/{id}/thumbnail", http::images::thumbnail())
-        .route(GET, "/v1/collections/{collection}/images/{id}/original", http::originals::original());
+        .route(
+            GET,
+            "/v1/collections/{collection}/images/{id}/thumbnail",
+            http::images::thumbnail(),
+        )
+        .route(
+            GET,
+            "/v1/collections/{collection}/images/{id}/original",
+            http::originals::original(),
+        );
     t.in_collection(Read, read::batch_get_images, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/get");
     t.in_collection(Read, read::list_images, |m| CollectionOrAlias(&m.collection))
@@ -65,25 +76,38 @@ fn of_images(t: &mut Table) {
     t.in_collection(Read, read::count_images, |m| CollectionOrAlias(&m.collection))
         .plain(GET, "/v1/collections/{collection}/count")
         .route(POST, "/v1/collections/{collection}/count", http::lists::count_by_body());
-    t.in_collection(Write, delete::delete_images, |m| Scope::of(&m.collection, m.collection_uid))
-        .plain(POST, "/v1/collections/{collection}/delete")
-        .route(DELETE, "/v1/collections/{collection}/images/{id}", http::images::delete());
-    t.change_in(Write, matching::delete_matching_images, |m| Scope::of(&m.collection, m.collection_uid))
-        .plain(POST, "/v1/collections/{collection}/delete-matching");
+    t.in_collection(Write, delete::delete_images, |m| {
+        Scope::of(&m.collection, m.collection_uid)
+    })
+    .plain(POST, "/v1/collections/{collection}/delete")
+    .route(
+        DELETE,
+        "/v1/collections/{collection}/images/{id}",
+        http::images::delete(),
+    );
+    t.change_in(Write, matching::delete_matching_images, |m| {
+        Scope::of(&m.collection, m.collection_uid)
+    })
+    .plain(POST, "/v1/collections/{collection}/delete-matching");
 }
 
 fn of_updates(t: &mut Table) {
-    t.in_collection(Write, update::update_attributes, |m| Scope::of(&m.collection, m.collection_uid))
-        .plain(POST, "/v1/collections/{collection}/update")
-        .route(PATCH, "/v1/collections/{collection}/images/{id}", http::update::one());
-    t.change_in(Write, matching::update_matching_images, |m| Scope::of(&m.collection, m.collection_uid))
-        .plain(POST, "/v1/collections/{collection}/update-matching");
+    t.in_collection(Write, update::update_attributes, |m| {
+        Scope::of(&m.collection, m.collection_uid)
+    })
+    .plain(POST, "/v1/collections/{collection}/update")
+    .route(PATCH, "/v1/collections/{collection}/images/{id}", http::update::one());
+    t.change_in(Write, matching::update_matching_images, |m| {
+        Scope::of(&m.collection, m.collection_uid)
+    })
+    .plain(POST, "/v1/collections/{collection}/update-matching");
 }
 
 fn of_backups(t: &mut Table) {
     t.in_collection(Admin, snapshots::begin, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/backup");
-    t.in_collection(Admin, snapshots::read, snapshots::scope_of_read).plain(GET, "/v1/collections/{collection}/backup");
+    t.in_collection(Admin, snapshots::read, snapshots::scope_of_read)
+        .plain(GET, "/v1/collections/{collection}/backup");
     t.in_collection(Admin, restore::images, |m| Scope::of(&m.collection, m.collection_uid))
         .plain(POST, "/v1/collections/{collection}/restore/images");
     t.change(Admin, restore::collection, |m| Collection(&m.collection))
@@ -91,48 +115,86 @@ fn of_backups(t: &mut Table) {
 }
 
 fn of_the_cluster(t: &mut Table) {
-    t.call(Admin, cluster::cluster_status, |_| Cluster).polled().route(GET, "/v1/cluster", http::cluster::status());
-    t.call(Admin, nodes::list_moves, |_| Cluster).polled().plain(GET, "/v1/cluster/moves");
-    t.change(Admin, nodes::pause, |_| Cluster).plain(POST, "/v1/cluster/moves/pause");
-    t.change(Admin, nodes::resume, |_| Cluster).plain(POST, "/v1/cluster/moves/resume");
-    t.change(Admin, nodes::set_group_count, |_| Cluster).plain(PUT, "/v1/cluster/group-count");
-    t.change(Admin, nodes::drain, |_| Cluster).plain(POST, "/v1/cluster/nodes/{node}/drain");
-    t.change(Admin, nodes::undrain, |_| Cluster).plain(POST, "/v1/cluster/nodes/{node}/undrain");
-    t.change(Admin, nodes::remove, |_| Cluster).plain(DELETE, "/v1/cluster/nodes/{node}");
+    t.call(Admin, cluster::cluster_status, |_| Cluster)
+        .polled()
+        .route(GET, "/v1/cluster", http::cluster::status());
+    t.call(Admin, nodes::list_moves, |_| Cluster)
+        .polled()
+        .plain(GET, "/v1/cluster/moves");
+    t.change(Admin, nodes::pause, |_| Cluster)
+        .plain(POST, "/v1/cluster/moves/pause");
+    t.change(Admin, nodes::resume, |_| Cluster)
+        .plain(POST, "/v1/cluster/moves/resume");
+    t.change(Admin, nodes::set_group_count, |_| Cluster)
+        .plain(PUT, "/v1/cluster/group-count");
+    t.change(Admin, nodes::drain, |_| Cluster)
+        .plain(POST, "/v1/cluster/nodes/{node}/drain");
+    t.change(Admin, nodes::undrain, |_| Cluster)
+        .plain(POST, "/v1/cluster/nodes/{node}/undrain");
+    t.change(Admin, nodes::remove, |_| Cluster)
+        .plain(DELETE, "/v1/cluster/nodes/{node}");
 }
 
 /// Changes take no alias: they could meet a collection of the same name that was created just now.
 fn of_collections(t: &mut Table) {
-    t.call(Read, collections::list, |_| Deferred).plain(GET, "/v1/collections");
-    t.call(Read, collections::get, |m| CollectionOrAlias(&m.collection)).plain(GET, "/v1/collections/{collection}");
-    t.change(Admin, collections::create, |m| Collection(&m.collection)).plain(PUT, "/v1/collections/{collection}");
-    t.change(Admin, collections::update, |m| Collection(&m.collection)).plain(PATCH, "/v1/collections/{collection}");
-    t.change(Admin, collections::delete, |m| Collection(&m.collection)).plain(DELETE, "/v1/collections/{collection}");
+    t.call(Read, collections::list, |_| Deferred)
+        .plain(GET, "/v1/collections");
+    t.call(Read, collections::get, |m| CollectionOrAlias(&m.collection))
+        .plain(GET, "/v1/collections/{collection}");
+    t.change(Admin, collections::create, |m| Collection(&m.collection))
+        .plain(PUT, "/v1/collections/{collection}");
+    t.change(Admin, collections::update, |m| Collection(&m.collection))
+        .plain(PATCH, "/v1/collections/{collection}");
+    t.change(Admin, collections::delete, |m| Collection(&m.collection))
+        .plain(DELETE, "/v1/collections/{collection}");
     t.call(Read, aliases::list, |_| Deferred).plain(GET, "/v1/aliases");
-    t.change(Admin, aliases::set, |m| Collection(&m.collection)).plain(PUT, "/v1/aliases/{alias}");
-    t.change(Admin, aliases::delete, |m| Collection(&m.alias)).plain(DELETE, "/v1/aliases/{alias}");
-    t.call(Read, aliases::get, |m| CollectionOrAlias(&m.alias)).plain(GET, "/v1/aliases/{alias}");
+    t.change(Admin, aliases::set, |m| Collection(&m.collection))
+        .plain(PUT, "/v1/aliases/{alias}");
+    t.change(Admin, aliases::delete, |m| Collection(&m.alias))
+        .plain(DELETE, "/v1/aliases/{alias}");
+    t.call(Read, aliases::get, |m| CollectionOrAlias(&m.alias))
+        .plain(GET, "/v1/aliases/{alias}");
 }
 
 fn of_models(t: &mut Table) {
-    t.call(Read, models::list, |_| Deferred).or(Admin).plain(GET, "/v1/models");
-    t.call(Admin, models::upload, |_| Cluster).polled().plain(POST, "/v1/model-files");
-    t.call(Admin, models::load, |_| Cluster).plain(PUT, "/v1/models/{model}");
-    t.change(Admin, models::delete, |_| Cluster).plain(DELETE, "/v1/models/{model}");
+    t.call(Read, models::list, |_| Deferred)
+        .or(Admin)
+        .plain(GET, "/v1/models");
+    t.call(Admin, models::upload, |_| Cluster)
+        .polled()
+        .plain(POST, "/v1/model-files");
+    t.call(Admin, models::load, |_| Cluster)
+        .plain(PUT, "/v1/models/{model}");
+    t.change(Admin, models::delete, |_| Cluster)
+        .plain(DELETE, "/v1/models/{model}");
 }
 
 /// A job's collection is only known from the metadata, so the handlers check the right to it. Whoever may start a job may
 /// follow it.
 fn of_fields_and_jobs(t: &mut Table) {
-    t.change(Admin, fields::add, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/fields");
+    t.change(Admin, fields::add, |m| Collection(&m.collection))
+        .plain(POST, "/v1/collections/{collection}/fields");
     t.change(Admin, fields::drop, |m| Collection(&m.collection))
         .plain(DELETE, "/v1/collections/{collection}/fields/{field}");
-    t.call(Read, jobs::list, |_| Deferred).or(Write).or(Admin).plain(GET, "/v1/jobs");
-    t.call(Read, jobs::get, |_| Deferred).or(Write).or(Admin).plain(GET, "/v1/jobs/{job_id}");
-    t.change(Write, jobs::pause, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/pause");
-    t.change(Write, jobs::resume, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/resume");
-    t.change(Write, jobs::cancel, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/cancel");
-    t.call(Read, jobs::list_skipped, |_| Deferred).plain(GET, "/v1/jobs/{job_id}/skipped");
+    t.call(Read, jobs::list, |_| Deferred)
+        .or(Write)
+        .or(Admin)
+        .plain(GET, "/v1/jobs");
+    t.call(Read, jobs::get, |_| Deferred)
+        .or(Write)
+        .or(Admin)
+        .plain(GET, "/v1/jobs/{job_id}");
+    t.change(Write, jobs::pause, |_| Deferred)
+        .or(Admin)
+        .plain(POST, "/v1/jobs/{job_id}/pause");
+    t.change(Write, jobs::resume, |_| Deferred)
+        .or(Admin)
+        .plain(POST, "/v1/jobs/{job_id}/resume");
+    t.change(Write, jobs::cancel, |_| Deferred)
+        .or(Admin)
+        .plain(POST, "/v1/jobs/{job_id}/cancel");
+    t.call(Read, jobs::list_skipped, |_| Deferred)
+        .plain(GET, "/v1/jobs/{job_id}/skipped");
 }
 
 fn of_duplicates(t: &mut Table) {
@@ -143,17 +205,32 @@ fn of_duplicates(t: &mut Table) {
         .plain(GET, "/v1/collections/{collection}/duplicates");
     t.change_in(Write, duplicates::decide, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/duplicates/decisions");
-    t.in_collection(Read, duplicates::search_duplicates, |m| CollectionOrAlias(&m.collection))
-        .route(POST, "/v1/collections/{collection}/duplicates/search", http::duplicates::by_body())
-        .route(GET, "/v1/collections/{collection}/duplicates/search", http::duplicates::by_parameters());
-    t.in_collection(Read, duplicates::compare_collections, |m| CollectionOrAlias(&m.collection))
-        .plain(GET, "/v1/collections/{collection}/compare/{reference}");
+    t.in_collection(Read, duplicates::search_duplicates, |m| {
+        CollectionOrAlias(&m.collection)
+    })
+    .route(
+        POST,
+        "/v1/collections/{collection}/duplicates/search",
+        http::duplicates::by_body(),
+    )
+    .route(
+        GET,
+        "/v1/collections/{collection}/duplicates/search",
+        http::duplicates::by_parameters(),
+    );
+    t.in_collection(Read, duplicates::compare_collections, |m| {
+        CollectionOrAlias(&m.collection)
+    })
+    .plain(GET, "/v1/collections/{collection}/compare/{reference}");
 }
 
 fn of_learning(t: &mut Table) {
-    t.in_collection(Read, search::recommend, |m| Scope::of(&m.collection, PageToken::collection_of(&m.page_token)))
-        .plain(POST, "/v1/collections/{collection}/recommend");
-    t.change(Admin, learn::learn, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/learn");
+    t.in_collection(Read, search::recommend, |m| {
+        Scope::of(&m.collection, PageToken::collection_of(&m.page_token))
+    })
+    .plain(POST, "/v1/collections/{collection}/recommend");
+    t.change(Admin, learn::learn, |m| Collection(&m.collection))
+        .plain(POST, "/v1/collections/{collection}/learn");
     t.in_collection(Read, projections::get, |m| CollectionOrAlias(&m.collection))
         .or(Admin)
         .plain(GET, "/v1/collections/{collection}/fields/{field}/projection");
@@ -193,7 +270,12 @@ mod tests {
         let mut offered = Vec::new();
         for file in FileDescriptorSet::decode(omma_proto::DESCRIPTORS).unwrap().file {
             for service in file.service.iter().filter(|_| file.package() == "omma.v1") {
-                offered.extend(service.method.iter().map(|m| format!("/omma.v1.{}/{}", service.name(), m.name())));
+                offered.extend(
+                    service
+                        .method
+                        .iter()
+                        .map(|m| format!("/omma.v1.{}/{}", service.name(), m.name())),
+                );
             }
         }
         let mut rows: Vec<_> = CALLS.rows.iter().map(|row| row.path).collect();
@@ -205,15 +287,31 @@ mod tests {
     #[test]
     fn only_calls_that_read_can_do_without_write_or_admin() {
         for row in &CALLS.rows {
-            let reads = ["Get", "List", "Count", "Search", "Recommend", "Follow", "Compare", "Embed"]
-                .iter()
-                .any(|verb| row.rpc.name.trim_start_matches("Batch").starts_with(verb));
+            let reads = [
+                "Get",
+                "List",
+                "Count",
+                "Search",
+                "Recommend",
+                "Follow",
+                "Compare",
+                "Embed",
+            ]
+            .iter()
+            .any(|verb| row.rpc.name.trim_start_matches("Batch").starts_with(verb));
             let is_part = row.rpc.name == "UploadModelFile";
-            assert!((reads || is_part) == row.rpc.is_read && (reads || !row.roles.contains(&Read)), "{}", row.path);
+            assert!(
+                (reads || is_part) == row.rpc.is_read && (reads || !row.roles.contains(&Read)),
+                "{}",
+                row.path
+            );
         }
-        for path in
-            ["", "/omma.v1.SearchService/", "/omma.internal.v1.RaftService/Vote", "/omma.v1.SearchService/search"]
-        {
+        for path in [
+            "",
+            "/omma.v1.SearchService/",
+            "/omma.internal.v1.RaftService/Vote",
+            "/omma.v1.SearchService/search",
+        ] {
             assert_eq!(CALLS.roles(path), None, "{path}");
         }
     }

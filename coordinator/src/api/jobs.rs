@@ -26,7 +26,8 @@ use crate::validate;
 
 pub(super) async fn list(context: Context, request: pb::ListJobsRequest) -> Result<pb::ListJobsResponse, ApiError> {
     let name = Some(request.collection.as_str()).filter(|name| !name.is_empty());
-    name.iter().try_for_each(|name| validate::collection_name("collection", name))?;
+    name.iter()
+        .try_for_each(|name| validate::collection_name("collection", name))?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     let mut only = None;
     if let Some(scope) = name.map(Scope::CollectionOrAlias) {
@@ -35,18 +36,31 @@ pub(super) async fn list(context: Context, request: pb::ListJobsRequest) -> Resu
     }
     let is_shown =
         |job: &&JobEntry| only.is_none_or(|uid| uid == job.collection_uid) && context.caller.may_see(&job.collection);
-    Ok(pb::ListJobsResponse { jobs: map.jobs.iter().rev().filter(is_shown).map(|job| shown(job, map.epoch)).collect() })
+    Ok(pb::ListJobsResponse {
+        jobs: map
+            .jobs
+            .iter()
+            .rev()
+            .filter(is_shown)
+            .map(|job| shown(job, map.epoch))
+            .collect(),
+    })
 }
 
 pub(super) async fn get(context: Context, request: pb::GetJobRequest) -> Result<pb::GetJobResponse, ApiError> {
-    Ok(pb::GetJobResponse { job: Some(read(&context, request.job_id).await?) })
+    Ok(pb::GetJobResponse {
+        job: Some(read(&context, request.job_id).await?),
+    })
 }
 
 pub(super) async fn list_skipped(
     context: Context,
     request: pb::ListSkippedImagesRequest,
 ) -> Result<pb::ListSkippedImagesResponse, ApiError> {
-    let (count, after) = (pages::size(request.page_size)? as u32, pages::read_token(&request.page_token)?.into());
+    let (count, after) = (
+        pages::size(request.page_size)? as u32,
+        pages::read_token(&request.page_token)?.into(),
+    );
     let map = context.cluster().fresh_map(context.deadline).await?;
     let job = find(&context, &map.jobs, request.job_id)?;
     let field_id = match job.work {
@@ -63,13 +77,30 @@ pub(super) async fn list_skipped(
             return Ok(pb::ListSkippedImagesResponse::default());
         }
     };
-    let collection = context.collection(Scope::Pinned(&job.collection, job.collection_uid)).await?;
-    let reader = GroupReader { context: &context, collection: &collection, freshness: &Freshness::linearizable() };
+    let collection = context
+        .collection(Scope::Pinned(&job.collection, job.collection_uid))
+        .await?;
+    let reader = GroupReader {
+        context: &context,
+        collection: &collection,
+        freshness: &Freshness::linearizable(),
+    };
     let cursors = job.parts.iter().map(|part| (part.group_id, part.cursor)).collect();
     let skipped_by = Some(SkippedBy { field_id, cursors });
-    let wanted = ListGroupRequest { skipped_by, count, after, field_ids: vec![MATCHES], ..Default::default() };
+    let wanted = ListGroupRequest {
+        skipped_by,
+        count,
+        after,
+        field_ids: vec![MATCHES],
+        ..Default::default()
+    };
     let (images, next) = reads::list::read(reader, &wanted).await?;
-    let skipped = |GroupImage { id, values, needs_picture, .. }| {
+    let skipped = |GroupImage {
+                       id,
+                       values,
+                       needs_picture,
+                       ..
+                   }| {
         let reason = match (field_id, read_matches(&values).skip_reason()) {
             (MATCHES, SkipReason::Unspecified) => SkipReason::NoThumbnail,
             (MATCHES, marked) => marked,
@@ -77,25 +108,37 @@ pub(super) async fn list_skipped(
             _ if needs_picture => SkipReason::NoThumbnail,
             _ => SkipReason::Unusable,
         };
-        pb::SkippedImage { id, reason: reason.into() }
+        pb::SkippedImage {
+            id,
+            reason: reason.into(),
+        }
     };
     let next_page_token = next.map(|next| pages::write_token(&next)).unwrap_or_default();
-    Ok(pb::ListSkippedImagesResponse { images: images.into_iter().map(skipped).collect(), next_page_token })
+    Ok(pb::ListSkippedImagesResponse {
+        images: images.into_iter().map(skipped).collect(),
+        next_page_token,
+    })
 }
 
 pub(super) async fn pause(context: Context, request: pb::PauseJobRequest) -> Result<pb::PauseJobResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
-    Ok(pb::PauseJobResponse { job: Some(set_state(&context, &identity, request.job_id, JobState::Paused).await?) })
+    Ok(pb::PauseJobResponse {
+        job: Some(set_state(&context, &identity, request.job_id, JobState::Paused).await?),
+    })
 }
 
 pub(super) async fn resume(context: Context, request: pb::ResumeJobRequest) -> Result<pb::ResumeJobResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
-    Ok(pb::ResumeJobResponse { job: Some(set_state(&context, &identity, request.job_id, JobState::Running).await?) })
+    Ok(pb::ResumeJobResponse {
+        job: Some(set_state(&context, &identity, request.job_id, JobState::Running).await?),
+    })
 }
 
 pub(super) async fn cancel(context: Context, request: pb::CancelJobRequest) -> Result<pb::CancelJobResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
-    Ok(pb::CancelJobResponse { job: Some(set_state(&context, &identity, request.job_id, JobState::Cancelled).await?) })
+    Ok(pb::CancelJobResponse {
+        job: Some(set_state(&context, &identity, request.job_id, JobState::Cancelled).await?),
+    })
 }
 
 /// The job as it is now.
@@ -106,7 +149,9 @@ pub(super) async fn read(context: &Context, id: u64) -> Result<pb::Job, ApiError
 
 /// For the caller, the jobs of other collections do not exist.
 fn find<'a>(context: &Context, jobs: &'a [JobEntry], id: u64) -> Result<&'a JobEntry, ApiError> {
-    jobs.iter().find(|job| job.id == id && context.caller.may_see(&job.collection)).ok_or_else(|| not_found(id))
+    jobs.iter()
+        .find(|job| job.id == id && context.caller.may_see(&job.collection))
+        .ok_or_else(|| not_found(id))
 }
 
 fn not_found(id: u64) -> ApiError {
@@ -125,7 +170,11 @@ async fn set_state(
     if read(context, job_id).await?.kind() == JobKind::Backfill {
         context.caller.check_role(Role::Admin)?;
     }
-    let set = SetJobState { job_id, state: state.into(), time: Some(SystemTime::now().into()) };
+    let set = SetJobState {
+        job_id,
+        state: state.into(),
+        time: Some(SystemTime::now().into()),
+    };
     match propose(context, Some(identity), Command::SetJobState(set)).await? {
         Ok(_) => read(context, job_id).await,
         Err(MetadataRefusal::JobNotFound) => Err(not_found(job_id)),
@@ -145,11 +194,15 @@ fn shown(job: &JobEntry, epoch: u64) -> pb::Job {
     let sum = |count: fn(&JobPart) -> u64| job.parts.iter().map(count).fold(0, u64::saturating_add);
     let is_running = job.state() == JobState::Running;
     let working = job.parts.iter().filter(|part| is_running && !part.finished);
-    let (remaining_count, images_per_second) =
-        (sum(|part| part.remaining_count), working.fold(0.0, |sum, part| sum + part.images_per_second));
+    let (remaining_count, images_per_second) = (
+        sum(|part| part.remaining_count),
+        working.fold(0.0, |sum, part| sum + part.images_per_second),
+    );
     // Until all groups have reported, nobody knows how much there is to do.
     let is_known = job.parts.iter().all(|part| part.group_id != 0);
-    let time_left = Duration::try_from_secs_f64(remaining_count as f64 / images_per_second).ok().filter(|_| is_known);
+    let time_left = Duration::try_from_secs_f64(remaining_count as f64 / images_per_second)
+        .ok()
+        .filter(|_| is_known);
     let problem = job.parts.iter().find(|part| is_running && !part.last_error.is_empty());
     let kind = match job.work {
         Some(Work::DeleteMatching(_)) => JobKind::DeleteMatching,
@@ -193,7 +246,15 @@ mod tests {
             ..JobPart::default()
         };
         let left = |state: JobState, parts| {
-            shown(&JobEntry { state: state.into(), parts, ..JobEntry::default() }, 1).time_left
+            shown(
+                &JobEntry {
+                    state: state.into(),
+                    parts,
+                    ..JobEntry::default()
+                },
+                1,
+            )
+            .time_left
         };
         let parts = vec![part(1, 30, 2.0), part(2, 10, 2.0), part(3, 0, 9.0)];
         assert_eq!(left(JobState::Running, parts.clone()).unwrap().seconds, 10);

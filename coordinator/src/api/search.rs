@@ -26,16 +26,30 @@ pub(super) async fn search_one(
     collection: Arc<Collection>,
     request: Arc<pb::SearchRequest>,
 ) -> Result<pb::SearchResponse, ApiError> {
-    let mut options = Options::new(request.include_attributes, &request.attribute_names, request.include_thumbnail)?;
+    let mut options = Options::new(
+        request.include_attributes,
+        &request.attribute_names,
+        request.include_thumbnail,
+    )?;
     options.allow_partial = request.allow_partial;
     let freshness = &validate::freshness(request.consistency, &request.session_tokens)?;
-    let reader = GroupReader { context: &context, collection: &collection, freshness };
-    let query = request.query.as_ref().ok_or_else(|| ApiError::field("query", "must be set"))?;
+    let reader = GroupReader {
+        context: &context,
+        collection: &collection,
+        freshness,
+    };
+    let query = request
+        .query
+        .as_ref()
+        .ok_or_else(|| ApiError::field("query", "must be set"))?;
     let mut plan = search::plan(reader, "query", query).await?;
     let token = PageToken::first(&request.collection, &collection, query)
         .at(&request.page_token, &context.coordinator.limits)?;
     plan.query.shown.clone_from(&token.shown);
-    let found = search::execute(reader, &[plan], options).await?.pop().unwrap_or_default();
+    let found = search::execute(reader, &[plan], options)
+        .await?
+        .pop()
+        .unwrap_or_default();
     let response = Box::pin(found.page(reader, options, token, &mut { MAX_PAGE_BYTES })).await?;
     let timings = response.timings.unwrap_or_default();
     for (stage, took) in [(&FAN_OUT_SECONDS, timings.fan_out), (&MERGE_SECONDS, timings.merge)] {
@@ -50,21 +64,44 @@ pub(super) async fn search_many(
     request: Arc<pb::BatchSearchRequest>,
 ) -> Result<pb::BatchSearchResponse, ApiError> {
     validate::query_count(request.queries.len(), &context.coordinator.limits)?;
-    let mut options = Options::new(request.include_attributes, &request.attribute_names, request.include_thumbnail)?;
+    let mut options = Options::new(
+        request.include_attributes,
+        &request.attribute_names,
+        request.include_thumbnail,
+    )?;
     options.allow_partial = request.allow_partial;
     let freshness = &validate::freshness(request.consistency, &request.session_tokens)?;
-    let reader = GroupReader { context: &context, collection: &collection, freshness };
+    let reader = GroupReader {
+        context: &context,
+        collection: &collection,
+        freshness,
+    };
     let planned = plan_all(
-        GroupReader { context: &context.with_deadline(context.deadline.for_parts()), ..reader },
+        GroupReader {
+            context: &context.with_deadline(context.deadline.for_parts()),
+            ..reader
+        },
         &request.queries,
     )
     .await?;
     Box::pin(check_collection(reader, &planned)).await?;
 
-    let errors = Vec::from_iter(planned.iter().map(|plan| plan.as_ref().err().map(ApiError::to_rpc_status)));
-    let mut found = search::execute(reader, &Vec::from_iter(planned.into_iter().flatten()), options).await?.into_iter();
+    let errors = Vec::from_iter(
+        planned
+            .iter()
+            .map(|plan| plan.as_ref().err().map(ApiError::to_rpc_status)),
+    );
+    let mut found = search::execute(reader, &Vec::from_iter(planned.into_iter().flatten()), options)
+        .await?
+        .into_iter();
     context
-        .delay_refused_parts(request.queries.iter().map(Message::encoded_len).zip(errors.iter().map(Option::as_ref)))
+        .delay_refused_parts(
+            request
+                .queries
+                .iter()
+                .map(Message::encoded_len)
+                .zip(errors.iter().map(Option::as_ref)),
+        )
         .await;
     let (mut results, mut room) = (Vec::new(), MAX_PAGE_BYTES);
     for (query, mut error) in request.queries.iter().zip(errors) {
@@ -74,12 +111,20 @@ pub(super) async fn search_many(
         {
             let before = room;
             let page = found
-                .page(reader, options, PageToken::first(&request.collection, &collection, query), &mut room)
+                .page(
+                    reader,
+                    options,
+                    PageToken::first(&request.collection, &collection, query),
+                    &mut room,
+                )
                 .await?;
             // Nobody expects a result of a batch to be cut short. After the first that would be, no more thumbnails are read in vain.
             let left = before.checked_sub(page.encoded_len()).filter(|_| !page.truncated);
-            (room, response, error) =
-                (left.unwrap_or(0).min(room), left.map(|_| page), left.is_none().then(|| no_room().to_rpc_status()));
+            (room, response, error) = (
+                left.unwrap_or(0).min(room),
+                left.map(|_| page),
+                left.is_none().then(|| no_room().to_rpc_status()),
+            );
         }
         results.push(pb::BatchSearchResult { response, error });
     }
@@ -93,7 +138,9 @@ fn no_room() -> ApiError {
 
 async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<Result<Plan, ApiError>>, ApiError> {
     let plan = |(i, query)| async move {
-        search::plan(reader, &format!("queries[{i}]"), query).await.map_err(ApiError::unfinished_if_late)
+        search::plan(reader, &format!("queries[{i}]"), query)
+            .await
+            .map_err(ApiError::unfinished_if_late)
     };
     let mut pending =
         futures::stream::iter(Vec::from_iter(queries.iter().enumerate().map(plan))).buffered(ENCODED_AT_ONCE);
@@ -125,14 +172,24 @@ async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<
 /// coordinator knew. The call is then repeated.
 async fn check_collection<T>(reader: GroupReader<'_>, planned: &[Result<T, ApiError>]) -> Result<(), ApiError> {
     let error = |reasons: &[Reason]| {
-        planned.iter().filter_map(|plan| plan.as_ref().err()).find(|e| reasons.contains(&e.reason)).cloned()
+        planned
+            .iter()
+            .filter_map(|plan| plan.as_ref().err())
+            .find(|e| reasons.contains(&e.reason))
+            .cloned()
     };
     if let Some(error) = error(&[Reason::CollectionNotFound]) {
         return Err(error);
     }
-    let Some(error) = error(&[Reason::FieldNotFound, Reason::ModelNotReady]) else { return Ok(()) };
+    let Some(error) = error(&[Reason::FieldNotFound, Reason::ModelNotReady]) else {
+        return Ok(());
+    };
     let scope = Scope::Pinned(&reader.collection.entry.name, reader.collection.entry.uid);
-    reader.context.changed_collection(scope, reader.collection, error.clone()).await.map_or(Ok(()), |_| Err(error))
+    reader
+        .context
+        .changed_collection(scope, reader.collection, error.clone())
+        .await
+        .map_or(Ok(()), |_| Err(error))
 }
 
 pub(super) async fn recommend(
@@ -141,7 +198,15 @@ pub(super) async fn recommend(
     request: Arc<pb::RecommendRequest>,
 ) -> Result<pb::RecommendResponse, ApiError> {
     let freshness = &validate::freshness(request.consistency, &request.session_tokens)?;
-    search::recommend(GroupReader { context: &context, collection: &collection, freshness }, &request).await
+    search::recommend(
+        GroupReader {
+            context: &context,
+            collection: &collection,
+            freshness,
+        },
+        &request,
+    )
+    .await
 }
 
 pub(super) async fn embed(
@@ -149,17 +214,31 @@ pub(super) async fn embed(
     collection: Arc<Collection>,
     request: Arc<pb::EmbedRequest>,
 ) -> Result<pb::EmbedResponse, ApiError> {
-    let reader = GroupReader { context: &context, collection: &collection, freshness: &Freshness::linearizable() };
+    let reader = GroupReader {
+        context: &context,
+        collection: &collection,
+        freshness: &Freshness::linearizable(),
+    };
     let (field, outcomes) = search::embed(
-        GroupReader { context: &context.with_deadline(context.deadline.for_parts()), ..reader },
+        GroupReader {
+            context: &context.with_deadline(context.deadline.for_parts()),
+            ..reader
+        },
         &request,
     )
     .await?;
     Box::pin(check_collection(reader, &outcomes)).await?;
-    let failed = |error: ApiError| pb::EmbedResult { error: Some(error.to_rpc_status()), ..Default::default() };
+    let failed = |error: ApiError| pb::EmbedResult {
+        error: Some(error.to_rpc_status()),
+        ..Default::default()
+    };
     let results = Vec::from_iter(outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(failed)));
     let parts = Vec::from_iter(
-        request.inputs.iter().zip(&results).map(|(input, result)| (input.encoded_len(), result.error.as_ref())),
+        request
+            .inputs
+            .iter()
+            .zip(&results)
+            .map(|(input, result)| (input.encoded_len(), result.error.as_ref())),
     );
     context.delay_refused_parts(parts.into_iter()).await;
     Ok(pb::EmbedResponse { results, field })
@@ -174,10 +253,22 @@ mod tests {
     #[tokio::test]
     async fn a_search_takes_little_memory_while_it_waits() {
         use crate::api::call::{fuzzed, unary};
-        let (api, rpc) = (crate::api::Api(fuzzed::coordinator()), unary::Rpc { name: "Search", is_read: true });
+        let (api, rpc) = (
+            crate::api::Api(fuzzed::coordinator()),
+            unary::Rpc {
+                name: "Search",
+                is_read: true,
+            },
+        );
         let scope: unary::ScopeOf<pb::SearchRequest> = |_| crate::access::Scope::Cluster;
         let handler = |context, message| unary::in_collection(context, message, scope, search_one);
-        let search = unary::serve(api, rpc, tonic::Request::new(pb::SearchRequest::default()), scope, handler);
+        let search = unary::serve(
+            api,
+            rpc,
+            tonic::Request::new(pb::SearchRequest::default()),
+            scope,
+            handler,
+        );
         assert!(size_of_val(&search) < 4 << 10, "{} bytes", size_of_val(&search));
     }
 }

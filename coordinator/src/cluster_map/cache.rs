@@ -72,7 +72,11 @@ impl ClusterCache {
     pub(crate) async fn poll(&self, interval: Duration) {
         loop {
             self.refresh().await;
-            let wait = if self.known_map().is_some() { interval } else { DISCOVERY_INTERVAL.min(interval) };
+            let wait = if self.known_map().is_some() {
+                interval
+            } else {
+                DISCOVERY_INTERVAL.min(interval)
+            };
             let spread = rand::rng().random_range(0.8..=1.2);
             tokio::time::sleep(wait.mul_f64(spread)).await;
         }
@@ -101,16 +105,28 @@ impl ClusterCache {
     /// The traits of a field's model or projection; `None` if it has neither, or no node has loaded the model yet.
     pub(crate) fn traits(&self, field: FieldView) -> Option<ModelTraits> {
         if let Some(projection) = &field.projection {
-            let scale = ScoreScale { unrelated: projection.unrelated_score, alike: projection.match_threshold };
+            let scale = ScoreScale {
+                unrelated: projection.unrelated_score,
+                alike: projection.match_threshold,
+            };
             let pictures = Some(scale).filter(|scale| scale.alike - scale.unrelated >= MIN_SCALE_SPAN);
-            return Some(ModelTraits { calibration: Some(Calibration { pictures, texts: None }), takes_words: false });
+            return Some(ModelTraits {
+                calibration: Some(Calibration { pictures, texts: None }),
+                takes_words: false,
+            });
         }
-        self.traits.lock().get(own_space_id(field.space_id())).copied().filter(|_| field.has_model())
+        self.traits
+            .lock()
+            .get(own_space_id(field.space_id()))
+            .copied()
+            .filter(|_| field.has_model())
     }
 
     /// What the scores of a field mean, as far as that is known.
     pub(crate) fn calibration(&self, field: FieldView) -> Calibration {
-        self.traits(field).and_then(|traits| traits.calibration).unwrap_or_default()
+        self.traits(field)
+            .and_then(|traits| traits.calibration)
+            .unwrap_or_default()
     }
 
     /// The whole metadata from their leader, with the embeddings of the subscriptions of the collection `backup_of`.
@@ -119,7 +135,11 @@ impl ClusterCache {
         backup_of: u64,
         deadline: Deadline,
     ) -> Result<GetMetadataResponse, ApiError> {
-        let request = GetMetadataRequest { linearizable: true, backup_of, ..Default::default() };
+        let request = GetMetadataRequest {
+            linearizable: true,
+            backup_of,
+            ..Default::default()
+        };
         call_leader(self, METADATA_GROUP, deadline, request).await
     }
 
@@ -130,7 +150,10 @@ impl ClusterCache {
         }
         self.refresh().await;
         self.known_map().ok_or_else(|| {
-            let text = format!("none of the shard nodes {} has sent a cluster map yet", self.seeds.join(", "));
+            let text = format!(
+                "none of the shard nodes {} has sent a cluster map yet",
+                self.seeds.join(", ")
+            );
             ApiError::new(Reason::ClusterForming, text)
         })
     }
@@ -142,7 +165,9 @@ impl ClusterCache {
             self.apply_metadata(answer.await?);
             Ok::<_, ApiError>(())
         };
-        deadline.run("reading the metadata", self.linearizable_refreshes.run(run)).await??;
+        deadline
+            .run("reading the metadata", self.linearizable_refreshes.run(run))
+            .await??;
         self.map().await
     }
 
@@ -157,7 +182,9 @@ impl ClusterCache {
         if let Some(found) = find(&*self.map().await?) {
             return Ok(Arc::clone(found));
         }
-        find(&*self.fresh_map(deadline).await?).cloned().ok_or_else(|| unknown_collection(name))
+        find(&*self.fresh_map(deadline).await?)
+            .cloned()
+            .ok_or_else(|| unknown_collection(name))
     }
 
     /// Clients of those replicas of `group` whose addresses are known: working ones first, the least busy before
@@ -200,14 +227,23 @@ impl ClusterCache {
     }
 
     fn metadata_request(&self, linearizable: bool) -> GetMetadataRequest {
-        let (known_version, known_cluster_id) =
-            self.known_map().map_or_else(Default::default, |map| (map.version, map.cluster_id.clone()));
-        GetMetadataRequest { linearizable, known_version, known_cluster_id, ..Default::default() }
+        let (known_version, known_cluster_id) = self
+            .known_map()
+            .map_or_else(Default::default, |map| (map.version, map.cluster_id.clone()));
+        GetMetadataRequest {
+            linearizable,
+            known_version,
+            known_cluster_id,
+            ..Default::default()
+        }
     }
 
     async fn poll_all(&self) {
         let map = self.known_map();
-        let known = map.iter().flat_map(|map| map.nodes.values()).map(|node| node.address.as_str());
+        let known = map
+            .iter()
+            .flat_map(|map| map.nodes.values())
+            .map(|node| node.address.as_str());
         if self.poll_nodes(known.collect()).await {
             return;
         }
@@ -242,7 +278,12 @@ impl ClusterCache {
         self.traits.lock().extend(answer.traits);
         self.leaders.send_if_modified(|leaders| {
             // `count()` and not `any()`, because every hint must be processed.
-            answer.leaders.iter().filter(|h| leaders.observe_term(h.group_id, h.leader_node_id, h.term)).count() > 0
+            answer
+                .leaders
+                .iter()
+                .filter(|h| leaders.observe_term(h.group_id, h.leader_node_id, h.term))
+                .count()
+                > 0
         });
         // There is no id before the cluster is formed.
         let formed = answer.metadata.filter(|metadata| !metadata.cluster_id.is_empty());
@@ -256,7 +297,10 @@ impl ClusterCache {
 
     fn take_over(&self, map: Arc<ClusterMap>) {
         let is_newer = self.map.send_if_modified(|known| {
-            if known.as_ref().is_some_and(|k| k.version >= map.version || k.cluster_id != map.cluster_id) {
+            if known
+                .as_ref()
+                .is_some_and(|k| k.version >= map.version || k.cluster_id != map.cluster_id)
+            {
                 return false;
             }
             if known.is_none() {
@@ -267,25 +311,41 @@ impl ClusterCache {
             true
         });
         if is_newer {
-            let is_used =
-                |id: &String| map.models.iter().flat_map(|model| &model.vector_space).any(|space| space.id == *id);
+            let is_used = |id: &String| {
+                map.models
+                    .iter()
+                    .flat_map(|model| &model.vector_space)
+                    .any(|space| space.id == *id)
+            };
             self.traits.lock().retain(|id, _| is_used(id));
             let seeds = self.seeds.iter().map(String::as_str);
-            self.nodes.retain(&map.nodes.values().map(|n| n.address.as_str()).chain(seeds).collect());
+            self.nodes
+                .retain(&map.nodes.values().map(|n| n.address.as_str()).chain(seeds).collect());
         }
     }
 
     /// Whether to accept a node's answer. It must belong to the known cluster. If that cluster has not answered for so
     /// long that all its nodes must have been replaced, everything known of it is dropped, and the new one is accepted.
     fn is_same_cluster(&self, answer: &GetMetadataResponse) -> bool {
-        let (known, Some(metadata)) = (self.map.borrow().clone(), &answer.metadata) else { return true };
-        let Some(known) = known.filter(|known| known.cluster_id != metadata.cluster_id) else { return true };
+        let (known, Some(metadata)) = (self.map.borrow().clone(), &answer.metadata) else {
+            return true;
+        };
+        let Some(known) = known.filter(|known| known.cluster_id != metadata.cluster_id) else {
+            return true;
+        };
         if metadata.cluster_id.is_empty()
-            || self.last_contact.lock().is_some_and(|at| at.elapsed() <= DISCONNECTED_AFTER)
+            || self
+                .last_contact
+                .lock()
+                .is_some_and(|at| at.elapsed() <= DISCONNECTED_AFTER)
         {
             return false;
         }
-        tracing::warn!(before = known.cluster_id, now = metadata.cluster_id, "the shard nodes form another cluster");
+        tracing::warn!(
+            before = known.cluster_id,
+            now = metadata.cluster_id,
+            "the shard nodes form another cluster"
+        );
         self.leaders.send_replace(Leaders::default());
         self.map.send_replace(None);
         self.traits.lock().clear();

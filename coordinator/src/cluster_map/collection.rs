@@ -35,9 +35,15 @@ impl Collection {
             field if field.is_vector() => Ok(field),
             field if field.is_regions() => Err(ApiError::field(
                 path,
-                format!("names {name:?}, which has only the regions of {:?}: name that", field.input),
+                format!(
+                    "names {name:?}, which has only the regions of {:?}: name that",
+                    field.input
+                ),
             )),
-            _ => Err(ApiError::field(path, format!("names {name:?}, which has no embeddings: use it in a filter"))),
+            _ => Err(ApiError::field(
+                path,
+                format!("names {name:?}, which has no embeddings: use it in a filter"),
+            )),
         }
     }
 
@@ -58,7 +64,12 @@ impl Collection {
     }
 
     fn field_names(&self) -> String {
-        self.entry.fields.iter().map(|field| field.name.as_str()).collect::<Vec<_>>().join(", ")
+        self.entry
+            .fields
+            .iter()
+            .map(|field| field.name.as_str())
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 
     /// Whether no field was added or dropped between `other` and this.

@@ -32,7 +32,11 @@ impl Leaders {
         let known = self.0.entry(group).or_default();
         let news = node_id != 0 && (term > known.term || (term == known.term && known.node_id.is_none()));
         if news {
-            *known = Leader { node_id: Some(node_id), address: None, term };
+            *known = Leader {
+                node_id: Some(node_id),
+                address: None,
+                term,
+            };
         }
         news
     }
@@ -47,7 +51,10 @@ impl Leaders {
     pub(crate) fn invalidate_leader(&mut self, group: GroupId, node_id: NodeId) {
         let known = self.0.entry(group).or_default();
         if known.node_id == Some(node_id) {
-            *known = Leader { term: known.term, ..Leader::default() };
+            *known = Leader {
+                term: known.term,
+                ..Leader::default()
+            };
         }
     }
 }
@@ -83,7 +90,13 @@ mod tests {
     fn a_hint_replaces_the_leader_until_a_later_term() {
         let mut leaders = Leaders::default();
         leaders.observe_term(1, 10, 5);
-        leaders.set_leader_hint(1, &LeaderAddress { node_id: 12, address: Some("c:1".into()) });
+        leaders.set_leader_hint(
+            1,
+            &LeaderAddress {
+                node_id: 12,
+                address: Some("c:1".into()),
+            },
+        );
         assert_eq!(leaders.of(1).address.as_deref(), Some("c:1"));
         assert!(!leaders.observe_term(1, 10, 5));
         assert_eq!(node(&leaders), Some(12));

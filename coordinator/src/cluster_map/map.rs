@@ -50,10 +50,18 @@ impl ClusterMap {
         if let Some(header) = request.header() {
             header.epoch = self.epoch;
             // A group that has got its slots since must not get images without the fields that a job has backfilled there.
-            let now = self.by_uid.get(&header.collection_uid).filter(|now| now.cluster_id == header.cluster_id);
+            let now = self
+                .by_uid
+                .get(&header.collection_uid)
+                .filter(|now| now.cluster_id == header.cluster_id);
             if let Some(now) = now.filter(|now| !now.has_fields_of(header)) {
-                let GroupRequestHeader { fields, last_field_id, default_field, embedding_field, .. } =
-                    now.header(header.group_id);
+                let GroupRequestHeader {
+                    fields,
+                    last_field_id,
+                    default_field,
+                    embedding_field,
+                    ..
+                } = now.header(header.group_id);
                 *header = GroupRequestHeader {
                     fields,
                     last_field_id,
@@ -103,7 +111,12 @@ impl ClusterMap {
                 let (entry, cluster_id) = (c.collection?, metadata.cluster_id.clone());
                 Some((
                     entry.name.clone(),
-                    Arc::new(Collection { entry, deleting: c.deleting, last_field_id: c.last_field_id, cluster_id }),
+                    Arc::new(Collection {
+                        entry,
+                        deleting: c.deleting,
+                        last_field_id: c.last_field_id,
+                        cluster_id,
+                    }),
                 ))
             })
             .collect();
@@ -113,11 +126,18 @@ impl ClusterMap {
             cluster_id: metadata.cluster_id,
             all_nodes: nodes.keys().copied().collect(),
             nodes,
-            by_uid: collections.values().map(|collection| (collection.entry.uid, Arc::clone(collection))).collect(),
+            by_uid: collections
+                .values()
+                .map(|collection| (collection.entry.uid, Arc::clone(collection)))
+                .collect(),
             collections,
             models: metadata.models,
             jobs: metadata.jobs,
-            aliases: metadata.aliases.into_iter().map(|alias| (alias.name, alias.collection)).collect(),
+            aliases: metadata
+                .aliases
+                .into_iter()
+                .map(|alias| (alias.name, alias.collection))
+                .collect(),
             encoder_space: metadata.encoder_space.filter(|s| !s.id.is_empty()),
             subscriptions: metadata.subscriptions,
             moves_paused: metadata.moves_paused,
@@ -134,19 +154,26 @@ impl ClusterMap {
 
     /// The model that the shard nodes were started with.
     pub(crate) fn default_model(&self) -> Option<&Model> {
-        self.models.iter().find(|model| model.vector_space == self.encoder_space)
+        self.models
+            .iter()
+            .find(|model| model.vector_space == self.encoder_space)
     }
 
     /// The subscriptions of a collection, the oldest first.
     pub(crate) fn subscriptions(&self, uid: u64) -> impl Iterator<Item = &SubscriptionEntry> {
         let first = self.subscriptions.partition_point(|entry| entry.collection_uid < uid);
-        self.subscriptions[first..].iter().take_while(move |entry| entry.collection_uid == uid)
+        self.subscriptions[first..]
+            .iter()
+            .take_while(move |entry| entry.collection_uid == uid)
     }
 
     /// Whether a subscription and its collection exist.
     pub(crate) fn has_subscription(
         &self,
-        SubscriptionKey { collection_uid, subscription_id }: SubscriptionKey,
+        SubscriptionKey {
+            collection_uid,
+            subscription_id,
+        }: SubscriptionKey,
     ) -> bool {
         let found = self
             .subscriptions
@@ -170,7 +197,10 @@ impl ClusterMap {
     /// Number of shard group replicas that are on a node or are moving to it.
     pub(crate) fn replica_count(&self, node: NodeId) -> u32 {
         let coming = |g: &Group| g.r#move.as_ref().is_some_and(|m| m.to_node_id == node);
-        self.groups.values().filter(|g| g.replicas.contains(&node) || coming(g)).count() as u32
+        self.groups
+            .values()
+            .filter(|g| g.replicas.contains(&node) || coming(g))
+            .count() as u32
     }
 
     /// Finds a node by its id in decimal, or by its address.
@@ -223,11 +253,18 @@ mod tests {
         edges.dedup();
         let groups = edges.windows(2).zip(1..).map(|(w, id)| node::Group {
             group_id: id,
-            slots: vec![node::SlotRange { first: w[0], last: w[1] - 1 }],
+            slots: vec![node::SlotRange {
+                first: w[0],
+                last: w[1] - 1,
+            }],
             replicas: vec![1, 2, 3],
             ..Default::default()
         });
-        let nodes = (1..=3).map(|id| node::Node { node_id: id, address: format!("n{id}:1"), ..Default::default() });
+        let nodes = (1..=3).map(|id| node::Node {
+            node_id: id,
+            address: format!("n{id}:1"),
+            ..Default::default()
+        });
         Metadata {
             version: 7,
             cluster_id: "c".into(),
@@ -258,10 +295,22 @@ mod tests {
             ClusterMap::from_metadata(m).unwrap_err()
         };
         for (problem, told) in [
-            (broken(|m| m.groups[0].slots[0].last = 1998), "slot 1999 belongs to no group"),
-            (broken(|m| m.groups[0].slots[0].last = 2000), "slot 2000 belongs to the groups 1 and 2"),
-            (broken(|m| m.groups[1].slots[0].last = 4096), "group 2 owns slot 4096, of 4096"),
-            (broken(|m| m.groups[1].replicas[2] = 9), "group 2 has a replica on node 9, which is not known"),
+            (
+                broken(|m| m.groups[0].slots[0].last = 1998),
+                "slot 1999 belongs to no group",
+            ),
+            (
+                broken(|m| m.groups[0].slots[0].last = 2000),
+                "slot 2000 belongs to the groups 1 and 2",
+            ),
+            (
+                broken(|m| m.groups[1].slots[0].last = 4096),
+                "group 2 owns slot 4096, of 4096",
+            ),
+            (
+                broken(|m| m.groups[1].replicas[2] = 9),
+                "group 2 has a replica on node 9, which is not known",
+            ),
             (broken(|m| m.groups[1].replicas.clear()), "group 2 has no replicas"),
             (broken(|m| m.groups.clear()), "slot 0 belongs to no group"),
         ] {
@@ -282,10 +331,21 @@ mod tests {
     fn collections_being_deleted_are_not_shown() {
         let mut m = metadata(&[]);
         for (name, deleting) in [("a", false), ("b", true)] {
-            let collection = omma_proto::v1::Collection { name: name.into(), uid: 1, ..Default::default() };
-            m.collections.push(node::CollectionEntry { collection: Some(collection), deleting, ..Default::default() });
+            let collection = omma_proto::v1::Collection {
+                name: name.into(),
+                uid: 1,
+                ..Default::default()
+            };
+            m.collections.push(node::CollectionEntry {
+                collection: Some(collection),
+                deleting,
+                ..Default::default()
+            });
         }
-        m.aliases = vec![omma_proto::v1::Alias { name: "x".into(), collection: "a".into() }];
+        m.aliases = vec![omma_proto::v1::Alias {
+            name: "x".into(),
+            collection: "a".into(),
+        }];
         let map = ClusterMap::from_metadata(m).unwrap();
         assert!(map.collection("a").is_some());
         assert_eq!(map.collection("x").map(|c| c.entry.name.as_str()), Some("a"));

@@ -43,8 +43,18 @@ impl<'de> Visitor<'de> for AnyForm {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, object: A) -> Result<BoundingBox, A::Error> {
-        let Sides { left, top, width, height } = Sides::deserialize(MapAccessDeserializer::new(object))?;
-        Ok(BoundingBox { left, top, width, height })
+        let Sides {
+            left,
+            top,
+            width,
+            height,
+        } = Sides::deserialize(MapAccessDeserializer::new(object))?;
+        Ok(BoundingBox {
+            left,
+            top,
+            width,
+            height,
+        })
     }
 }
 

@@ -63,7 +63,13 @@ impl Gateway {
     {
         // Base64 takes four characters for three bytes.
         let max_bytes = max_bytes / 3 * 4;
-        Self { services: BoxCloneSyncService::new(services), limits, access, max_bytes, darkroom: None }
+        Self {
+            services: BoxCloneSyncService::new(services),
+            limits,
+            access,
+            max_bytes,
+            darkroom: None,
+        }
     }
 
     pub(super) fn too_large(&self, what: &str) -> ApiError {
@@ -73,13 +79,19 @@ impl Gateway {
 
     /// The sender of a request that has been authorised. Behind a proxy, all tenants have the same address.
     pub(super) fn client(&self, headers: &HeaderMap, connection: Option<&ConnectInfo>) -> ClientId {
-        let caller = self.access.caller(headers).unwrap_or_else(|_| Arc::new(Caller::without_rights()));
+        let caller = self
+            .access
+            .caller(headers)
+            .unwrap_or_else(|_| Arc::new(Caller::without_rights()));
         ClientId::of(&caller, connection.map(|connection| connection.address))
     }
 
     /// Takes `bytes` of the memory for requests.
     pub(super) fn reserve(&self, client: ClientId, bytes: usize) -> Result<QuotaGuard, ApiError> {
-        self.limits.memory.take(client.0, bytes).ok_or_else(|| out_of_memory(self.limits.memory.total()))
+        self.limits
+            .memory
+            .take(client.0, bytes)
+            .ok_or_else(|| out_of_memory(self.limits.memory.total()))
     }
 
     /// Charges the client with an answer until it has read that.
@@ -88,8 +100,10 @@ impl Gateway {
         client: ClientId,
         response: http::Response<Body>,
     ) -> Result<http::Response<Body>, ApiError> {
-        let memory =
-            self.reserve(client, (response.body().size_hint().lower() as usize).min(self.limits.memory.total() / 4))?;
+        let memory = self.reserve(
+            client,
+            (response.body().size_hint().lower() as usize).min(self.limits.memory.total() / 4),
+        )?;
         Ok(hold_until_sent(response.map(GrpcBody::new), memory).map(Body::new))
     }
 
@@ -104,7 +118,11 @@ impl Gateway {
             return self.limits.compute(client, parse).await;
         }
         // A body that is refused here never reaches the turn of its call.
-        Ok(self.limits.turns.run(client.0, Work::Parsing, || async { parse() }).await)
+        Ok(self
+            .limits
+            .turns
+            .run(client.0, Work::Parsing, || async { parse() })
+            .await)
     }
 
     /// A whole body, inflated, and the memory for so many `copies` of it.
@@ -128,7 +146,11 @@ impl Gateway {
         let mut whole = whole.freeze();
         if is_gzip(headers)? && !whole.is_empty() {
             admit(0, gzip::declared_size(&whole))?;
-            whole = self.limits.compute(client, move || gzip::inflate(&whole, Vec::new())).await??.into();
+            whole = self
+                .limits
+                .compute(client, move || gzip::inflate(&whole, Vec::new()))
+                .await??
+                .into();
         }
         Ok((whole, memory))
     }
@@ -173,18 +195,25 @@ impl Gateway {
     {
         if is_gzip(headers)? {
             return Err(
-                ApiError::field("Content-Encoding", "is not possible for a stream: send it uncompressed").into()
+                ApiError::field("Content-Encoding", "is not possible for a stream: send it uncompressed").into(),
             );
         }
         let request = grpc_request(messages, headers, connection);
         let codec = ProstCodec::<Req, Res>::default();
         let mut client = client_of(self.services.clone());
-        Ok(client.streaming(request, PathAndQuery::from_static(rpc), codec).await?.into_inner())
+        Ok(client
+            .streaming(request, PathAndQuery::from_static(rpc), codec)
+            .await?
+            .into_inner())
     }
 }
 
 fn is_gzip(headers: &HeaderMap) -> Result<bool, ApiError> {
-    match headers.get(CONTENT_ENCODING).map(|encoding| encoding.as_bytes().to_ascii_lowercase()).as_deref() {
+    match headers
+        .get(CONTENT_ENCODING)
+        .map(|encoding| encoding.as_bytes().to_ascii_lowercase())
+        .as_deref()
+    {
         None | Some(b"identity") => Ok(false),
         Some(b"gzip") => Ok(true),
         Some(_) => Err(ApiError::field("Content-Encoding", "can only be gzip")),
@@ -232,8 +261,9 @@ impl Call {
         }
         // A write has had its effect, and a retry gets its answer.
         let failure = |error| if is_read { error } else { outcome_unknown(error) };
-        let decoded =
-            gateway.reserve(client, (DECODED_BYTES * bytes).min(gateway.limits.memory.total() / 4)).map_err(failure)?;
+        let decoded = gateway
+            .reserve(client, (DECODED_BYTES * bytes).min(gateway.limits.memory.total() / 4))
+            .map_err(failure)?;
         let response = gateway.limits.compute(client, move || json_response(&answer)).await?;
         drop(decoded);
         Ok(gateway.held(client, response).map_err(failure)?)
@@ -248,8 +278,19 @@ impl Call {
         Req: Message + Send + Sync + 'static,
         Res: Message + Default + Send + Sync + 'static,
     {
-        let Self { gateway, rpc, connection, rest_request, body, .. } = self;
-        let (headers, services, client) = (rest_request.headers.clone(), gateway.services.clone(), connection.clone());
+        let Self {
+            gateway,
+            rpc,
+            connection,
+            rest_request,
+            body,
+            ..
+        } = self;
+        let (headers, services, client) = (
+            rest_request.headers.clone(),
+            gateway.services.clone(),
+            connection.clone(),
+        );
         let problem = Arc::new(Mutex::new(None));
         let noted = problem.clone();
         let message = stream::once(async move {
@@ -259,7 +300,9 @@ impl Call {
         let request = grpc_request(message.filter_map(std::future::ready), &headers, connection);
         // A message that is sent later is a stream of one message.
         let codec = ProstCodec::<Req, Res>::default();
-        let answer = client_of(services).client_streaming(request, PathAndQuery::from_static(rpc), codec).await;
+        let answer = client_of(services)
+            .client_streaming(request, PathAndQuery::from_static(rpc), codec)
+            .await;
         // Prefer the body's error: gRPC saw only an empty stream.
         match problem.lock().take() {
             Some(error) => Err(error.into()),

@@ -40,9 +40,18 @@ async fn serve_status(call: Call) -> Answer {
     let mut requests = Vec::new();
     for calls in durations() {
         // The process may have other services.
-        let Some(rpc) = calls.label.strip_prefix("omma.v1.") else { continue };
-        let latencies = calls.buckets.iter().map(|&(seconds, count)| LatencyBucket { up_to_ms: seconds * 1e3, count });
-        requests.push(RequestCount { rpc: rpc.to_owned(), count: calls.count, latencies: latencies.collect() });
+        let Some(rpc) = calls.label.strip_prefix("omma.v1.") else {
+            continue;
+        };
+        let latencies = calls.buckets.iter().map(|&(seconds, count)| LatencyBucket {
+            up_to_ms: seconds * 1e3,
+            count,
+        });
+        requests.push(RequestCount {
+            rpc: rpc.to_owned(),
+            count: calls.count,
+            latencies: latencies.collect(),
+        });
     }
     Ok(json_response(&ClusterStatus { status, requests }))
 }

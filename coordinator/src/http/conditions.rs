@@ -34,7 +34,10 @@ pub(super) fn etag(field: &str, text: &str) -> Result<String, ApiError> {
 
 /// The etag in `If-Match`, if there is that header.
 pub(super) fn if_match(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
-    headers.get(header::IF_MATCH).map(|value| etag("If-Match", value.to_str().unwrap_or_default())).transpose()
+    headers
+        .get(header::IF_MATCH)
+        .map(|value| etag("If-Match", value.to_str().unwrap_or_default()))
+        .transpose()
 }
 
 /// Takes over `If-Match: "ETAG"`. `own` is the etag of the body.

@@ -28,7 +28,11 @@ fn message(rest_request: &RestRequest) -> Result<pb::SearchDuplicatesRequest, Ap
         Some(form) => form.only_picture()?,
         None if rest_request.is_json() => {
             let DuplicateQuery { picture, image_id } = rest_request.json()?;
-            request.image_id = if image_id.is_empty() { request.image_id } else { image_id };
+            request.image_id = if image_id.is_empty() {
+                request.image_id
+            } else {
+                image_id
+            };
             decoded(&picture, "picture")?
         }
         None => rest_request.body.clone(),
@@ -39,11 +43,18 @@ fn message(rest_request: &RestRequest) -> Result<pb::SearchDuplicatesRequest, Ap
 pub(crate) fn by_parameters() -> Endpoint {
     let endpoint =
         Endpoint::new::<pb::SearchDuplicatesResponse>("SearchDuplicatesOfImage", |call| Box::pin(serve(call)));
-    Endpoint { takes_fields: true, ..endpoint }
+    Endpoint {
+        takes_fields: true,
+        ..endpoint
+    }
 }
 
 pub(crate) fn by_body() -> Endpoint {
-    Endpoint { name: "", body: BodyKind::Picture(SchemaGenerator::subschema_for::<DuplicateQuery>), ..by_parameters() }
+    Endpoint {
+        name: "",
+        body: BodyKind::Picture(SchemaGenerator::subschema_for::<DuplicateQuery>),
+        ..by_parameters()
+    }
 }
 
 async fn serve(call: Call) -> Answer {

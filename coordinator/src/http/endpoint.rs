@@ -75,7 +75,10 @@ impl Endpoint {
     }
 
     pub(super) fn described(self, description: &'static str) -> Self {
-        Self { description: Some(description), ..self }
+        Self {
+            description: Some(description),
+            ..self
+        }
     }
 
     /// An RPC in its JSON form. The fields of the request that are not in the path or in headers are the query string of
@@ -113,7 +116,9 @@ fn message<Req: Message + Default + DeserializeOwned>(rest_request: &RestRequest
     if let Some(name) = given.keys().find(|name| !rest_request.known.body.contains_key(*name)) {
         return Err(ApiError::field(name, "does not belong in the body of this call"));
     }
-    message.merge(others.encode_to_vec().as_slice()).map_err(|e| ApiError::field("body", e))?;
+    message
+        .merge(others.encode_to_vec().as_slice())
+        .map_err(|e| ApiError::field("body", e))?;
     Ok(message)
 }
 
@@ -139,12 +144,22 @@ impl Route {
         is_read: bool,
         endpoint: Endpoint,
     ) -> Self {
-        Self { method, path, rpc, description, is_read, request: Req::json_schema, endpoint }
+        Self {
+            method,
+            path,
+            rpc,
+            description,
+            is_read,
+            request: Req::json_schema,
+            endpoint,
+        }
     }
 
     /// The names of the parts of the path.
     pub(super) fn path_parameters(&self) -> impl Iterator<Item = &'static str> {
-        self.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
+        self.path
+            .split('/')
+            .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
     }
 
     /// The schemas of the parts of the path: texts, unless the RPC's request has a number of that name.
@@ -152,7 +167,9 @@ impl Route {
         let fields = properties((self.request)(generator));
         let is_number = |name| fields.get(name).is_some_and(|field| field["type"] == "integer");
         let schema = |name| json!({ "type": if is_number(name) { "integer" } else { "string" } });
-        self.path_parameters().map(|name| (name.to_owned(), schema(name))).collect()
+        self.path_parameters()
+            .map(|name| (name.to_owned(), schema(name)))
+            .collect()
     }
 
     /// The schemas of those fields of the RPC's request that are neither in the path nor in headers.
@@ -176,7 +193,12 @@ impl Route {
     pub(super) fn parameters(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
         let mut all = self.fields(generator);
         all.retain(|name, _| self.endpoint.takes_fields || COMMON_PARAMETERS.contains(&name.as_str()));
-        all.extend(self.endpoint.more_parameters.into_iter().flat_map(|more| properties(more(generator))));
+        all.extend(
+            self.endpoint
+                .more_parameters
+                .into_iter()
+                .flat_map(|more| properties(more(generator))),
+        );
         if let Some(filter) = all.get_mut("filter") {
             let description = "A filter: its text, such as `colour = 'red' and price < 10`, or its object as JSON.";
             *filter = json!({ "type": "string", "description": description });
@@ -189,5 +211,9 @@ impl Route {
 }
 
 pub(super) fn properties(schema: Schema) -> Map<String, Value> {
-    schema.get("properties").and_then(Value::as_object).cloned().unwrap_or_default()
+    schema
+        .get("properties")
+        .and_then(Value::as_object)
+        .cloned()
+        .unwrap_or_default()
 }

@@ -31,20 +31,32 @@ pub(super) struct RestError {
 
 impl From<RpcStatus> for RestError {
     fn from(rpc_status: RpcStatus) -> Self {
-        Self { rpc_status, is_of_rpc: true, status: None }
+        Self {
+            rpc_status,
+            is_of_rpc: true,
+            status: None,
+        }
     }
 }
 
 impl From<Status> for RestError {
     fn from(status: Status) -> Self {
         let details = RpcStatus::decode(status.details()).unwrap_or_default().details;
-        RpcStatus { code: status.code().into(), message: status.message().to_owned(), details }.into()
+        RpcStatus {
+            code: status.code().into(),
+            message: status.message().to_owned(),
+            details,
+        }
+        .into()
     }
 }
 
 impl From<ApiError> for RestError {
     fn from(error: ApiError) -> Self {
-        Self { is_of_rpc: false, ..error.to_status().into() }
+        Self {
+            is_of_rpc: false,
+            ..error.to_status().into()
+        }
     }
 }
 
@@ -55,30 +67,49 @@ pub(super) fn not_found(message: &str) -> Response<Body> {
 impl RestError {
     /// An error with an HTTP status that has no gRPC code.
     pub(super) fn http(status: StatusCode, code: Code, message: impl Into<String>) -> Self {
-        Self { status: Some(status), ..Status::new(code, message).into() }
+        Self {
+            status: Some(status),
+            ..Status::new(code, message).into()
+        }
     }
 
     /// The error in its JSON form. The prefix `within` is removed from the paths of fields.
     pub(super) fn failure(&self, within: &str) -> Failure {
         let failure = Failure::from(&self.rpc_status);
-        if self.is_of_rpc { failure.with_json_names().within(within) } else { failure }
+        if self.is_of_rpc {
+            failure.with_json_names().within(within)
+        } else {
+            failure
+        }
     }
 
     /// The error as an HTTP answer. For `within` see [`RestError::failure`].
     pub(super) fn answer(&self, within: &str) -> Response<Body> {
         let (error, code) = (self.failure(within), Code::from(self.rpc_status.code));
-        let is_too_large =
-            [Reason::MessageTooLarge, Reason::PictureTooLarge].map(Reason::name).contains(&&*error.reason);
+        let is_too_large = [Reason::MessageTooLarge, Reason::PictureTooLarge]
+            .map(Reason::name)
+            .contains(&&*error.reason);
         let mut response = json_response(&Error { error });
-        *response.status_mut() =
-            if is_too_large { StatusCode::PAYLOAD_TOO_LARGE } else { self.status.unwrap_or_else(|| status_of(code)) };
-        if let Some(delay) = self.rpc_status.get_details_retry_info().and_then(|retry| retry.retry_delay) {
+        *response.status_mut() = if is_too_large {
+            StatusCode::PAYLOAD_TOO_LARGE
+        } else {
+            self.status.unwrap_or_else(|| status_of(code))
+        };
+        if let Some(delay) = self
+            .rpc_status
+            .get_details_retry_info()
+            .and_then(|retry| retry.retry_delay)
+        {
             // The header only takes whole seconds.
             let seconds = delay.as_secs() + u64::from(delay.subsec_nanos() > 0);
-            response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+            response
+                .headers_mut()
+                .insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
         if code == Code::Unauthenticated {
-            response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+            response
+                .headers_mut()
+                .insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         response
     }
@@ -114,8 +145,10 @@ mod tests {
     fn the_status_says_whether_to_try_again() {
         for reason in Reason::ALL {
             let answer = RestError::from(ApiError::new(*reason, "x")).answer("");
-            let says =
-                [matches!(answer.status().as_u16(), 429 | 503), answer.headers().contains_key(header::RETRY_AFTER)];
+            let says = [
+                matches!(answer.status().as_u16(), 429 | 503),
+                answer.headers().contains_key(header::RETRY_AFTER),
+            ];
             assert_eq!(says, [reason.retry_millis().is_some(); 2], "{reason:?}");
         }
     }
@@ -125,9 +158,18 @@ mod tests {
         let bad = ApiError::bad_field(Reason::InvalidPicture, "images[0].picture", "is damaged");
         let failure = RestError::from(bad.to_rpc_status());
         let error = json!(failure.failure("images[0]."));
-        assert_eq!((failure.answer("").status().as_u16(), &error["code"]), (400, &json!("INVALID_ARGUMENT")));
-        assert_eq!((&error["reason"], &error["message"]), (&json!("INVALID_PICTURE"), &json!("picture is damaged")));
-        assert_eq!(error["fields"], json!([{ "field": "picture", "description": "is damaged" }]));
+        assert_eq!(
+            (failure.answer("").status().as_u16(), &error["code"]),
+            (400, &json!("INVALID_ARGUMENT"))
+        );
+        assert_eq!(
+            (&error["reason"], &error["message"]),
+            (&json!("INVALID_PICTURE"), &json!("picture is damaged"))
+        );
+        assert_eq!(
+            error["fields"],
+            json!([{ "field": "picture", "description": "is damaged" }])
+        );
         for (reason, status, retry) in [
             (Reason::Overloaded, 429, Some("1")),
             (Reason::DiskFull, 429, Some("5")),
@@ -137,7 +179,10 @@ mod tests {
             (Reason::GroupUnavailable, 503, Some("1")),
         ] {
             let answer = RestError::from(ApiError::new(reason, "x")).answer("");
-            let after = answer.headers().get(header::RETRY_AFTER).map(|after| after.to_str().unwrap());
+            let after = answer
+                .headers()
+                .get(header::RETRY_AFTER)
+                .map(|after| after.to_str().unwrap());
             assert_eq!((answer.status().as_u16(), after), (status, retry), "{reason:?}");
         }
     }

@@ -33,7 +33,10 @@ fn unreadable(problem: impl std::fmt::Display) -> ApiError {
 
 /// What separates the fields, if the headers announce a form.
 pub(super) fn boundary(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
-    let kind = headers.get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+    let kind = headers
+        .get(header::CONTENT_TYPE)
+        .and_then(|kind| kind.to_str().ok())
+        .unwrap_or_default();
     match multer::parse_boundary(kind) {
         Ok(boundary) => Ok(Some(boundary)),
         Err(multer::Error::NoBoundary) => Err(unreadable("its content type has no boundary")),
@@ -44,7 +47,9 @@ pub(super) fn boundary(headers: &HeaderMap) -> Result<Option<String>, ApiError> 
 impl Form {
     pub(super) fn parse(body: Bytes, boundary: String) -> Result<Self, ApiError> {
         // The body is in memory, so nothing waits.
-        Self::read(body, boundary).now_or_never().unwrap_or_else(|| Err(unreadable("it is incomplete")))
+        Self::read(body, boundary)
+            .now_or_never()
+            .unwrap_or_else(|| Err(unreadable("it is incomplete")))
     }
 
     async fn read(body: Bytes, boundary: String) -> Result<Self, ApiError> {
@@ -54,7 +59,10 @@ impl Form {
             if form.files.len() + form.texts.len() == MAX_FIELDS {
                 return Err(unreadable(format!("it has more than {MAX_FIELDS} fields")));
             }
-            let (name, file) = (field.name().unwrap_or_default().to_owned(), field.file_name().map(str::to_owned));
+            let (name, file) = (
+                field.name().unwrap_or_default().to_owned(),
+                field.file_name().map(str::to_owned),
+            );
             let data = whole(field).await.map_err(unreadable)?;
             match file {
                 Some(name) => form.files.push(FormFile { name, data }),
@@ -74,7 +82,10 @@ impl Form {
         match self.files.as_slice() {
             [file] => Ok(file.data.clone()),
             [] => Err(ApiError::field("picture", "is missing: the form has no file")),
-            files => Err(ApiError::field("picture", format!("must be one file; the form has {}", files.len()))),
+            files => Err(ApiError::field(
+                "picture",
+                format!("must be one file; the form has {}", files.len()),
+            )),
         }
     }
 }
@@ -109,7 +120,11 @@ mod tests {
         ];
         let form = parse(text.concat() + "--x--\r\n").unwrap();
         assert_eq!(form.texts, [("price".to_owned(), "5".to_owned())]);
-        let files: Vec<_> = form.files.iter().map(|file| (file.name.as_str(), &file.data[..])).collect();
+        let files: Vec<_> = form
+            .files
+            .iter()
+            .map(|file| (file.name.as_str(), &file.data[..]))
+            .collect();
         assert_eq!(files, [("a/b #1.jpg", &b"\x01\r\n--\x02"[..]), ("picture", b"three")]);
         assert!(form.only_picture().unwrap_err().to_string().contains("one file"));
     }
@@ -121,7 +136,12 @@ mod tests {
         let many = field(r#"name="a""#, "").repeat(MAX_FIELDS + 1) + "--x--\r\n";
         assert!(parse(many).unwrap_err().to_string().contains("more than"));
         let headers = |kind: &'static str| HeaderMap::from_iter([(header::CONTENT_TYPE, kind.parse().unwrap())]);
-        assert_eq!(boundary(&headers("multipart/form-data; boundary=x")).unwrap().as_deref(), Some("x"));
+        assert_eq!(
+            boundary(&headers("multipart/form-data; boundary=x"))
+                .unwrap()
+                .as_deref(),
+            Some("x")
+        );
         assert_eq!(boundary(&headers("image/jpeg")).unwrap(), None);
         assert!(boundary(&headers("multipart/form-data")).is_err());
     }

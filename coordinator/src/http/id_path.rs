@@ -4,16 +4,28 @@ use axum::http::Uri;
 
 /// Escapes the slashes of an image's id, so that the router sees one segment. A final `/thumbnail` or `/original` is no part of the id.
 pub(super) fn escape_id(uri: &mut Uri) {
-    let Some((collection, rest)) = uri.path().strip_prefix("/v1/collections/").and_then(|path| path.split_once('/'))
+    let Some((collection, rest)) = uri
+        .path()
+        .strip_prefix("/v1/collections/")
+        .and_then(|path| path.split_once('/'))
     else {
         return;
     };
-    let Some(rest) = rest.strip_prefix("images/") else { return };
-    let (id, end) =
-        ["/thumbnail", "/original"].iter().find_map(|end| Some((rest.strip_suffix(end)?, *end))).unwrap_or((rest, ""));
+    let Some(rest) = rest.strip_prefix("images/") else {
+        return;
+    };
+    let (id, end) = ["/thumbnail", "/original"]
+        .iter()
+        .find_map(|end| Some((rest.strip_suffix(end)?, *end)))
+        .unwrap_or((rest, ""));
     let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
     // It only fails if the path has become too long, and no route has such a path.
-    if let Ok(escaped) = format!("/v1/collections/{collection}/images/{}{end}{query}", id.replace('/', "%2F")).parse() {
+    if let Ok(escaped) = format!(
+        "/v1/collections/{collection}/images/{}{end}{query}",
+        id.replace('/', "%2F")
+    )
+    .parse()
+    {
         *uri = escaped;
     }
 }

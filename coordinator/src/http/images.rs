@@ -67,7 +67,9 @@ pub(super) struct NewImage {
 
 /// Decodes a picture or other bytes from base64; `path` is its field.
 pub(super) fn decoded(picture: &str, path: &str) -> Result<Bytes, ApiError> {
-    let bytes = BASE64.decode(picture).map_err(|e| ApiError::field(path, format!("is not valid base64: {e}")))?;
+    let bytes = BASE64
+        .decode(picture)
+        .map_err(|e| ApiError::field(path, format!("is not valid base64: {e}")))?;
     Ok(bytes.into())
 }
 
@@ -78,12 +80,27 @@ impl NewImage {
             (Some(picture), None) => Some(Content::Picture(decoded(&picture, &format!("{path}picture"))?)),
             (None, Some(values)) => Some(Content::Embedding(pb::Embedding { values })),
             (None, None) => None,
-            _ => return Err(ApiError::field(format!("{path}embedding"), "cannot be combined with a picture")),
+            _ => {
+                return Err(ApiError::field(
+                    format!("{path}embedding"),
+                    "cannot be combined with a picture",
+                ));
+            }
         };
         let Self {
-            id, attributes, file_attributes, reencode, if_match, if_absent, update_mask, find_duplicates, ..
+            id,
+            attributes,
+            file_attributes,
+            reencode,
+            if_match,
+            if_absent,
+            update_mask,
+            find_duplicates,
+            ..
         } = self;
-        let if_match = if_match.map(|etag| conditions::etag(&format!("{path}if_match"), &etag)).transpose()?;
+        let if_match = if_match
+            .map(|etag| conditions::etag(&format!("{path}if_match"), &etag))
+            .transpose()?;
         let (if_match, embeddings) = (if_match.unwrap_or_default(), named(self.embeddings));
         Ok(pb::NewImage {
             id,
@@ -104,11 +121,18 @@ impl NewImage {
 }
 
 fn named(embeddings: BTreeMap<String, Vec<f32>>) -> BTreeMap<String, pb::Embedding> {
-    embeddings.into_iter().map(|(name, values)| (name, pb::Embedding { values })).collect()
+    embeddings
+        .into_iter()
+        .map(|(name, values)| (name, pb::Embedding { values }))
+        .collect()
 }
 
 fn picture(id: &str, data: Bytes) -> pb::NewImage {
-    pb::NewImage { id: id.to_owned(), content: Some(Content::Picture(data)), ..Default::default() }
+    pb::NewImage {
+        id: id.to_owned(),
+        content: Some(Content::Picture(data)),
+        ..Default::default()
+    }
 }
 
 #[derive(Debug, Deserialize)]
@@ -130,8 +154,16 @@ fn add_attributes<'a>(
 ) -> Result<(), ApiError> {
     let mut given = BTreeMap::<&str, Vec<&str>>::new();
     for (name, text) in texts {
-        if ["if_match", "if_absent", "reencode", "update_mask", "drop_picture", "carry_over", "boxes"]
-            .contains(&name.as_str())
+        if [
+            "if_match",
+            "if_absent",
+            "reencode",
+            "update_mask",
+            "drop_picture",
+            "carry_over",
+            "boxes",
+        ]
+        .contains(&name.as_str())
         {
             let advice = "would be an attribute here: send it in JSON, or use the headers If-Match and If-None-Match";
             return Err(ApiError::field(name, advice));
@@ -139,7 +171,9 @@ fn add_attributes<'a>(
         let unreadable = |e| ApiError::field(name, format!("is not valid JSON for {name}: {e}"));
         match (name.as_str(), text.trim_start().starts_with('{')) {
             ("find_duplicates", _) => {
-                image.find_duplicates = text.parse().map_err(|_| ApiError::field(name, "must be true or false"))?;
+                image.find_duplicates = text
+                    .parse()
+                    .map_err(|_| ApiError::field(name, "must be true or false"))?;
             }
             ("attributes", true) => {
                 let Attributes(several) = serde_json::from_str(text).map_err(unreadable)?;
@@ -188,7 +222,10 @@ fn of_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
     let mut common = pb::NewImage::default();
     add_attributes(&mut common, &form.texts)?;
     if !common.embeddings.is_empty() {
-        return Err(ApiError::field("embeddings", "belong to one image: PUT it by its id, or send JSON"));
+        return Err(ApiError::field(
+            "embeddings",
+            "belong to one image: PUT it by its id, or send JSON",
+        ));
     }
     // Each file gets a copy, long before the API checks the limits.
     let strings = common.attributes.values().map(|value| match &value.kind {
@@ -197,7 +234,10 @@ fn of_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
     });
     if common.encoded_len() > 2 * MAX_ATTRIBUTE_BYTES || strings.sum::<usize>() > MAX_LIST_STRINGS {
         let limits = format!("{MAX_ATTRIBUTE_BYTES} bytes, and {MAX_LIST_STRINGS} strings in lists");
-        return Err(ApiError::field("attributes", format!("are too large: an image may have {limits}")));
+        return Err(ApiError::field(
+            "attributes",
+            format!("are too large: an image may have {limits}"),
+        ));
     }
     let image = |file: &FormFile| pb::NewImage {
         attributes: common.attributes.clone(),
@@ -217,14 +257,25 @@ pub(super) struct PutImageResponse {
 pub(crate) fn put() -> Endpoint {
     let endpoint = Endpoint::new::<PutImageResponse>("PutImage", |call| Box::pin(serve_put(call)))
         .described("Stores one image, or replaces the one with its id.");
-    Endpoint { takes_attributes: true, body: BodyKind::Picture(SchemaGenerator::subschema_for::<NewImage>), ..endpoint }
+    Endpoint {
+        takes_attributes: true,
+        body: BodyKind::Picture(SchemaGenerator::subschema_for::<NewImage>),
+        ..endpoint
+    }
 }
 
 async fn serve_put(call: Call) -> Answer {
-    let make =
-        |request: &RestRequest| Ok(pb::PutImagesRequest { images: vec![one(request)?], ..request.parameters()? });
+    let make = |request: &RestRequest| {
+        Ok(pb::PutImagesRequest {
+            images: vec![one(request)?],
+            ..request.parameters()?
+        })
+    };
     let answer = call.call_rpc(make).await;
-    answer_of_one(answer.map(|all: pb::PutImagesResponse| (all.results, all.session_token)), "images[0].")
+    answer_of_one(
+        answer.map(|all: pb::PutImagesResponse| (all.results, all.session_token)),
+        "images[0].",
+    )
 }
 
 /// Answers a write of one image, whose error becomes that of the request. `path` is the image's in the RPC.
@@ -233,7 +284,9 @@ pub(super) fn answer_of_one(
     path: &str,
 ) -> Answer {
     let stored = answer.and_then(|(mut results, session_token)| {
-        let result = results.pop().ok_or_else(|| ApiError::new(Reason::Internal, "the image has no result"))?;
+        let result = results
+            .pop()
+            .ok_or_else(|| ApiError::new(Reason::Internal, "the image has no result"))?;
         match result.error {
             Some(error) => Err(RestError::from(error)),
             None => Ok(PutImageResponse { result, session_token }),
@@ -251,7 +304,10 @@ struct NewImages {
 
 pub(crate) fn put_many() -> Endpoint {
     let endpoint = Endpoint::new::<pb::PutImagesResponse>("", |call| Box::pin(serve_put_many(call)));
-    Endpoint { body: BodyKind::Pictures(SchemaGenerator::subschema_for::<NewImages>), ..endpoint }
+    Endpoint {
+        body: BodyKind::Pictures(SchemaGenerator::subschema_for::<NewImages>),
+        ..endpoint
+    }
 }
 
 async fn serve_put_many(call: Call) -> Answer {
@@ -260,27 +316,48 @@ async fn serve_put_many(call: Call) -> Answer {
             Some(form) => of_form(form)?,
             None => {
                 let images = request.json::<NewImages>()?.images.into_iter().enumerate();
-                images.map(|(i, image)| image.message(&format!("images[{i}]."))).collect::<Result<_, _>>()?
+                images
+                    .map(|(i, image)| image.message(&format!("images[{i}].")))
+                    .collect::<Result<_, _>>()?
             }
         };
-        Ok(pb::PutImagesRequest { images, ..request.parameters()? })
+        Ok(pb::PutImagesRequest {
+            images,
+            ..request.parameters()?
+        })
     };
     call.answer_json::<_, pb::PutImagesResponse>(make).await
 }
 
 pub(crate) fn thumbnail() -> Endpoint {
-    Endpoint { answer: None, ..Endpoint::new::<()>("GetThumbnail", |call| Box::pin(serve_thumbnail(call))) }
-        .described("Returns the thumbnail of an image, as a JPEG.")
+    Endpoint {
+        answer: None,
+        ..Endpoint::new::<()>("GetThumbnail", |call| Box::pin(serve_thumbnail(call)))
+    }
+    .described("Returns the thumbnail of an image, as a JPEG.")
 }
 
 async fn serve_thumbnail(call: Call) -> Answer {
     let known = call.rest_request.headers.get(header::IF_NONE_MATCH).cloned();
-    let make = |request: &RestRequest| Ok(pb::GetImageRequest { include_thumbnail: true, ..request.parameters()? });
-    let image = call.call_rpc::<_, pb::GetImageResponse>(make).await?.image.unwrap_or_default();
+    let make = |request: &RestRequest| {
+        Ok(pb::GetImageRequest {
+            include_thumbnail: true,
+            ..request.parameters()?
+        })
+    };
+    let image = call
+        .call_rpc::<_, pb::GetImageResponse>(make)
+        .await?
+        .image
+        .unwrap_or_default();
     if image.thumbnail.is_empty() {
         return Err(ApiError::new(Reason::ImageNotFound, "the image has no thumbnail").into());
     }
-    Ok(cached_response(Bytes::from(image.thumbnail), "image/jpeg", known.as_ref()))
+    Ok(cached_response(
+        Bytes::from(image.thumbnail),
+        "image/jpeg",
+        known.as_ref(),
+    ))
 }
 
 pub(crate) fn delete() -> Endpoint {
@@ -291,8 +368,15 @@ pub(crate) fn delete() -> Endpoint {
 async fn serve_delete(call: Call) -> Answer {
     let is_conditional = call.rest_request.headers.contains_key(header::IF_MATCH);
     let make = |request: &RestRequest| {
-        let if_match = conditions::if_match(&request.headers)?.map(|etag| (request.id(), etag)).into_iter().collect();
-        Ok(pb::DeleteImagesRequest { ids: vec![request.id()], if_match, ..request.parameters()? })
+        let if_match = conditions::if_match(&request.headers)?
+            .map(|etag| (request.id(), etag))
+            .into_iter()
+            .collect();
+        Ok(pb::DeleteImagesRequest {
+            ids: vec![request.id()],
+            if_match,
+            ..request.parameters()?
+        })
     };
     let answer: pb::DeleteImagesResponse = call.call_rpc(make).await?;
     if is_conditional && answer.deleted_count == 0 {
@@ -310,6 +394,9 @@ mod tests {
         for text in ["red", "007", "null", "", "1 2"] {
             assert_eq!(attribute(text), string(text));
         }
-        assert_eq!([attribute("\"5\""), attribute("[\"a\"]")], [string("5"), strings(["a"])]);
+        assert_eq!(
+            [attribute("\"5\""), attribute("[\"a\"]")],
+            [string("5"), strings(["a"])]
+        );
     }
 }

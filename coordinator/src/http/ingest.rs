@@ -63,14 +63,26 @@ struct IngestResult {
 
 impl IngestResult {
     fn failed(error: impl Into<RestError>) -> Self {
-        Self { error: Some(error.into().failure("image.")), ..Self::default() }
+        Self {
+            error: Some(error.into().failure("image.")),
+            ..Self::default()
+        }
     }
 
     fn of(answer: pb::IngestImagesResponse) -> Self {
         let result = answer.result.unwrap_or_default();
-        let stored = Self { effect: Some(result.effect()), duplicates: result.duplicates, ..Self::default() };
+        let stored = Self {
+            effect: Some(result.effect()),
+            duplicates: result.duplicates,
+            ..Self::default()
+        };
         let outcome = result.error.map_or(stored, Self::failed);
-        Self { line: Some(answer.sequence), id: Some(result.id), session_token: answer.session_token, ..outcome }
+        Self {
+            line: Some(answer.sequence),
+            id: Some(result.id),
+            session_token: answer.session_token,
+            ..outcome
+        }
     }
 }
 
@@ -116,7 +128,11 @@ impl Lines {
     async fn next_image(&mut self) -> Option<pb::IngestImagesRequest> {
         loop {
             let parsed = match self.next_line().await.transpose()? {
-                Ok(line) => self.gateway.parse(self.client, line.len(), move || image_of(&line)).await,
+                Ok(line) => {
+                    self.gateway
+                        .parse(self.client, line.len(), move || image_of(&line))
+                        .await
+                }
                 Err(error) => Err(error),
             };
             let image = match parsed {
@@ -130,12 +146,24 @@ impl Lines {
                 Ok(image) => {
                     let (sequence, image) = (self.number, Some(image));
                     let request_id = request_id_of_line(&self.common.request_id, sequence);
-                    return Some(pb::IngestImagesRequest { sequence, image, request_id, ..self.common.clone() });
+                    return Some(pb::IngestImagesRequest {
+                        sequence,
+                        image,
+                        request_id,
+                        ..self.common.clone()
+                    });
                 }
                 Err((id, error)) => (id, IngestResult::failed(error)),
             };
             // Fails if nobody reads the answers any more.
-            self.errors.send(IngestResult { line: Some(self.number), id: Some(id), ..error }).await.ok()?;
+            self.errors
+                .send(IngestResult {
+                    line: Some(self.number),
+                    id: Some(id),
+                    ..error
+                })
+                .await
+                .ok()?;
         }
     }
 }
@@ -154,16 +182,32 @@ fn request_id_of_line(key: &str, line: u64) -> String {
     if key.is_empty() {
         return String::new();
     }
-    blake3::Hasher::new().update(&line.to_le_bytes()).update(key.as_bytes()).finalize().to_hex()[..32].to_owned()
+    blake3::Hasher::new()
+        .update(&line.to_le_bytes())
+        .update(key.as_bytes())
+        .finalize()
+        .to_hex()[..32]
+        .to_owned()
 }
 
 pub(crate) fn ingest() -> Endpoint {
     let endpoint = Endpoint::new::<IngestResult>("", |call| Box::pin(serve(call)));
-    Endpoint { takes_fields: true, body: BodyKind::Lines(SchemaGenerator::subschema_for::<NewImage>), ..endpoint }
+    Endpoint {
+        takes_fields: true,
+        body: BodyKind::Lines(SchemaGenerator::subschema_for::<NewImage>),
+        ..endpoint
+    }
 }
 
 async fn serve(call: Call) -> Answer {
-    let Call { gateway, rpc, connection, rest_request, body, .. } = call;
+    let Call {
+        gateway,
+        rpc,
+        connection,
+        rest_request,
+        body,
+        ..
+    } = call;
     let common: pb::IngestImagesRequest = rest_request.parameters()?;
     check_request_id(&common.request_id).map_err(|problem| ApiError::field("Idempotency-Key", problem))?;
     let (errors, refused) = mpsc::channel(16);
@@ -178,11 +222,18 @@ async fn serve(call: Call) -> Answer {
         common,
         errors,
     };
-    let images = stream::unfold(lines, |mut lines| async move { lines.next_image().await.map(|image| (image, lines)) });
-    let answers = gateway.stream_rpc(rpc, &rest_request.headers, connection, images).await?;
+    let images = stream::unfold(lines, |mut lines| async move {
+        lines.next_image().await.map(|image| (image, lines))
+    });
+    let answers = gateway
+        .stream_rpc(rpc, &rest_request.headers, connection, images)
+        .await?;
     let answers = answers.map(|answer| answer.map_or_else(IngestResult::failed, IngestResult::of));
     let lines = stream::select(answers, ReceiverStream::new(refused));
     let lines = lines.map(|line| Ok::<_, ApiError>(format!("{}\n", json!(line))));
-    let headers = [(header::CONTENT_TYPE, "application/x-ndjson"), (header::CACHE_CONTROL, "no-store")];
+    let headers = [
+        (header::CONTENT_TYPE, "application/x-ndjson"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
     Ok((headers, Body::from_stream(lines)).into_response())
 }

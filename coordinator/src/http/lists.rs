@@ -38,11 +38,22 @@ enum Order {
 }
 
 fn message(request: &RestRequest, query: ListQuery) -> Result<pb::ListImagesRequest, ApiError> {
-    let ListQuery { filter, id_prefix, order, order_by, page_size, page_token, include_embeddings, include_thumbnail } =
-        query;
+    let ListQuery {
+        filter,
+        id_prefix,
+        order,
+        order_by,
+        page_size,
+        page_token,
+        include_embeddings,
+        include_thumbnail,
+    } = query;
     let order = match (order, order_by) {
         (None, None) => None,
-        (Some(Order::Shuffled), None) => Some(pb::ImageOrder { shuffled: true, ..Default::default() }),
+        (Some(Order::Shuffled), None) => Some(pb::ImageOrder {
+            shuffled: true,
+            ..Default::default()
+        }),
         (Some(age), None) => Some(pb::ImageOrder {
             attribute: String::new(),
             descending: age == Order::Newest,
@@ -51,7 +62,12 @@ fn message(request: &RestRequest, query: ListQuery) -> Result<pb::ListImagesRequ
         }),
         (None, Some(text)) => {
             let (name, descending) = text.strip_prefix('-').map_or((&*text, false), |name| (name, true));
-            Some(pb::ImageOrder { attribute: name.to_owned(), descending, by_create_time: false, shuffled: false })
+            Some(pb::ImageOrder {
+                attribute: name.to_owned(),
+                descending,
+                by_create_time: false,
+                shuffled: false,
+            })
         }
         (Some(_), Some(_)) => return Err(ApiError::field("order", "cannot be combined with order_by")),
     };
@@ -71,14 +87,20 @@ pub(crate) fn by_parameters() -> Endpoint {
     let endpoint = Endpoint::new::<pb::ListImagesResponse>("", |call| {
         Box::pin(call.answer_json::<_, pb::ListImagesResponse>(|request| message(request, request.parameters()?)))
     });
-    Endpoint { more_parameters: Some(ListQuery::json_schema), ..endpoint }
+    Endpoint {
+        more_parameters: Some(ListQuery::json_schema),
+        ..endpoint
+    }
 }
 
 pub(crate) fn by_body() -> Endpoint {
     let endpoint = Endpoint::new::<pb::ListImagesResponse>("ListImagesByBody", |call| {
         Box::pin(call.answer_json::<_, pb::ListImagesResponse>(|request| message(request, request.json()?)))
     });
-    Endpoint { body: BodyKind::Json(SchemaGenerator::subschema_for::<ListQuery>), ..endpoint }
+    Endpoint {
+        body: BodyKind::Json(SchemaGenerator::subschema_for::<ListQuery>),
+        ..endpoint
+    }
 }
 
 pub(crate) fn count_by_body() -> Endpoint {

@@ -28,14 +28,20 @@ pub(super) fn document(routes: &[Route]) -> Value {
     let mut schemas = generator.take_definitions(true);
     schemas.values_mut().for_each(join_values);
     // Generators only resolve a recursion that passes through a named object.
-    if let Some(object) = schemas.get_mut("Filter").and_then(|filter| filter.pointer_mut("/anyOf/1")) {
+    if let Some(object) = schemas
+        .get_mut("Filter")
+        .and_then(|filter| filter.pointer_mut("/anyOf/1"))
+    {
         let object = std::mem::replace(object, json!({ "$ref": "#/components/schemas/FilterObject" }));
         schemas.insert("FilterObject".into(), object);
     }
     // `Failure` does not refer to it, because generated clients would refuse the reasons of a newer server.
     let reasons: Vec<_> = Reason::ALL.iter().map(|reason| reason.name()).collect();
     let description = "The values of `reason` in a `Failure`. Later versions may add more.";
-    schemas.insert("Reason".into(), json!({ "type": "string", "enum": reasons, "description": description }));
+    schemas.insert(
+        "Reason".into(),
+        json!({ "type": "string", "enum": reasons, "description": description }),
+    );
     let mut document = json!({
         "openapi": "3.1.0",
         "info": { "title": "Omma", "version": env!("CARGO_PKG_VERSION"), "description": ABOUT },
@@ -75,10 +81,21 @@ fn remove_nulls(value: &mut Value) {
 
 /// Makes one `enum` of the alternatives of which each is a name with its comment. Generators of clients stumble over those.
 fn join_values(schema: &mut Value) {
-    let Some(alternatives) = schema["oneOf"].as_array() else { return };
-    let (mut names, mut description) = (Vec::new(), schema["description"].as_str().unwrap_or_default().to_owned());
+    let Some(alternatives) = schema["oneOf"].as_array() else {
+        return;
+    };
+    let (mut names, mut description) = (
+        Vec::new(),
+        schema["description"].as_str().unwrap_or_default().to_owned(),
+    );
     for alternative in alternatives {
-        names.extend(alternative["enum"].as_array().into_iter().flatten().chain(alternative.get("const")));
+        names.extend(
+            alternative["enum"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .chain(alternative.get("const")),
+        );
         if let Some(comment) = alternative["description"].as_str() {
             description += &format!("\n- {}: {comment}", alternative["const"]);
         }
@@ -134,7 +151,11 @@ fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
         ),
         (fields.contains_key("session_tokens"), SESSION, text.clone()),
         (is_one_image, "If-Match", text.clone()),
-        (is_one_image && route.method == Method::PUT, "If-None-Match", json!({ "type": "string", "enum": ["*"] })),
+        (
+            is_one_image && route.method == Method::PUT,
+            "If-None-Match",
+            json!({ "type": "string", "enum": ["*"] }),
+        ),
     ];
     let in_headers = headers.into_iter().filter(|(is_taken, ..)| *is_taken);
     let in_headers = in_headers.map(|(_, name, schema)| json!({ "name": name, "in": "header", "schema": schema }));

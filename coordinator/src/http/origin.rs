@@ -62,13 +62,19 @@ pub(super) fn check(headers: &HeaderMap, allowed: &HttpArgs) -> Result<Option<He
         return refused(StatusCode::MISDIRECTED_REQUEST, message);
     }
     let named = |origin: &str| {
-        let is_named = allowed.http_origin.iter().any(|one| origin.eq_ignore_ascii_case(one.trim_end_matches('/')));
+        let is_named = allowed
+            .http_origin
+            .iter()
+            .any(|one| origin.eq_ignore_ascii_case(one.trim_end_matches('/')));
         HeaderValue::from_str(origin).ok().filter(|_| is_named)
     };
     // Browsers send `Origin` with every request that can change something.
     let (is_foreign, admitted) = if headers.contains_key(header::ORIGIN) {
         let origin = text(header::ORIGIN).unwrap_or_default();
-        if origin.parse::<Uri>().is_ok_and(|origin| origin.authority() == Some(&host)) {
+        if origin
+            .parse::<Uri>()
+            .is_ok_and(|origin| origin.authority() == Some(&host))
+        {
             return Ok(None);
         }
         (true, named(origin))
@@ -76,7 +82,10 @@ pub(super) fn check(headers: &HeaderMap, allowed: &HttpArgs) -> Result<Option<He
         // Without it another site's page may show pictures or follow links. Links are fine.
         let is_other_site = matches!(text(FETCH_SITE), Some("cross-site" | "same-site"));
         let page = text(header::REFERER).and_then(origin_of);
-        (is_other_site && text(FETCH_MODE) != Some("navigate"), page.as_deref().and_then(named))
+        (
+            is_other_site && text(FETCH_MODE) != Some("navigate"),
+            page.as_deref().and_then(named),
+        )
     };
     if is_foreign && admitted.is_none() {
         return refused(StatusCode::FORBIDDEN, FOREIGN.to_owned());
@@ -121,11 +130,19 @@ mod tests {
 
     #[test]
     fn only_the_named_site_shows_pictures_of_ours() {
-        let allowed = HttpArgs { http_origin: vec!["https://app.example".to_owned()], ..HttpArgs::default() };
+        let allowed = HttpArgs {
+            http_origin: vec!["https://app.example".to_owned()],
+            ..HttpArgs::default()
+        };
         // The policy of the answer; `None`: the request is refused.
         for (site, mode, page, policy) in [
             ("cross-site", "no-cors", "https://app.example/a?b", Some("cross-origin")),
-            ("cross-site", "no-cors", "https://evil.example/https://app.example", None),
+            (
+                "cross-site",
+                "no-cors",
+                "https://evil.example/https://app.example",
+                None,
+            ),
             ("cross-site", "no-cors", "https://app.example.evil.example/", None),
             ("cross-site", "no-cors", "", None),
             ("same-site", "no-cors", "http://localhost:3000/", None),
@@ -135,10 +152,16 @@ mod tests {
             ("", "", "https://evil.example/", Some("same-origin")),
             ("", "", "https://app.example/", Some("cross-origin")),
         ] {
-            let headers =
-                [(header::HOST, "localhost:8080"), (FETCH_SITE, site), (FETCH_MODE, mode), (header::REFERER, page)];
+            let headers = [
+                (header::HOST, "localhost:8080"),
+                (FETCH_SITE, site),
+                (FETCH_MODE, mode),
+                (header::REFERER, page),
+            ];
             let headers = HeaderMap::from_iter(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
-            let sent = check(&headers, &allowed).ok().map(|origin| shared(origin)[RESOURCE_POLICY].clone());
+            let sent = check(&headers, &allowed)
+                .ok()
+                .map(|origin| shared(origin)[RESOURCE_POLICY].clone());
             assert_eq!(sent, policy.map(HeaderValue::from_static), "{site} {mode} {page}");
         }
     }
@@ -148,7 +171,12 @@ mod tests {
         let headers = shared(Some(HeaderValue::from_static("https://app.example")));
         let methods = headers[header::ACCESS_CONTROL_ALLOW_METHODS].to_str().unwrap();
         for route in &crate::api::CALLS.routes {
-            assert!(methods.split(", ").any(|method| route.method == method), "{} {}", route.method, route.path);
+            assert!(
+                methods.split(", ").any(|method| route.method == method),
+                "{} {}",
+                route.method,
+                route.path
+            );
         }
     }
 

@@ -42,7 +42,11 @@ pub(crate) struct Darkroom {
 
 impl Darkroom {
     pub(crate) fn new(originals: Arc<dyn Originals>, maps: watch::Receiver<Option<Arc<ClusterMap>>>) -> Arc<Self> {
-        Arc::new(Self { originals, maps, turns: FairSemaphore::new(AT_ONCE, MAX_WAITING) })
+        Arc::new(Self {
+            originals,
+            maps,
+            turns: FairSemaphore::new(AT_ONCE, MAX_WAITING),
+        })
     }
 }
 
@@ -61,7 +65,12 @@ struct Wanted {
 
 pub(crate) fn original() -> Endpoint {
     let endpoint = Endpoint::new::<()>("GetOriginal", |call| Box::pin(serve(call)));
-    Endpoint { answer: None, more_parameters: Some(Wanted::json_schema), ..endpoint }.described(
+    Endpoint {
+        answer: None,
+        more_parameters: Some(Wanted::json_schema),
+        ..endpoint
+    }
+    .described(
         "Returns the picture of an image at the size of a screen, as a JPEG. This needs `omma serve --originals`.",
     )
 }
@@ -69,30 +78,59 @@ pub(crate) fn original() -> Endpoint {
 async fn serve(call: Call) -> Answer {
     let (gateway, request) = (call.gateway.clone(), &call.rest_request);
     let client = gateway.client(&request.headers, call.connection.as_ref());
-    let (name, known) = (request.path.get("collection").cloned(), request.headers.get(header::IF_NONE_MATCH).cloned());
+    let (name, known) = (
+        request.path.get("collection").cloned(),
+        request.headers.get(header::IF_NONE_MATCH).cloned(),
+    );
     let wanted = request.parameters::<Wanted>();
-    let image = call.call_rpc::<pb::GetImageRequest, pb::GetImageResponse>(RestRequest::parameters).await?.image;
-    let (name, image, size) = (name.unwrap_or_default(), image.unwrap_or_default(), wanted?.size.unwrap_or(USUAL_SIZE));
+    let image = call
+        .call_rpc::<pb::GetImageRequest, pb::GetImageResponse>(RestRequest::parameters)
+        .await?
+        .image;
+    let (name, image, size) = (
+        name.unwrap_or_default(),
+        image.unwrap_or_default(),
+        wanted?.size.unwrap_or(USUAL_SIZE),
+    );
     if !SIZES.contains(&size) {
-        return Err(
-            ApiError::field("size", format!("is {size}; {} to {} are allowed", SIZES.start(), SIZES.end())).into()
-        );
+        return Err(ApiError::field(
+            "size",
+            format!("is {size}; {} to {} are allowed", SIZES.start(), SIZES.end()),
+        )
+        .into());
     }
     let none = |why: &str| ApiError::new(Reason::ImageNotFound, format!("the image has no original here: {why}"));
-    let darkroom = gateway.darkroom.as_ref().ok_or_else(|| none("`omma serve --originals` names the folders"))?;
+    let darkroom = gateway
+        .darkroom
+        .as_ref()
+        .ok_or_else(|| none("`omma serve --originals` names the folders"))?;
     let tag = format!("\"{}-{size}\"", blake3::hash(&image.content_digest).to_hex());
-    let headers =
-        [(header::CONTENT_TYPE, "image/jpeg"), (header::CACHE_CONTROL, "private, no-cache"), (header::ETAG, &tag)];
+    let headers = [
+        (header::CONTENT_TYPE, "image/jpeg"),
+        (header::CACHE_CONTROL, "private, no-cache"),
+        (header::ETAG, &tag),
+    ];
     if known.is_some_and(|known| known == tag) {
         return Ok((StatusCode::NOT_MODIFIED, headers).into_response());
     }
-    let busy = || ApiError::new(Reason::Overloaded, "too many originals of this client wait: ask for fewer at once");
+    let busy = || {
+        ApiError::new(
+            Reason::Overloaded,
+            "too many originals of this client wait: ask for fewer at once",
+        )
+    };
     let turn = darkroom.turns.acquire(client.0).await.ok_or_else(busy)?;
-    let collection = darkroom.maps.borrow().as_ref().map_or(&*name, |map| map.resolve(&name)).to_owned();
+    let collection = darkroom
+        .maps
+        .borrow()
+        .as_ref()
+        .map_or(&*name, |map| map.resolve(&name))
+        .to_owned();
     let originals = darkroom.originals.clone();
     // The work keeps the turn, even if its caller gives up.
     let rendered = tokio::task::spawn_blocking(move || (originals.render(&collection, &image, size), turn).0).await;
-    let jpeg =
-        rendered.map_err(|error| ApiError::new(Reason::Internal, error.to_string()))?.map_err(|why| none(&why))?;
+    let jpeg = rendered
+        .map_err(|error| ApiError::new(Reason::Internal, error.to_string()))?
+        .map_err(|why| none(&why))?;
     Ok(gateway.held(client, (headers, jpeg).into_response())?)
 }

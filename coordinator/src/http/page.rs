@@ -81,8 +81,12 @@ const MAP: &[(&str, &str)] = sources![
     "map.js",
 ];
 /// The same of the timeline.
-const TIMELINE: &[(&str, &str)] =
-    sources!["timeline_source.js", "timeline_layout.js", "timeline_scrubber.js", "timeline.js"];
+const TIMELINE: &[(&str, &str)] = sources![
+    "timeline_source.js",
+    "timeline_layout.js",
+    "timeline_scrubber.js",
+    "timeline.js"
+];
 /// The same of the bar for a selection.
 const SELECTED: &[(&str, &str)] = sources!["selected.js"];
 /// The same of the suggestions for the filter.
@@ -100,18 +104,40 @@ const OTHERS: &[(&str, &str)] = sources![
 
 /// Name and content of each served file.
 static FILES: LazyLock<Vec<(&str, Bytes)>> = LazyLock::new(|| {
-    let small = |name: &str, source: &str| if name.ends_with(".css") { compact_style(source) } else { compact(source) };
+    let small = |name: &str, source: &str| {
+        if name.ends_with(".css") {
+            compact_style(source)
+        } else {
+            compact(source)
+        }
+    };
     let others = OTHERS.iter().map(|(name, source)| (*name, small(name, source).into()));
-    let shared = SCRIPTS.iter().map(|(name, _)| module(name)).collect::<Vec<_>>().join(", ");
+    let shared = SCRIPTS
+        .iter()
+        .map(|(name, _)| module(name))
+        .collect::<Vec<_>>()
+        .join(", ");
     let app = format!("{}export {{ {shared} }};\n", joined(SCRIPTS));
     let view = |name, scripts| {
         let (scripts, own) = (joined(scripts), module(name));
         let script = format!("import {{ {shared} }} from './app.js';\n{scripts}export const {{ open }} = {own};\n");
         (name, compact_script(&script).into())
     };
-    let views = [view("duplicates.js", DUPLICATES), view("events.js", EVENTS), view("map.js", MAP)];
-    let parts = [view("timeline.js", TIMELINE), view("selected.js", SELECTED), view("facets.js", FACETS)];
-    others.chain([("app.js", compact_script(&app).into())]).chain(views).chain(parts).collect()
+    let views = [
+        view("duplicates.js", DUPLICATES),
+        view("events.js", EVENTS),
+        view("map.js", MAP),
+    ];
+    let parts = [
+        view("timeline.js", TIMELINE),
+        view("selected.js", SELECTED),
+        view("facets.js", FACETS),
+    ];
+    others
+        .chain([("app.js", compact_script(&app).into())])
+        .chain(views)
+        .chain(parts)
+        .collect()
 });
 
 /// All scripts as one, because browsers take longer for many files than for one.
@@ -128,7 +154,9 @@ fn module(name: &str) -> String {
 fn function(name: &str, source: &str) -> String {
     let (mut body, mut exported) = (String::new(), Vec::new());
     for line in source.lines() {
-        let import = line.strip_prefix("import ").and_then(|import| import.trim_end_matches(';').split_once(" from "));
+        let import = line
+            .strip_prefix("import ")
+            .and_then(|import| import.trim_end_matches(';').split_once(" from "));
         if let Some((names, from)) = import {
             let from = module(from.trim_matches('\''));
             body += &format!("const {} = {from};\n", names.replace(" as ", ": "));
@@ -139,7 +167,11 @@ fn function(name: &str, source: &str) -> String {
         exported.extend(words.find(|word| !["", "async", "function", "class", "const"].contains(word)));
         body.extend([declared.unwrap_or(line), "\n"]);
     }
-    format!("const {} = (() => {{\n{body}return {{ {} }};\n}})();\n", module(name), exported.join(", "))
+    format!(
+        "const {} = (() => {{\n{body}return {{ {} }};\n}})();\n",
+        module(name),
+        exported.join(", ")
+    )
 }
 
 /// Leaves out comments and indentation, which are a tenth of the page.
@@ -149,15 +181,24 @@ fn compact(source: &str) -> String {
         let line = without_types(line.trim_start());
         let is_comment = in_comment || line.starts_with("//") || line.starts_with("/*");
         in_comment = is_comment && !line.starts_with("//") && !line.contains("*/");
-        if is_comment || line.is_empty() { String::new() } else { format!("{line}\n") }
+        if is_comment || line.is_empty() {
+            String::new()
+        } else {
+            format!("{line}\n")
+        }
     };
     source.lines().map(line).collect()
 }
 
 /// Leaves out the annotations that stand before code on the same line, such as `/** @type {Tile} */ (node)`.
 fn without_types(line: &str) -> String {
-    let around = line.split_once("/** @").and_then(|(before, rest)| Some((before, rest.split_once("*/ ")?.1)));
-    around.map_or_else(|| line.to_owned(), |(before, after)| format!("{before}{}", without_types(after)))
+    let around = line
+        .split_once("/** @")
+        .and_then(|(before, rest)| Some((before, rest.split_once("*/ ")?.1)));
+    around.map_or_else(
+        || line.to_owned(),
+        |(before, after)| format!("{before}{}", without_types(after)),
+    )
 }
 
 /// Also leaves out the spaces around some signs, up to where a line may begin a quoted text or a pattern.
@@ -175,7 +216,10 @@ fn compact_script(source: &str) -> String {
 /// Also leaves out the spaces around a style sheet's punctuation. Its quoted texts must not have any such.
 fn compact_style(source: &str) -> String {
     let spaced = ["; ", ": ", ", ", " {", "{ ", " }"];
-    spaced.iter().fold(compact(source), |style, sign| style.replace(*sign, sign.trim())).replace(";}", "}")
+    spaced
+        .iter()
+        .fold(compact(source), |style, sign| style.replace(*sign, sign.trim()))
+        .replace(";}", "}")
 }
 
 /// Everything is limited to this origin.
@@ -190,7 +234,10 @@ const HEADERS: [(HeaderName, &str); 3] = [
 /// Adds the security headers that an answer does not have yet.
 pub(super) fn protect(response: &mut Response<Body>) {
     for (name, value) in HEADERS {
-        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
+        response
+            .headers_mut()
+            .entry(name)
+            .or_insert(HeaderValue::from_static(value));
     }
 }
 
@@ -206,13 +253,21 @@ pub(crate) struct PageConfig {
 impl PageConfig {
     /// The page itself. It may show pictures from the servers that collections name, and from no others.
     pub(super) fn page(&self) -> Response<Body> {
-        let Some((name, page)) = FILES.iter().find(|(name, _)| *name == "index.html") else { return missing() };
+        let Some((name, page)) = FILES.iter().find(|(name, _)| *name == "index.html") else {
+            return missing();
+        };
         let page = String::from_utf8_lossy(page).replace("{endpoint}", &self.endpoint);
         let mut response = cached_response(page.into(), kind(name), None);
         let map = self.maps.borrow().clone();
-        let templates = map.iter().flat_map(|map| map.collections.values()).map(|c| c.entry.picture_url.as_str());
+        let templates = map
+            .iter()
+            .flat_map(|map| map.collections.values())
+            .map(|c| c.entry.picture_url.as_str());
         let sources: BTreeSet<String> = templates.filter_map(source).collect();
-        let policy = sources.iter().take(MOST_SOURCES).fold(POLICY.to_owned(), |policy, source| policy + " " + source);
+        let policy = sources
+            .iter()
+            .take(MOST_SOURCES)
+            .fold(POLICY.to_owned(), |policy, source| policy + " " + source);
         if let Ok(policy) = HeaderValue::try_from(policy) {
             response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
         }
@@ -256,14 +311,20 @@ pub(super) fn answer(name: &str, headers: &HeaderMap) -> Response<Body> {
 /// The answer to a request with a foreign `Host` or `Origin`. A browser still gets the page's files, which are the same on
 /// every server, so that the page can say which setting is missing.
 pub(super) fn instead_of(refusal: Response<Body>, request: &Request<Body>) -> Response<Body> {
-    let accepted = request.headers().get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let accepted = request
+        .headers()
+        .get(header::ACCEPT)
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default();
     match (request.method(), request.uri().path()) {
         (&Method::GET, "/") if accepted.contains("text/html") => {
             let mut page = answer("index.html", &HeaderMap::new());
             *page.status_mut() = refusal.status();
             page
         }
-        (&Method::GET, path) => path.strip_prefix("/page/").map_or(refusal, |name| answer(name, request.headers())),
+        (&Method::GET, path) => path
+            .strip_prefix("/page/")
+            .map_or(refusal, |name| answer(name, request.headers())),
         _ => refusal,
     }
 }
@@ -277,10 +338,21 @@ mod tests {
     #[test]
     fn every_file_of_the_folder_is_served() {
         let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/page")).unwrap();
-        let there: BTreeSet<_> = folder.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
-        let named = [SCRIPTS, DUPLICATES, EVENTS, MAP, TIMELINE, SELECTED, FACETS, OTHERS].into_iter().flatten();
+        let there: BTreeSet<_> = folder
+            .map(|file| file.unwrap().file_name().into_string().unwrap())
+            .collect();
+        let named = [SCRIPTS, DUPLICATES, EVENTS, MAP, TIMELINE, SELECTED, FACETS, OTHERS]
+            .into_iter()
+            .flatten();
         let for_checks = ["biome.jsonc", "page.d.ts", "rest.d.ts", "tsconfig.json"];
-        assert_eq!(there, named.map(|(name, _)| *name).chain(for_checks).map(str::to_owned).collect());
+        assert_eq!(
+            there,
+            named
+                .map(|(name, _)| *name)
+                .chain(for_checks)
+                .map(str::to_owned)
+                .collect()
+        );
         for (name, _) in FILES.iter() {
             assert_ne!(kind(name), "application/octet-stream", "{name}");
         }
@@ -295,12 +367,21 @@ mod tests {
         let one = "const of_a = (() => {\nconst $ = 1;\nasync function c() {}\nreturn { $, c };\n})();\n\
                    const of_d = (() => {\nconst { $, c: e } = of_a;\ne($);\nreturn {  };\n})();\n";
         assert_eq!(joined(&scripts), one);
-        let all = [SCRIPTS, DUPLICATES, EVENTS, MAP, TIMELINE, SELECTED, FACETS].map(joined).concat();
+        let all = [SCRIPTS, DUPLICATES, EVENTS, MAP, TIMELINE, SELECTED, FACETS]
+            .map(joined)
+            .concat();
         for (at, line) in all.lines().enumerate() {
             assert!(!line.starts_with("import ") && !line.starts_with("export "), "{line}");
-            let Some((_, module)) = line.strip_suffix(';').and_then(|line| line.split_once(" = of_")) else { continue };
-            let made = all.lines().position(|line| line == format!("const of_{module} = (() => {{"));
-            assert!(made.is_some_and(|made| made < at), "of_{module} is used before it is made");
+            let Some((_, module)) = line.strip_suffix(';').and_then(|line| line.split_once(" = of_")) else {
+                continue;
+            };
+            let made = all
+                .lines()
+                .position(|line| line == format!("const of_{module} = (() => {{"));
+            assert!(
+                made.is_some_and(|made| made < at),
+                "of_{module} is used before it is made"
+            );
         }
     }
 
@@ -315,7 +396,11 @@ mod tests {
         ] {
             assert_eq!(source(template).as_deref(), allowed, "{template}");
         }
-        let page = PageConfig { endpoint: "http://127.0.0.1:7".to_owned(), maps: watch::channel(None).1 }.page();
+        let page = PageConfig {
+            endpoint: "http://127.0.0.1:7".to_owned(),
+            maps: watch::channel(None).1,
+        }
+        .page();
         assert_eq!(page.headers()[header::CONTENT_SECURITY_POLICY], POLICY);
     }
 
@@ -331,7 +416,12 @@ mod tests {
             ("facets.", 9_000),
             ("", 134_000),
         ];
-        let view_of = |name: &str| limits.iter().map(|(view, _)| *view).find(|view| name.starts_with(*view));
+        let view_of = |name: &str| {
+            limits
+                .iter()
+                .map(|(view, _)| *view)
+                .find(|view| name.starts_with(*view))
+        };
         for (view, limit) in limits {
             let files = FILES.iter().filter(|(name, _)| view_of(name) == Some(view));
             let bytes: usize = files.map(|(_, content)| content.len()).sum();
@@ -345,8 +435,14 @@ mod tests {
         assert_eq!(compact(source), "d('//e'); // f\n* { h }\n");
         let typed = "/** @param {A} a */\n  /** @type {B} */ b = /** @type {C} */ (c);\n";
         assert_eq!(compact(typed), "b = (c);\n");
-        assert_eq!(compact_script("a = b === c;\nd = 'e = f';\n"), "a=b === c;\nd='e = f';\n");
-        assert_eq!(compact_style("a :is(b, c) { d: 1 - 2; e: f; }"), "a :is(b,c){d:1 - 2;e:f}\n");
+        assert_eq!(
+            compact_script("a = b === c;\nd = 'e = f';\n"),
+            "a=b === c;\nd='e = f';\n"
+        );
+        assert_eq!(
+            compact_style("a :is(b, c) { d: 1 - 2; e: f; }"),
+            "a :is(b,c){d:1 - 2;e:f}\n"
+        );
     }
 
     #[test]

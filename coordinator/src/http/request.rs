@@ -54,16 +54,28 @@ impl RestRequest {
     /// Refuses parameters that the route does not know.
     pub(super) fn check_names(&self) -> Result<(), ApiError> {
         let is_known = |name: &str| self.known.parameters.contains_key(name) || COMMON_PARAMETERS.contains(&name);
-        let Some((name, _)) = self.texts().find(|(name, _)| !is_known(name)) else { return Ok(()) };
+        let Some((name, _)) = self.texts().find(|(name, _)| !is_known(name)) else {
+            return Ok(());
+        };
         let known: Vec<_> = self.known.parameters.keys().map(String::as_str).collect();
-        let advice = if known.is_empty() { "it has none".to_owned() } else { format!("it has {}", known.join(", ")) };
-        Err(ApiError::field(name, format!("is not a parameter of this path; {advice}")))
+        let advice = if known.is_empty() {
+            "it has none".to_owned()
+        } else {
+            format!("it has {}", known.join(", "))
+        };
+        Err(ApiError::field(
+            name,
+            format!("is not a parameter of this path; {advice}"),
+        ))
     }
 
     /// A `T` with those of its fields that are in the path, among the route's parameters, or in headers.
     pub(super) fn parameters<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         let mut given = BTreeMap::<&str, Vec<&str>>::new();
-        for (name, text) in self.texts().filter(|(name, _)| self.known.parameters.contains_key(name)) {
+        for (name, text) in self
+            .texts()
+            .filter(|(name, _)| self.known.parameters.contains_key(name))
+        {
             given.entry(name).or_default().push(text);
         }
         let mut fields = Map::new();
@@ -75,14 +87,27 @@ impl RestRequest {
             add::<T>(&mut fields, name, value)?;
         }
         // A key that cannot be used must be refused and not ignored: what is not ASCII is kept, and so are several keys.
-        let header = |name| self.headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
+        let header = |name| {
+            self.headers
+                .get_all(name)
+                .iter()
+                .map(|value| String::from_utf8_lossy(value.as_bytes()))
+        };
         let [key, tokens] = ["idempotency-key", SESSION].map(|name| header(name).collect::<Vec<_>>().join(", "));
         if !key.is_empty() {
             add::<T>(&mut fields, "request_id", json!(key))?;
         }
         if !tokens.is_empty() {
-            add::<T>(&mut fields, "session_tokens", tokens.split(',').map(str::trim).collect()).map_err(|_| {
-                ApiError::field(SESSION, "must be the session tokens of writes, with commas between them")
+            add::<T>(
+                &mut fields,
+                "session_tokens",
+                tokens.split(',').map(str::trim).collect(),
+            )
+            .map_err(|_| {
+                ApiError::field(
+                    SESSION,
+                    "must be the session tokens of writes, with commas between them",
+                )
             })?;
         }
         T::deserialize(Value::Object(fields)).map_err(|e| ApiError::field("path", format!("cannot be read: {e}")))
@@ -90,10 +115,17 @@ impl RestRequest {
 
     /// Whether there is a JSON body, whatever `curl -d` calls it: no picture begins with a brace.
     pub(super) fn is_json(&self) -> bool {
-        let kind = self.headers.get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+        let kind = self
+            .headers
+            .get(header::CONTENT_TYPE)
+            .and_then(|kind| kind.to_str().ok())
+            .unwrap_or_default();
         self.body.trim_ascii_start().starts_with(b"{")
             || !self.body.is_empty()
-                && kind.split(';').next().is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/json"))
+                && kind
+                    .split(';')
+                    .next()
+                    .is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/json"))
     }
 
     /// Parses the body as JSON; an empty body counts as `{}`.
@@ -138,7 +170,10 @@ fn typed(name: &str, texts: &[&str], schema: &Value) -> Result<Value, ApiError> 
         // No text of a filter begins with a brace.
         [text] if name == "filter" && text.trim_start().starts_with('{') => {
             let filter = serde_json::from_str::<omma_proto::v1::Filter>(text);
-            Some(json!(filter.map_err(|error| ApiError::field(name, format!("cannot be read: {error}")))?))
+            Some(json!(filter.map_err(|error| ApiError::field(
+                name,
+                format!("cannot be read: {error}")
+            ))?))
         }
         [text] => Some(json!(text)),
         _ => return Err(repeated(name)),
@@ -159,6 +194,10 @@ fn add<T: DeserializeOwned>(fields: &mut Map<String, Value>, name: &str, value: 
 
 /// The error for a parameter that has several values.
 pub(super) fn repeated(name: &str) -> ApiError {
-    let advice = if name == "filter" { "join the conditions with \"and\"" } else { "give it once" };
+    let advice = if name == "filter" {
+        "join the conditions with \"and\""
+    } else {
+        "give it once"
+    };
     ApiError::field(name, format!("is given more than once: {advice}"))
 }

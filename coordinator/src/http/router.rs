@@ -62,17 +62,32 @@ async fn answer(route: &Route, known: Arc<Known>, gateway: Gateway, request: Req
     let (mut parts, body) = request.into_parts();
     let path = Path::<HashMap<String, String>>::from_request_parts(&mut parts, &()).await;
     let Path(path) = path.map_err(|e| ApiError::field("path", format!("cannot be read: {e}")))?;
-    let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes()).into_owned().collect();
+    let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes())
+        .into_owned()
+        .collect();
     conditions::check(&route.method, route.path, &parts.headers)?;
     // It may have a filter or a condition.
     if matches!(route.endpoint.body, BodyKind::Nothing) && body.size_hint().lower() > 0 {
         return Err(ApiError::field("body", "would be ignored: this route takes none").into());
     }
     let connection = parts.extensions.remove::<ConnectInfo>();
-    let rest_request = RestRequest { path, query, known, headers: parts.headers, ..Default::default() };
+    let rest_request = RestRequest {
+        path,
+        query,
+        known,
+        headers: parts.headers,
+        ..Default::default()
+    };
     if !route.endpoint.takes_attributes {
         rest_request.check_names()?;
     }
-    (route.endpoint.serve)(Call { gateway, rpc: route.rpc, is_read: route.is_read, connection, rest_request, body })
-        .await
+    (route.endpoint.serve)(Call {
+        gateway,
+        rpc: route.rpc,
+        is_read: route.is_read,
+        connection,
+        rest_request,
+        body,
+    })
+    .await
 }

@@ -84,9 +84,14 @@ struct WeightedField {
 
 impl WeightedField {
     fn parse(text: &str) -> Result<Self, ApiError> {
-        let (name, weight) = text.split_once(':').map_or((text, None), |(name, weight)| (name, Some(weight)));
+        let (name, weight) = text
+            .split_once(':')
+            .map_or((text, None), |(name, weight)| (name, Some(weight)));
         let wrong = |_| ApiError::field("field", "must be NAME or NAME:WEIGHT, such as siglip2:0.5");
-        Ok(Self { name: name.to_owned(), weight: weight.map(str::parse).transpose().map_err(wrong)? })
+        Ok(Self {
+            name: name.to_owned(),
+            weight: weight.map(str::parse).transpose().map_err(wrong)?,
+        })
     }
 }
 
@@ -124,17 +129,28 @@ impl JsonTerm {
     /// `path` is the term's field, followed by a dot.
     fn message(self, path: &str) -> Result<pb::Term, ApiError> {
         use pb::term::Target;
-        let picture = self.picture.map(|text| decoded(&text, &format!("{path}picture"))).transpose()?;
+        let picture = self
+            .picture
+            .map(|text| decoded(&text, &format!("{path}picture")))
+            .transpose()?;
         let embedding = self.embedding.map(|values| Target::Embedding(pb::Embedding { values }));
-        let all =
-            [picture.map(Target::Picture), embedding, self.image_id.map(Target::ImageId), self.text.map(Target::Text)];
+        let all = [
+            picture.map(Target::Picture),
+            embedding,
+            self.image_id.map(Target::ImageId),
+            self.text.map(Target::Text),
+        ];
         let mut given = all.into_iter().flatten();
         let target = given.next();
         if given.next().is_some() {
             let problem = "is an alternative to picture, embedding and text: give only one of these four";
             return Err(ApiError::field(format!("{path}image_id"), problem));
         }
-        Ok(pb::Term { target, weight: self.weight, r#box: self.r#box.map(|given| given.0) })
+        Ok(pb::Term {
+            target,
+            weight: self.weight,
+            r#box: self.r#box.map(|given| given.0),
+        })
     }
 }
 
@@ -150,7 +166,11 @@ impl JsonQuery {
             without_regions: self.without_regions || other.without_regions,
             leave_one_out: self.leave_one_out || other.leave_one_out,
             terms: self.terms,
-            fields: if self.fields.is_empty() { other.fields } else { self.fields },
+            fields: if self.fields.is_empty() {
+                other.fields
+            } else {
+                self.fields
+            },
             k: if self.k == 0 { other.k } else { self.k },
             filter: self.filter.or(other.filter),
             min_score: self.min_score.or(other.min_score),
@@ -159,7 +179,11 @@ impl JsonQuery {
             diversity: self.diversity.or(other.diversity),
             text_weight: self.text_weight.or(other.text_weight),
             group_by: self.group_by.or(other.group_by),
-            group_size: if self.group_size == 0 { other.group_size } else { self.group_size },
+            group_size: if self.group_size == 0 {
+                other.group_size
+            } else {
+                self.group_size
+            },
             collapse_duplicates: self.collapse_duplicates || other.collapse_duplicates,
             include_hidden: self.include_hidden || other.include_hidden,
             include_attributes: self.include_attributes || other.include_attributes,
@@ -177,16 +201,37 @@ impl JsonQuery {
                 "cannot be used in a batch: send this query alone",
             ));
         }
-        let Self { picture, embedding, image_id, text, .. } = self;
-        let whole = JsonTerm { picture, embedding, image_id, text, ..Default::default() }.message(path)?;
+        let Self {
+            picture,
+            embedding,
+            image_id,
+            text,
+            ..
+        } = self;
+        let whole = JsonTerm {
+            picture,
+            embedding,
+            image_id,
+            text,
+            ..Default::default()
+        }
+        .message(path)?;
         let term = |(i, term): (usize, JsonTerm)| term.message(&format!("{path}terms[{i}]."));
-        let (target, terms) =
-            (whole.target.map(Target::from), self.terms.into_iter().enumerate().map(term).collect::<Result<_, _>>()?);
+        let (target, terms) = (
+            whole.target.map(Target::from),
+            self.terms.into_iter().enumerate().map(term).collect::<Result<_, _>>()?,
+        );
         if self.group_by.is_none() && self.group_size != 0 {
             return Err(ApiError::field(format!("{path}group_size"), "needs group_by"));
         }
-        let group_by = self.group_by.map(|attribute| pb::GroupBy { attribute, max_hits: self.group_size });
-        let fields = self.fields.into_iter().map(|WeightedField { name, weight }| pb::WeightedField { name, weight });
+        let group_by = self.group_by.map(|attribute| pb::GroupBy {
+            attribute,
+            max_hits: self.group_size,
+        });
+        let fields = self
+            .fields
+            .into_iter()
+            .map(|WeightedField { name, weight }| pb::WeightedField { name, weight });
         Ok(pb::Query {
             target,
             terms,
@@ -214,7 +259,10 @@ fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
     rest_request.check_names()?;
     let mut wanted: JsonQuery = rest_request.parameters()?;
     let FieldParameters { field } = rest_request.parameters()?;
-    wanted.fields = field.iter().map(|text| WeightedField::parse(text)).collect::<Result<_, _>>()?;
+    wanted.fields = field
+        .iter()
+        .map(|text| WeightedField::parse(text))
+        .collect::<Result<_, _>>()?;
     if rest_request.is_json() {
         let body = rest_request.json::<JsonQuery>()?;
         // To ignore one of two filters would find images that the client has excluded.
@@ -244,19 +292,32 @@ fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
         query.target = Some(Target::Picture(picture));
     }
     if query.target.is_none() && query.terms.is_empty() {
-        return Err(ApiError::field("picture", "is missing, and so are text, embedding, image_id and terms: give one"));
+        return Err(ApiError::field(
+            "picture",
+            "is missing, and so are text, embedding, image_id and terms: give one",
+        ));
     }
-    Ok(pb::SearchRequest { query: Some(query), ..request })
+    Ok(pb::SearchRequest {
+        query: Some(query),
+        ..request
+    })
 }
 
 /// A search whose query is in the query string.
 pub(crate) fn by_parameters() -> Endpoint {
     let endpoint = Endpoint::new::<pb::SearchResponse>("SearchByParameters", |call| Box::pin(serve_one(call)));
-    Endpoint { more_parameters: Some(parameters), ..endpoint }
+    Endpoint {
+        more_parameters: Some(parameters),
+        ..endpoint
+    }
 }
 
 pub(crate) fn by_body() -> Endpoint {
-    Endpoint { name: "", body: BodyKind::Picture(SchemaGenerator::subschema_for::<JsonQuery>), ..by_parameters() }
+    Endpoint {
+        name: "",
+        body: BodyKind::Picture(SchemaGenerator::subschema_for::<JsonQuery>),
+        ..by_parameters()
+    }
 }
 
 async fn serve_one(call: Call) -> Answer {
@@ -273,19 +334,29 @@ struct Queries {
 
 pub(crate) fn batch() -> Endpoint {
     let endpoint = Endpoint::new::<pb::BatchSearchResponse>("", |call| Box::pin(serve_batch(call)));
-    Endpoint { body: BodyKind::Json(SchemaGenerator::subschema_for::<Queries>), ..endpoint }
+    Endpoint {
+        body: BodyKind::Json(SchemaGenerator::subschema_for::<Queries>),
+        ..endpoint
+    }
 }
 
 async fn serve_batch(call: Call) -> Answer {
     let make = |rest_request: &RestRequest| {
         let Queries { queries } = rest_request.json()?;
         // The protocol has one setting for all queries.
-        let include_attributes =
-            queries.iter().any(|query| query.include_attributes && query.attribute_names.is_empty());
-        let names = queries.iter().flat_map(|query| &query.attribute_names).filter(|_| !include_attributes);
+        let include_attributes = queries
+            .iter()
+            .any(|query| query.include_attributes && query.attribute_names.is_empty());
+        let names = queries
+            .iter()
+            .flat_map(|query| &query.attribute_names)
+            .filter(|_| !include_attributes);
         let attribute_names = BTreeSet::from_iter(names).into_iter().cloned().collect();
         let include_thumbnail = queries.iter().any(|query| query.include_thumbnail);
-        let queries = queries.into_iter().enumerate().map(|(i, query)| query.message(&format!("queries[{i}].")));
+        let queries = queries
+            .into_iter()
+            .enumerate()
+            .map(|(i, query)| query.message(&format!("queries[{i}].")));
         let queries = queries.collect::<Result<_, _>>()?;
         Ok(pb::BatchSearchRequest {
             queries,

@@ -63,7 +63,9 @@ async fn answer_all(connection: Connection, router: Router, allowed: Arc<HttpArg
         async move { Ok::<_, Infallible>(answer(request.map(Body::new), router, &allowed).await) }
     });
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT).max_buf_size(BUFFER);
+    http.timer(TokioTimer::new())
+        .header_read_timeout(HEADER_TIMEOUT)
+        .max_buf_size(BUFFER);
     let mut served = std::pin::pin!(http.serve_connection(TokioIo::new(connection), service));
     // Errors are caused by the client: it disconnected, or did not speak HTTP.
     tokio::select! {
@@ -81,7 +83,10 @@ async fn answer(mut request: Request<Body>, router: Router, allowed: &HttpArgs) 
     let mut response = match &origin {
         // A browser asks whether the page may send its request.
         Ok(Some(_)) if request.method() == Method::OPTIONS => Response::new(Body::empty()),
-        Ok(_) => router.oneshot(request).await.unwrap_or_else(|never: Infallible| match never {}),
+        Ok(_) => router
+            .oneshot(request)
+            .await
+            .unwrap_or_else(|never: Infallible| match never {}),
         Err(failure) => page::instead_of(failure.answer(""), &request),
     };
     page::protect(&mut response);

@@ -34,8 +34,16 @@ type Arrived = Arc<Mutex<Vec<(String, Bytes)>>>;
 /// The API for holders of `keys`, in front of a service that records requests and answers with a known error.
 fn api(keys: &[&NewKey]) -> (Router, Arrived) {
     let file = std::env::temp_dir().join(format!("omma-rest-{}", uuid::Uuid::new_v4()));
-    std::fs::write(&file, keys.iter().map(|key| format!("{}\n", key.line)).collect::<String>()).unwrap();
-    let access = Access::new(&AccessArgs { api_keys: Some(file.clone()), ..Default::default() }).unwrap();
+    std::fs::write(
+        &file,
+        keys.iter().map(|key| format!("{}\n", key.line)).collect::<String>(),
+    )
+    .unwrap();
+    let access = Access::new(&AccessArgs {
+        api_keys: Some(file.clone()),
+        ..Default::default()
+    })
+    .unwrap();
     std::fs::remove_file(file).unwrap();
     let arrived = Arrived::default();
     let noted = arrived.clone();
@@ -49,26 +57,45 @@ fn api(keys: &[&NewKey]) -> (Router, Arrived) {
         }
     });
     let limits = ClientLimits::new(&Default::default());
-    let services =
-        AdmissionLayer { access: access.clone(), limits: limits.clone(), roles_of: |path| CALLS.roles(path) }
-            .layer(service);
-    let page_config = PageConfig { endpoint: String::new(), maps: watch::channel(None).1 };
-    (router(&CALLS.routes, &Gateway::new(services, 1 << 20, limits, access), page_config), arrived)
+    let services = AdmissionLayer {
+        access: access.clone(),
+        limits: limits.clone(),
+        roles_of: |path| CALLS.roles(path),
+    }
+    .layer(service);
+    let page_config = PageConfig {
+        endpoint: String::new(),
+        maps: watch::channel(None).1,
+    };
+    (
+        router(
+            &CALLS.routes,
+            &Gateway::new(services, 1 << 20, limits, access),
+            page_config,
+        ),
+        arrived,
+    )
 }
 
 /// A request to a route, without its body. `query` has parameters of the query string.
 fn request(route: &Route, query: &str, key: Option<&NewKey>) -> axum::http::request::Builder {
-    let path =
-        route.path_parameters().fold(route.path.to_owned(), |path, name| path.replace(&format!("{{{name}}}"), "1"));
+    let path = route.path_parameters().fold(route.path.to_owned(), |path, name| {
+        path.replace(&format!("{{{name}}}"), "1")
+    });
     let request = Request::builder().method(&route.method).uri(format!("{path}?{query}"));
     let request = request.header(header::CONTENT_TYPE, "application/json");
-    key.iter().fold(request, |request, key| request.header(header::AUTHORIZATION, format!("Bearer {}", key.key)))
+    key.iter().fold(request, |request, key| {
+        request.header(header::AUTHORIZATION, format!("Bearer {}", key.key))
+    })
 }
 
 async fn error(answer: Response<Body>) -> (StatusCode, Value) {
     let status = answer.status();
     let body = answer.into_body().collect().await.unwrap().to_bytes();
-    (status, serde_json::from_slice::<Value>(&body).unwrap()["error"]["reason"].clone())
+    (
+        status,
+        serde_json::from_slice::<Value>(&body).unwrap()["error"]["reason"].clone(),
+    )
 }
 
 #[tokio::test]
@@ -84,26 +111,57 @@ async fn each_route_needs_what_its_rpc_needs() {
         }
         let without = new_key("without", &others, &all, None).unwrap();
         let (api, arrived) = api(&[&with, &without]);
-        let ask = |key| api.clone().oneshot(request(route, "", key).body(Body::empty()).unwrap());
-        let refused = [(None, 401, "UNAUTHENTICATED"), (Some(&without), 403, "PERMISSION_DENIED")];
+        let ask = |key| {
+            api.clone()
+                .oneshot(request(route, "", key).body(Body::empty()).unwrap())
+        };
+        let refused = [
+            (None, 401, "UNAUTHENTICATED"),
+            (Some(&without), 403, "PERMISSION_DENIED"),
+        ];
         for (key, status, reason) in refused {
             let (got, why) = error(ask(key).await.unwrap()).await;
-            assert_eq!((got.as_u16(), why.as_str()), (status, Some(reason)), "{} {}", route.method, route.path);
+            assert_eq!(
+                (got.as_u16(), why.as_str()),
+                (status, Some(reason)),
+                "{} {}",
+                route.method,
+                route.path
+            );
         }
-        assert!(arrived.lock().is_empty(), "{}: a refused request came through", route.path);
+        assert!(
+            arrived.lock().is_empty(),
+            "{}: a refused request came through",
+            route.path
+        );
         ask(Some(&with)).await.unwrap();
-        assert!(matches!(arrived.lock().as_slice(), [(rpc, _)] if rpc == route.rpc), "{}", route.path);
+        assert!(
+            matches!(arrived.lock().as_slice(), [(rpc, _)] if rpc == route.rpc),
+            "{}",
+            route.path
+        );
     }
 }
 
 #[test]
 fn every_route_is_described_and_documented() {
-    let (document, table) = (super::openapi::document(&CALLS.routes), include_str!("../../../docs/rest.md"));
+    let (document, table) = (
+        super::openapi::document(&CALLS.routes),
+        include_str!("../../../docs/rest.md"),
+    );
     let mut names = std::collections::BTreeSet::new();
     for route in &CALLS.routes {
         let operation = &document["paths"][route.path][route.method.as_str().to_lowercase()];
-        assert!(operation["description"].as_str().is_some_and(|said| said.ends_with('.')), "{operation}");
-        assert!(names.insert(operation["operationId"].to_string()), "two routes have one name: {operation}");
+        assert!(
+            operation["description"]
+                .as_str()
+                .is_some_and(|said| said.ends_with('.')),
+            "{operation}"
+        );
+        assert!(
+            names.insert(operation["operationId"].to_string()),
+            "two routes have one name: {operation}"
+        );
         let row = format!("| `{} {}`", route.method, route.path);
         assert!(table.contains(&row), "{row} is not in docs/rest.md");
     }
@@ -112,15 +170,20 @@ fn every_route_is_described_and_documented() {
 /// A form as `curl -F` sends it. Fields with a dot in their name are files.
 fn form(path: &str, fields: &[&str], key: &NewKey) -> Request<Body> {
     let field = |name: &&str| {
-        let (name, file) =
-            if name.contains('.') { ("picture", format!("; filename=\"{name}\"")) } else { (*name, "".into()) };
+        let (name, file) = if name.contains('.') {
+            ("picture", format!("; filename=\"{name}\""))
+        } else {
+            (*name, "".into())
+        };
         format!("--x\r\nContent-Disposition: form-data; name=\"{name}\"{file}\r\n\r\n5\r\n")
     };
     let request = Request::builder().method(if path.ends_with(".jpg") { "PUT" } else { "POST" });
     let request = request.uri(format!("/v1/collections/photos/{path}"));
     let request = request.header(header::CONTENT_TYPE, "multipart/form-data; boundary=x");
     let request = request.header(header::AUTHORIZATION, format!("Bearer {}", key.key));
-    request.body(Body::from(fields.iter().map(field).collect::<String>() + "--x--\r\n")).unwrap()
+    request
+        .body(Body::from(fields.iter().map(field).collect::<String>() + "--x--\r\n"))
+        .unwrap()
 }
 
 #[tokio::test]
@@ -140,7 +203,11 @@ async fn pictures_can_be_sent_as_forms() {
         let answer = api.clone().oneshot(form(path, fields, &key)).await.unwrap();
         assert_eq!(answer.status().as_u16(), status, "{path} {fields:?}");
         let arrived = std::mem::take(&mut *arrived.lock());
-        assert_eq!(arrived.iter().any(|(_, bytes)| bytes.len() > 5), status == 429, "{path} {fields:?}: {arrived:?}");
+        assert_eq!(
+            arrived.iter().any(|(_, bytes)| bytes.len() > 5),
+            status == 429,
+            "{path} {fields:?}: {arrived:?}"
+        );
     }
 }
 
@@ -157,19 +224,38 @@ async fn message<M: prost::Message + Default>(method: &str, path: &str, body: &'
 
 #[tokio::test]
 async fn fields_and_jobs_can_be_named_in_addresses() {
-    let field = |name: &str, weight| pb::WeightedField { name: name.into(), weight };
+    let field = |name: &str, weight| pb::WeightedField {
+        name: name.into(),
+        weight,
+    };
     let search = "/v1/collections/photos/search?image_id=a&field=one&field=two:0.5";
     for (body, expected) in [
         ("", vec![field("one", None), field("two", Some(0.5))]),
-        (r#"{"fields": [{"name": "three", "weight": 2}]}"#, vec![field("three", Some(2.0))]),
+        (
+            r#"{"fields": [{"name": "three", "weight": 2}]}"#,
+            vec![field("three", Some(2.0))],
+        ),
     ] {
         let request: pb::SearchRequest = message("POST", search, body).await.unwrap();
         assert_eq!(request.query.unwrap().fields, expected);
     }
     let put = "/v1/collections/photos/images/a?embeddings=%7B%22mine%22:[0.5]%7D";
-    let image = message::<pb::PutImagesRequest>("PUT", put, "a picture").await.unwrap().images.remove(0);
-    assert_eq!((&image.embeddings["mine"].values[..], image.attributes.len()), (&[0.5][..], 0));
-    assert_eq!(message::<pb::PauseJobRequest>("POST", "/v1/jobs/17/pause", "").await.unwrap().job_id, 17);
+    let image = message::<pb::PutImagesRequest>("PUT", put, "a picture")
+        .await
+        .unwrap()
+        .images
+        .remove(0);
+    assert_eq!(
+        (&image.embeddings["mine"].values[..], image.attributes.len()),
+        (&[0.5][..], 0)
+    );
+    assert_eq!(
+        message::<pb::PauseJobRequest>("POST", "/v1/jobs/17/pause", "")
+            .await
+            .unwrap()
+            .job_id,
+        17
+    );
     assert_eq!(message::<pb::GetJobRequest>("GET", "/v1/jobs/latest", "").await, None);
 }
 
@@ -177,11 +263,21 @@ async fn fields_and_jobs_can_be_named_in_addresses() {
 async fn what_would_be_ignored_or_multiplied_is_refused() {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
     let (api, arrived) = api(&[&key]);
-    let without_body = CALLS.routes.iter().filter(|route| ["GET", "DELETE"].contains(&route.method.as_str()));
-    let with_filter = |route| request(route, "", Some(&key)).body(Body::from(r#"{"filter": "a = 1"}"#)).unwrap();
+    let without_body = CALLS
+        .routes
+        .iter()
+        .filter(|route| ["GET", "DELETE"].contains(&route.method.as_str()));
+    let with_filter = |route| {
+        request(route, "", Some(&key))
+            .body(Body::from(r#"{"filter": "a = 1"}"#))
+            .unwrap()
+    };
     let large = form("images", &["a.jpg", &"x".repeat(200_000)], &key);
     for request in without_body.map(with_filter).chain([large]) {
-        assert_eq!(api.clone().oneshot(request).await.unwrap().status(), StatusCode::BAD_REQUEST);
+        assert_eq!(
+            api.clone().oneshot(request).await.unwrap().status(),
+            StatusCode::BAD_REQUEST
+        );
     }
     assert!(arrived.lock().iter().all(|(_, bytes)| bytes.is_empty()));
 }
@@ -195,24 +291,63 @@ async fn errors_name_what_is_wrong_in_a_body() {
         ("search?k=-1", r#"{"image_id": "a"}"#, 400, "k cannot be read"),
         ("search", r#"{"image_id": "a", "picture": ""}"#, 400, "image_id"),
         ("search", r#"{"image": "a"}"#, 400, "`image`"),
-        ("search?k=1&k=2", r#"{"image_id": "a"}"#, 400, "k is given more than once"),
-        ("search?filter=a%3D1", r#"{"image_id": "a", "filter": "b = 1"}"#, 400, "filter is given more than once"),
-        ("images", r#"{"images": [{"id": "a", "picture": "!"}]}"#, 400, "images[0].picture"),
-        ("images", r#"{"images": [{"id": "a", "attributes": {"a": null}}]}"#, 400, "null"),
-        ("search?include_attributes=1", r#"{"image_id": "a"}"#, 400, "include_attributes cannot be"),
+        (
+            "search?k=1&k=2",
+            r#"{"image_id": "a"}"#,
+            400,
+            "k is given more than once",
+        ),
+        (
+            "search?filter=a%3D1",
+            r#"{"image_id": "a", "filter": "b = 1"}"#,
+            400,
+            "filter is given more than once",
+        ),
+        (
+            "images",
+            r#"{"images": [{"id": "a", "picture": "!"}]}"#,
+            400,
+            "images[0].picture",
+        ),
+        (
+            "images",
+            r#"{"images": [{"id": "a", "attributes": {"a": null}}]}"#,
+            400,
+            "null",
+        ),
+        (
+            "search?include_attributes=1",
+            r#"{"image_id": "a"}"#,
+            400,
+            "include_attributes cannot be",
+        ),
         ("search?field=a:much", r#"{"image_id": "a"}"#, 400, "NAME:WEIGHT"),
         ("search", r#"{"image_id": "a", "fields": [{"weight": 2}]}"#, 400, "name"),
         ("search?group_size=2", r#"{"image_id": "a"}"#, 400, "needs group_by"),
-        ("delete", r#"{"collection": "other", "ids": ["a"]}"#, 400, "collection does not belong"),
+        (
+            "delete",
+            r#"{"collection": "other", "ids": ["a"]}"#,
+            400,
+            "collection does not belong",
+        ),
         ("delete", r#"["other", ["a"]]"#, 400, "body"),
         ("delete", "[", 400, "body"),
-        ("delete", &format!(r#"{{"ids": [{}""]}}"#, r#""","#.repeat(1024)), 400, "1024"),
+        (
+            "delete",
+            &format!(r#"{{"ids": [{}""]}}"#, r#""","#.repeat(1024)),
+            400,
+            "1024",
+        ),
         ("delete", &" ".repeat(2 << 20), 413, "body"),
     ] {
         let request = Request::post(format!("/v1/collections/photos/{path}"))
             .header(header::CONTENT_TYPE, "application/json")
             .header(header::AUTHORIZATION, format!("Bearer {}", key.key));
-        let answer = api.clone().oneshot(request.body(Body::from(body.to_owned())).unwrap()).await.unwrap();
+        let answer = api
+            .clone()
+            .oneshot(request.body(Body::from(body.to_owned())).unwrap())
+            .await
+            .unwrap();
         assert_eq!(answer.status().as_u16(), status, "{path}");
         let text = answer.into_body().collect().await.unwrap().to_bytes();
         assert!(String::from_utf8_lossy(&text).contains(says), "{says}: {text:?}");
@@ -224,11 +359,17 @@ async fn errors_name_what_is_wrong_in_a_body() {
 async fn a_body_in_gzip_is_inflated_within_the_limit() {
     let key = new_key("key", &[Role::Read], &["*".to_owned()], None).unwrap();
     let (api, arrived) = api(&[&key]);
-    let route = CALLS.routes.iter().find(|route| route.rpc.ends_with("/Search") && route.method == "POST").unwrap();
+    let route = CALLS
+        .routes
+        .iter()
+        .find(|route| route.rpc.ends_with("/Search") && route.method == "POST")
+        .unwrap();
     let ask = async |encoding: &str, body: &[u8]| {
         let request = request(route, "", Some(&key)).header(header::CONTENT_ENCODING, encoding);
         let body = Body::from(crate::access::gzip::tests::gzip(body));
-        error(api.clone().oneshot(request.body(body).unwrap()).await.unwrap()).await.1
+        error(api.clone().oneshot(request.body(body).unwrap()).await.unwrap())
+            .await
+            .1
     };
     assert_eq!(ask("gzip", br#"{"text": "a cat"}"#).await, "OVERLOADED");
     assert!(arrived.lock()[0].1.windows(5).any(|bytes| bytes == b"a cat"));

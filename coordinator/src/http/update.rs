@@ -14,7 +14,10 @@ use super::response::Answer;
 pub(crate) fn one() -> Endpoint {
     let endpoint = Endpoint::new::<PutImageResponse>("UpdateImage", |call| Box::pin(serve(call)))
         .described("Sets and removes attributes of one image.");
-    Endpoint { body: BodyKind::Json(SchemaGenerator::subschema_for::<pb::AttributeUpdate>), ..endpoint }
+    Endpoint {
+        body: BodyKind::Json(SchemaGenerator::subschema_for::<pb::AttributeUpdate>),
+        ..endpoint
+    }
 }
 
 async fn serve(call: Call) -> Answer {
@@ -25,8 +28,14 @@ async fn serve(call: Call) -> Answer {
         }
         update.id = request.id();
         conditions::add_if_match(&mut update.if_match, &request.headers)?;
-        Ok(pb::UpdateAttributesRequest { updates: vec![update], ..request.parameters()? })
+        Ok(pb::UpdateAttributesRequest {
+            updates: vec![update],
+            ..request.parameters()?
+        })
     };
     let answer = call.call_rpc(make).await;
-    answer_of_one(answer.map(|all: pb::UpdateAttributesResponse| (all.results, all.session_token)), "updates[0].")
+    answer_of_one(
+        answer.map(|all: pb::UpdateAttributesResponse| (all.results, all.session_token)),
+        "updates[0].",
+    )
 }

@@ -28,7 +28,10 @@ pub(crate) async fn ask<R: NodeRequest, T>(
 ) -> Result<T, ApiError> {
     let cluster = context.cluster();
     let nodes = cluster.by_preference(&*cluster.map().await?, METADATA_GROUP);
-    let mut last = ApiError::new(Reason::NodeUnreachable, format!("no shard node is known that could {task}"));
+    let mut last = ApiError::new(
+        Reason::NodeUnreachable,
+        format!("no shard node is known that could {task}"),
+    );
     let (mut untried, mut tries) = (nodes.iter(), FuturesUnordered::new());
     let (mut backoff, mut until) = (Backoff::in_cluster(), None);
     loop {
@@ -71,5 +74,8 @@ pub(crate) async fn ask<R: NodeRequest, T>(
 
 /// Whether the error concerns the node, and not the request.
 fn concerns_the_node(reason: Reason) -> bool {
-    matches!(reason, Reason::Overloaded | Reason::NoEncoder | Reason::VectorSpaceMismatch | Reason::Internal)
+    matches!(
+        reason,
+        Reason::Overloaded | Reason::NoEncoder | Reason::VectorSpaceMismatch | Reason::Internal
+    )
 }

@@ -34,7 +34,11 @@ pub(crate) async fn count_by(
 ) -> Result<pb::CountImagesResponse, ApiError> {
     let mut counted = count_stored(reader, filter, attributes, period, max_values).await?;
     // Not all images with the mark are hidden.
-    for marked in counted.attributes.iter_mut().filter(|counts| counts.attribute == HIDDEN) {
+    for marked in counted
+        .attributes
+        .iter_mut()
+        .filter(|counts| counts.attribute == HIDDEN)
+    {
         let hidden = all_of(filter.cloned().into_iter().chain([exists(HIDDEN)]));
         let exact = count_stored(reader, Some(&hidden), &[HIDDEN.to_owned()], period, max_values).await?;
         marked.values = exact.attributes.into_iter().flat_map(|counts| counts.values).collect();
@@ -57,7 +61,11 @@ async fn count_stored(
         ..Default::default()
     };
     let counts = reader.all(&request, false);
-    let counts = counts.await?.into_iter().map(|(_, counts)| counts).collect::<Result<Vec<_>, _>>()?;
+    let counts = counts
+        .await?
+        .into_iter()
+        .map(|(_, counts)| counts)
+        .collect::<Result<Vec<_>, _>>()?;
     let of = |(i, name): (usize, &String)| {
         let parts = counts.iter().filter_map(|count| count.attributes.get(i));
         merge_values(name, parts, max_values)
@@ -79,10 +87,18 @@ fn merge_values<'a>(
         truncated |= part.truncated;
         for value in &part.values {
             let name = value.value.as_ref().map(value_key).unwrap_or_default();
-            let sum = counts.entry(name).or_insert_with(|| pb::ValueCount { image_count: 0, ..value.clone() });
+            let sum = counts.entry(name).or_insert_with(|| pb::ValueCount {
+                image_count: 0,
+                ..value.clone()
+            });
             sum.image_count += value.image_count;
             // 5 and 5.0 are one value. Which of them a group reports first must not matter.
-            if matches!(value.value, Some(pb::AttributeValue { kind: Some(Kind::IntegerValue(_)) })) {
+            if matches!(
+                value.value,
+                Some(pb::AttributeValue {
+                    kind: Some(Kind::IntegerValue(_))
+                })
+            ) {
                 sum.value.clone_from(&value.value);
             }
         }
@@ -92,7 +108,11 @@ fn merge_values<'a>(
     values.sort_by_cached_key(|value| (Reverse(value.image_count), value.value.as_ref().map(tie_break)));
     values.truncate(most);
     values.sort_by_cached_key(|value| (Reverse(value.image_count), value.value.as_ref().map(value_key)));
-    pb::AttributeCounts { attribute: name.to_owned(), values, truncated }
+    pb::AttributeCounts {
+        attribute: name.to_owned(),
+        values,
+        truncated,
+    }
 }
 
 #[cfg(test)]
@@ -101,20 +121,44 @@ mod tests {
 
     #[test]
     fn counts_of_groups_are_added() {
-        let value = |n| Some(pb::AttributeValue { kind: Some(pb::attribute_value::Kind::IntegerValue(n)) });
+        let value = |n| {
+            Some(pb::AttributeValue {
+                kind: Some(pb::attribute_value::Kind::IntegerValue(n)),
+            })
+        };
         let part = |counts: &[(i64, u64)]| pb::AttributeCounts {
-            values: counts.iter().map(|(n, c)| pb::ValueCount { value: value(*n), image_count: *c }).collect(),
+            values: counts
+                .iter()
+                .map(|(n, c)| pb::ValueCount {
+                    value: value(*n),
+                    image_count: *c,
+                })
+                .collect(),
             ..Default::default()
         };
         let parts = [part(&[(1, 5), (2, 4)]), part(&[(2, 3), (3, 1)])];
         let merged = merge_values("a", parts.iter(), 2);
         let counts: Vec<_> = merged.values.iter().map(|v| v.image_count).collect();
-        assert_eq!((merged.attribute.as_str(), counts, merged.truncated), ("a", vec![7, 5], true));
-        let two = Some(pb::AttributeValue { kind: Some(pb::attribute_value::Kind::FloatValue(2.0)) });
-        let float =
-            pb::AttributeCounts { values: vec![pb::ValueCount { value: two, image_count: 1 }], ..Default::default() };
+        assert_eq!(
+            (merged.attribute.as_str(), counts, merged.truncated),
+            ("a", vec![7, 5], true)
+        );
+        let two = Some(pb::AttributeValue {
+            kind: Some(pb::attribute_value::Kind::FloatValue(2.0)),
+        });
+        let float = pb::AttributeCounts {
+            values: vec![pb::ValueCount {
+                value: two,
+                image_count: 1,
+            }],
+            ..Default::default()
+        };
         let merged = merge_values("a", [float, part(&[(2, 3)])].iter(), 2);
-        assert_eq!(merged.values.iter().map(|v| v.image_count).collect::<Vec<_>>(), [4], "2 is 2.0");
+        assert_eq!(
+            merged.values.iter().map(|v| v.image_count).collect::<Vec<_>>(),
+            [4],
+            "2 is 2.0"
+        );
         assert_eq!(merged.values[0].value, value(2));
     }
 }

@@ -20,7 +20,10 @@ pub(crate) const SMALL_AT_ONCE: usize = 334;
 
 /// A stored image with its values of these fields.
 pub(crate) async fn image(reader: GroupReader<'_>, id: &str, field_ids: &[FieldId]) -> Result<GroupImage, ApiError> {
-    images(reader, &[id.to_owned()], field_ids).await?.pop().ok_or_else(|| not_found(id))
+    images(reader, &[id.to_owned()], field_ids)
+        .await?
+        .pop()
+        .ok_or_else(|| not_found(id))
 }
 
 pub(crate) fn not_found(id: &str) -> ApiError {
@@ -37,10 +40,23 @@ pub(crate) async fn embeddings(
     const AT_ONCE: usize = 250;
     let mut found = HashMap::new();
     for ids in ids.chunks(AT_ONCE) {
-        let images = images(GroupReader { context: &reader.context.for_step(), ..reader }, ids, &[field.id]).await?;
-        reader.context.memory.reserve(images.len() * field.dimension() * size_of::<f32>())?;
+        let images = images(
+            GroupReader {
+                context: &reader.context.for_step(),
+                ..reader
+            },
+            ids,
+            &[field.id],
+        )
+        .await?;
+        reader
+            .context
+            .memory
+            .reserve(images.len() * field.dimension() * size_of::<f32>())?;
         found.extend(
-            images.into_iter().filter_map(|image| Some((image.id, values::whole_embedding(&image.values, field.id)?))),
+            images
+                .into_iter()
+                .filter_map(|image| Some((image.id, values::whole_embedding(&image.values, field.id)?))),
         );
     }
     Ok(found)
@@ -52,19 +68,27 @@ pub(crate) async fn images(
     ids: &[String],
     field_ids: &[FieldId],
 ) -> Result<Vec<GroupImage>, ApiError> {
-    let GroupReader { context, collection, freshness } = reader;
+    let GroupReader {
+        context,
+        collection,
+        freshness,
+    } = reader;
     let send = |map: Arc<ClusterMap>| {
-        try_join_all(by_group(&map, ids.to_vec(), String::as_str).into_iter().map(|(group, ids)| {
-            let request = node::GetImagesRequest {
-                header: Some(collection.header(group)),
-                ids,
-                field_ids: field_ids.to_vec(),
-                consistency: freshness.consistency as i32,
-                min_applied_index: freshness.min_applied_index(group),
-                client: context.client.0,
-            };
-            reader.one(group, RetryBudget::independent(context.deadline), request)
-        }))
+        try_join_all(
+            by_group(&map, ids.to_vec(), String::as_str)
+                .into_iter()
+                .map(|(group, ids)| {
+                    let request = node::GetImagesRequest {
+                        header: Some(collection.header(group)),
+                        ids,
+                        field_ids: field_ids.to_vec(),
+                        consistency: freshness.consistency as i32,
+                        min_applied_index: freshness.min_applied_index(group),
+                        client: context.client.0,
+                    };
+                    reader.one(group, RetryBudget::independent(context.deadline), request)
+                }),
+        )
     };
     let answers = repeat_if_moved(context, freshness.min_epoch(), send).await?;
     let found = answers.into_iter().flat_map(|answer| answer.images);

@@ -24,8 +24,15 @@ const FILING: [&str; 5] = ["folder", "keywords", "rating", "title", "caption"];
 pub(crate) async fn refresh(reader: GroupReader<'_>, allow_partial: bool) -> Result<Arc<KnownVacancies>, ApiError> {
     let groups = ask(reader, None, None, allow_partial).await?;
     let digest = groups.iter().fold(0u64, |sum, group| sum.wrapping_add(group.digest));
-    let known = Arc::new(KnownVacancies { digest, vacancies: Vacancies::of(groups.iter()) });
-    reader.context.coordinator.vacancies.set(reader.collection.entry.uid, Arc::clone(&known));
+    let known = Arc::new(KnownVacancies {
+        digest,
+        vacancies: Vacancies::of(groups.iter()),
+    });
+    reader
+        .context
+        .coordinator
+        .vacancies
+        .set(reader.collection.entry.uid, Arc::clone(&known));
     Ok(known)
 }
 
@@ -37,10 +44,21 @@ async fn ask(
 ) -> Result<Vec<node::GetStandInsResponse>, ApiError> {
     let mut groups = Vec::new();
     for (_, answer) in reader
-        .all(&node::GetStandInsRequest { filter, words: words.cloned(), ..Default::default() }, allow_partial)
+        .all(
+            &node::GetStandInsRequest {
+                filter,
+                words: words.cloned(),
+                ..Default::default()
+            },
+            allow_partial,
+        )
         .await?
     {
-        groups.extend(answer.map(Some).or_else(|error| if allow_partial { Ok(None) } else { Err(error) })?);
+        groups.extend(
+            answer
+                .map(Some)
+                .or_else(|error| if allow_partial { Ok(None) } else { Err(error) })?,
+        );
     }
     Ok(groups)
 }
@@ -56,11 +74,20 @@ pub(crate) async fn within(
     if filter.is_some_and(asks_for_hidden) {
         return Ok(None);
     }
-    let mut selections = Vec::from_iter(filter.filter(|own| is_by_filing(own)).map(|own| (Some(own.clone()), None)));
+    let mut selections = Vec::from_iter(
+        filter
+            .filter(|own| is_by_filing(own))
+            .map(|own| (Some(own.clone()), None)),
+    );
     if let Some(words) = words {
         // The stand-in may have some of the words, and only the copy all.
         let text = Vec::from_iter(words.words.iter().map(|word| word.text.as_str())).join(" ");
-        let with_all = all_of(filter.into_iter().cloned().chain([any_contains(&words.attributes, &text)]));
+        let with_all = all_of(
+            filter
+                .into_iter()
+                .cloned()
+                .chain([any_contains(&words.attributes, &text)]),
+        );
         selections.extend([(Some(with_all), None), (filter.cloned(), Some(words))]);
     }
     let mut vacancies = Vacancies::default();
@@ -75,7 +102,9 @@ fn is_by_filing(filter: &Filter) -> bool {
         !is_negated && matches!(leaf, Condition::Contains(_) | Condition::BeginsWith(_))
     };
     leaves(filter).into_iter().any(is_by_text)
-        || attributes(filter, false).iter().any(|name| FILING.contains(&name.as_str()))
+        || attributes(filter, false)
+            .iter()
+            .any(|name| FILING.contains(&name.as_str()))
 }
 
 /// `filter`, with its conditions on being hidden holding only for images that are.
@@ -83,12 +112,19 @@ pub(crate) async fn resolve(reader: GroupReader<'_>, filter: Option<Filter>) -> 
     match filter {
         Some(filter) if asks_for_hidden(&filter) => {
             // The page's wall always asks, and most collections hide nothing.
-            let any = node::ListGroupRequest { filter: Some(exists(HIDDEN)), count: 1, ..Default::default() };
+            let any = node::ListGroupRequest {
+                filter: Some(exists(HIDDEN)),
+                count: 1,
+                ..Default::default()
+            };
             if Box::pin(list::read(reader, &any)).await?.0.is_empty() {
                 return Ok(Some(filter));
             }
             let known = Box::pin(refresh(reader, false)).await?;
-            reader.context.memory.reserve(known.vacancies.bytes() * conditions_on_hidden(&filter))?;
+            reader
+                .context
+                .memory
+                .reserve(known.vacancies.bytes() * conditions_on_hidden(&filter))?;
             Ok(Some(known.vacancies.resolve(filter)))
         }
         filter => Ok(filter),
@@ -101,7 +137,10 @@ pub(crate) async fn resolve_for_job(
     filter: Option<Filter>,
 ) -> Result<Option<Filter>, ApiError> {
     let resolved = resolve(reader, filter).await?;
-    if resolved.as_ref().is_some_and(|filter| filter.encoded_len() > 2 * MAX_JOB_FILTER_BYTES) {
+    if resolved
+        .as_ref()
+        .is_some_and(|filter| filter.encoded_len() > 2 * MAX_JOB_FILTER_BYTES)
+    {
         let problem =
             "asks for hidden images, of which too many have lost their stand-ins: search for duplicates again first";
         return Err(ApiError::field("filter", problem));

@@ -46,12 +46,25 @@ pub(crate) async fn page(
         validate::image_id("id_prefix", &request.id_prefix)?;
     }
     match &request.order {
-        Some(order) if order.shuffled && *order != (pb::ImageOrder { shuffled: true, ..Default::default() }) => {
-            return Err(ApiError::field("order.shuffled", "cannot be combined with another order"));
+        Some(order)
+            if order.shuffled
+                && *order
+                    != (pb::ImageOrder {
+                        shuffled: true,
+                        ..Default::default()
+                    }) =>
+        {
+            return Err(ApiError::field(
+                "order.shuffled",
+                "cannot be combined with another order",
+            ));
         }
         Some(order) if order.shuffled => {}
         Some(order) if order.by_create_time && !order.attribute.is_empty() => {
-            return Err(ApiError::field("order.attribute", "cannot be combined with by_create_time"));
+            return Err(ApiError::field(
+                "order.attribute",
+                "cannot be combined with by_create_time",
+            ));
         }
         Some(order) if !order.by_create_time => validate::attribute_name("order.attribute", &order.attribute)?,
         _ => {}
@@ -65,12 +78,20 @@ pub(crate) async fn page(
             return Err(ApiError::field("page_token", problem));
         }
         Some((uid, after)) => {
-            let first = context.collection(Scope::Pinned(&request.collection, u64::from_be_bytes(*uid))).await?;
+            let first = context
+                .collection(Scope::Pinned(&request.collection, u64::from_be_bytes(*uid)))
+                .await?;
             (first, Bytes::copy_from_slice(after))
         }
     };
-    let (count, reader) =
-        (pages::size(request.page_size)?, GroupReader { context, collection: &collection, freshness: &freshness });
+    let (count, reader) = (
+        pages::size(request.page_size)?,
+        GroupReader {
+            context,
+            collection: &collection,
+            freshness: &freshness,
+        },
+    );
     let wanted = node::ListGroupRequest {
         filter: hidden::resolve(reader, filter).await?,
         id_prefix: request.id_prefix.clone(),
@@ -81,10 +102,20 @@ pub(crate) async fn page(
         ..Default::default()
     };
     let (images, next) = read(reader, &wanted).await?;
-    let next_page_token = next.map(|next| token_after(request, &collection, &next)).unwrap_or_default();
-    let unmet = wanted.filter.as_ref().filter(|_| images.is_empty() && next_page_token.is_empty());
+    let next_page_token = next
+        .map(|next| token_after(request, &collection, &next))
+        .unwrap_or_default();
+    let unmet = wanted
+        .filter
+        .as_ref()
+        .filter(|_| images.is_empty() && next_page_token.is_empty());
     let hints = unknown_attributes::hints(reader, unmet.as_slice()).await;
-    Ok(Page { collection, images, next_page_token, hints })
+    Ok(Page {
+        collection,
+        images,
+        next_page_token,
+        hints,
+    })
 }
 
 /// The token of the page that begins after a sort key. In a list by ids, that is an id.
@@ -100,9 +131,21 @@ pub(crate) async fn scan(
     mut take: impl FnMut(Vec<GroupImage>) -> Result<ControlFlow<()>, ApiError>,
 ) -> Result<(), ApiError> {
     let count = pages::size(i32::MAX)? as u32;
-    let mut request = node::ListGroupRequest { filter: Some(filter), count, field_ids, ..Default::default() };
+    let mut request = node::ListGroupRequest {
+        filter: Some(filter),
+        count,
+        field_ids,
+        ..Default::default()
+    };
     loop {
-        let (images, next) = read(GroupReader { context: &reader.context.for_step(), ..reader }, &request).await?;
+        let (images, next) = read(
+            GroupReader {
+                context: &reader.context.for_step(),
+                ..reader
+            },
+            &request,
+        )
+        .await?;
         match (take(images)?, next) {
             (ControlFlow::Continue(()), Some(after)) => request.after = after,
             _ => return Ok(()),
@@ -115,14 +158,31 @@ pub(crate) async fn read(
     reader: GroupReader<'_>,
     request: &node::ListGroupRequest,
 ) -> Result<(Vec<GroupImage>, Option<Bytes>), ApiError> {
-    let pages = reader.all(request, false).await?.into_iter().map(|(_, page)| page).collect::<Result<_, _>>()?;
+    let pages = reader
+        .all(request, false)
+        .await?
+        .into_iter()
+        .map(|(_, page)| page)
+        .collect::<Result<_, _>>()?;
     Ok(merge_pages(pages, request.count as usize))
 }
 
 /// A short hash of the collection's name, filter, prefix and order: a page token is valid only for the same list.
 fn hash_of_list(request: &pb::ListImagesRequest) -> [u8; 4] {
-    let pb::ListImagesRequest { collection, filter, id_prefix, order, .. } = request.clone();
-    let list = pb::ListImagesRequest { collection, filter, id_prefix, order, ..Default::default() };
+    let pb::ListImagesRequest {
+        collection,
+        filter,
+        id_prefix,
+        order,
+        ..
+    } = request.clone();
+    let list = pb::ListImagesRequest {
+        collection,
+        filter,
+        id_prefix,
+        order,
+        ..Default::default()
+    };
     let mut short = [0; 4];
     short.copy_from_slice(&blake3::hash(&list.encode_to_vec()).as_bytes()[..4]);
     short
@@ -131,7 +191,10 @@ fn hash_of_list(request: &pb::ListImagesRequest) -> [u8; 4] {
 /// Merges the pages of all groups. The result ends where the first incomplete page of a group ends: after that place,
 /// the group may have images that it has not returned yet.
 fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupImage>, Option<Bytes>) {
-    let ends = pages.iter().filter(|page| page.more).filter_map(|page| page.images.last());
+    let ends = pages
+        .iter()
+        .filter(|page| page.more)
+        .filter_map(|page| page.images.last());
     let end = ends.map(|image| image.sort_key.clone()).min();
     let mut all: Vec<_> = pages.into_iter().flat_map(|page| page.images).collect();
     all.sort_by(|a, b| a.sort_key.cmp(&b.sort_key));
@@ -151,7 +214,11 @@ fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupI
 /// At least the room that a stored image takes on a page.
 fn bytes_in_answer(image: &GroupImage) -> usize {
     // The numbers of embeddings are stored in 16 bits, and sent in 32.
-    let of_added_fields: usize = image.values.range(LAST_RESERVED + 1..).map(|(_, value)| value.len()).sum();
+    let of_added_fields: usize = image
+        .values
+        .range(LAST_RESERVED + 1..)
+        .map(|(_, value)| value.len())
+        .sum();
     pages::bytes_of(image) + of_added_fields + pages::overhead(&image.values) + NAME_BYTES * image.values.len()
 }
 

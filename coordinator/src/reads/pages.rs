@@ -59,7 +59,8 @@ pub(crate) fn cut(entries: &mut Vec<impl Message>, room: usize) -> bool {
 
 /// A page token names the last entry of the page. It is hexadecimal, so that nobody mistakes it for a name.
 pub(crate) fn write_token(last: &[u8]) -> String {
-    last.iter().fold(TOKEN_PREFIX.to_owned(), |token, byte| format!("{token}{byte:02x}"))
+    last.iter()
+        .fold(TOKEN_PREFIX.to_owned(), |token, byte| format!("{token}{byte:02x}"))
 }
 
 /// The entry after which the page begins; empty for the first page.
@@ -68,7 +69,11 @@ pub(crate) fn read_token(token: &str) -> Result<Vec<u8>, ApiError> {
     if token.is_empty() {
         return Ok(Vec::new());
     }
-    let bytes = token.strip_prefix(TOKEN_PREFIX).map(str::as_bytes).unwrap_or_default().as_chunks::<2>();
+    let bytes = token
+        .strip_prefix(TOKEN_PREFIX)
+        .map(str::as_bytes)
+        .unwrap_or_default()
+        .as_chunks::<2>();
     let digit = |byte: u8| (byte as char).to_digit(16).map(|d| d as u8);
     let digits = |pair: &[u8; 2]| Some(digit(pair[0])? << 4 | digit(pair[1])?);
     let last = bytes.0.iter().map(digits).collect::<Option<Vec<u8>>>();
@@ -106,7 +111,10 @@ mod tests {
 
     #[test]
     fn pages_are_bounded() {
-        assert_eq!((size(0).unwrap(), size(7).unwrap(), size(5000).unwrap()), (100, 7, 1000));
+        assert_eq!(
+            (size(0).unwrap(), size(7).unwrap(), size(5000).unwrap()),
+            (100, 7, 1000)
+        );
         assert!(size(-1).is_err());
     }
 }

@@ -33,11 +33,23 @@ pub(crate) async fn hints(reader: GroupReader<'_>, filters: &[&Filter]) -> Hints
 }
 
 async fn mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
-    let needed = filters.iter().flat_map(|filter| leaves(filter)).filter(|(_, is_negated)| !is_negated);
+    let needed = filters
+        .iter()
+        .flat_map(|filter| leaves(filter))
+        .filter(|(_, is_negated)| !is_negated);
     let (names, others): (Vec<_>, Vec<_>) = needed.filter_map(|(leaf, _)| with_other_type(leaf)).take(MOST).unzip();
-    let reader = GroupReader { context: &hurried(reader.context), ..reader };
-    let counts = join_all(Vec::from_iter(others.into_iter().map(|other| image_count(reader, Some(other))))).await;
-    let found = names.into_iter().zip(counts).filter_map(|(name, count)| (count > Some(0)).then_some(name));
+    let reader = GroupReader {
+        context: &hurried(reader.context),
+        ..reader
+    };
+    let counts = join_all(Vec::from_iter(
+        others.into_iter().map(|other| image_count(reader, Some(other))),
+    ))
+    .await;
+    let found = names
+        .into_iter()
+        .zip(counts)
+        .filter_map(|(name, count)| (count > Some(0)).then_some(name));
     BTreeSet::from_iter(found).into_iter().collect()
 }
 
@@ -51,16 +63,39 @@ pub(crate) async fn find(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<St
     let needed: BTreeSet<_> = filters.iter().flat_map(|filter| attributes(filter, false)).collect();
     let is_attribute = |name: &String| name != HIDDEN && reader.collection.schema().with_attribute(name).is_none();
     let needed = Vec::from_iter(needed.into_iter().filter(is_attribute).take(MOST));
-    let reader = GroupReader { context: &hurried(reader.context), ..reader };
-    let counts = join_all(needed.iter().map(|name| image_count(reader, Some(exists(name)))).collect::<Vec<_>>()).await;
+    let reader = GroupReader {
+        context: &hurried(reader.context),
+        ..reader
+    };
+    let counts = join_all(
+        needed
+            .iter()
+            .map(|name| image_count(reader, Some(exists(name))))
+            .collect::<Vec<_>>(),
+    )
+    .await;
     let unknown = needed.iter().zip(counts).filter(|(_, count)| *count == Some(0));
     let unknown: Vec<String> = unknown.map(|(name, _)| name.clone()).collect();
-    if !unknown.is_empty() && image_count(reader, None).await > Some(0) { unknown } else { Vec::new() }
+    if !unknown.is_empty() && image_count(reader, None).await > Some(0) {
+        unknown
+    } else {
+        Vec::new()
+    }
 }
 
 /// Whether some image satisfies `filter`; `None` if that cannot be found out soon.
 pub(crate) async fn has_any(reader: GroupReader<'_>, filter: Filter) -> Option<bool> {
-    Some(image_count(GroupReader { context: &hurried(reader.context), ..reader }, Some(filter)).await? > 0)
+    Some(
+        image_count(
+            GroupReader {
+                context: &hurried(reader.context),
+                ..reader
+            },
+            Some(filter),
+        )
+        .await?
+            > 0,
+    )
 }
 
 async fn image_count(reader: GroupReader<'_>, filter: Option<Filter>) -> Option<u64> {

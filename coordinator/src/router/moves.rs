@@ -66,14 +66,21 @@ pub(crate) fn repeat_if_moved<T, F: Future<Output = Result<T, ApiError>>>(
     min_epoch: u64,
     send: impl Fn(Arc<ClusterMap>) -> F,
 ) -> impl Future<Output = Result<T, ApiError>> {
-    let settle =
-        |Round { answers, again, .. }| if again { ControlFlow::Continue(()) } else { ControlFlow::Break(answers) };
+    let settle = |Round { answers, again, .. }| {
+        if again {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(answers)
+        }
+    };
     follow_moves(context, min_epoch, (), move |map, ()| send(map), settle)
 }
 
 /// Splits `items` by the group that `map` has for their image `id`.
 pub(crate) fn by_group<T>(map: &ClusterMap, items: Vec<T>, id: fn(&T) -> &str) -> BTreeMap<GroupId, Vec<T>> {
     let mut groups = BTreeMap::<_, Vec<T>>::new();
-    items.into_iter().for_each(|item| groups.entry(map.group_of(id(&item))).or_default().push(item));
+    items
+        .into_iter()
+        .for_each(|item| groups.entry(map.group_of(id(&item))).or_default().push(item));
     groups
 }

@@ -9,11 +9,20 @@ fn cluster() -> ClusterCache {
 }
 
 fn error(next: RetryAction, reason: Reason) -> CallError {
-    CallError { next, error: ApiError::new(reason, "x") }
+    CallError {
+        next,
+        error: ApiError::new(reason, "x"),
+    }
 }
 
 fn hint(node_id: NodeId) -> CallError {
-    error(RetryAction::Leader(Some(LeaderAddress { node_id, address: Some("n:1".into()) })), Reason::NotLeader)
+    error(
+        RetryAction::Leader(Some(LeaderAddress {
+            node_id,
+            address: Some("n:1".into()),
+        })),
+        Reason::NotLeader,
+    )
 }
 
 #[tokio::test]
@@ -40,8 +49,14 @@ async fn a_node_that_points_to_itself_is_not_followed() {
 async fn an_unknown_outcome_is_not_forgotten() {
     let cluster = cluster();
     let mut attempts = Attempts::default();
-    assert_eq!(attempts.failed(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1), Step::Later);
-    assert_eq!(attempts.failed(2, error(RetryAction::OtherReplica, Reason::UnknownGroup), &cluster, 1), Step::Later);
+    assert_eq!(
+        attempts.failed(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1),
+        Step::Later
+    );
+    assert_eq!(
+        attempts.failed(2, error(RetryAction::OtherReplica, Reason::UnknownGroup), &cluster, 1),
+        Step::Later
+    );
     assert_eq!(attempts.outcome(1, CallKind::Write).reason, Reason::OutcomeUnknown);
 
     let mut attempts = Attempts::default();
@@ -50,11 +65,17 @@ async fn an_unknown_outcome_is_not_forgotten() {
 
     let mut attempts = Attempts::default();
     attempts.failed(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1);
-    assert_eq!(attempts.failed(2, error(RetryAction::Stop, Reason::InvalidPicture), &cluster, 1), Step::End);
+    assert_eq!(
+        attempts.failed(2, error(RetryAction::Stop, Reason::InvalidPicture), &cluster, 1),
+        Step::End
+    );
     assert_eq!(attempts.outcome(1, CallKind::Write).reason, Reason::InvalidPicture);
 
     let mut attempts = Attempts::default();
-    assert_eq!(attempts.failed(1, error(RetryAction::Moved, Reason::SlotsMoved), &cluster, 1), Step::End);
+    assert_eq!(
+        attempts.failed(1, error(RetryAction::Moved, Reason::SlotsMoved), &cluster, 1),
+        Step::End
+    );
     assert_eq!(attempts.outcome(1, CallKind::Write).reason, Reason::SlotsMoved);
     let mut attempts = Attempts::default();
     attempts.failed(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1);
@@ -62,11 +83,19 @@ async fn an_unknown_outcome_is_not_forgotten() {
     let told = attempts.outcome(1, CallKind::Write);
     assert!(told.reason == Reason::OutcomeUnknown && slots_moved(&told));
 
-    for busy in [Reason::Overloaded, Reason::IndexBehind, Reason::DeadlineExceeded, Reason::Internal] {
+    for busy in [
+        Reason::Overloaded,
+        Reason::IndexBehind,
+        Reason::DeadlineExceeded,
+        Reason::Internal,
+    ] {
         for (kind, told) in [(CallKind::Write, Reason::OutcomeUnknown), (CallKind::Read, busy)] {
             let mut attempts = Attempts::default();
             attempts.failed(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1);
-            assert_eq!(attempts.failed(2, error(RetryAction::Stop, busy), &cluster, 1), Step::End);
+            assert_eq!(
+                attempts.failed(2, error(RetryAction::Stop, busy), &cluster, 1),
+                Step::End
+            );
             assert_eq!(attempts.outcome(1, kind).reason, told, "{busy:?}");
         }
     }

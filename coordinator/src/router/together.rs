@@ -26,11 +26,16 @@ pub(super) fn by_node<'a, T>(
     for (group, beside) in groups {
         let node = if reader.freshness.needs_leader() {
             let leader = cluster.leaders.borrow().of(group.group_id);
-            leader.node_id.and_then(|node| client_of(cluster, map, node, &leader).ok())
+            leader
+                .node_id
+                .and_then(|node| client_of(cluster, map, node, &leader).ok())
         } else {
             cluster.by_preference(map, group.group_id).into_iter().next()
         };
-        match nodes.iter_mut().find(|(known, _)| known.as_ref().map(Arc::as_ptr) == node.as_ref().map(Arc::as_ptr)) {
+        match nodes
+            .iter_mut()
+            .find(|(known, _)| known.as_ref().map(Arc::as_ptr) == node.as_ref().map(Arc::as_ptr))
+        {
             Some((_, own)) => own.push((group, beside)),
             None => nodes.push((node, vec![(group, beside)])),
         }
@@ -46,7 +51,11 @@ pub(super) async fn search(
     groups: &[&Group],
     request: &SearchGroupRequest,
 ) -> Option<BTreeMap<GroupId, SearchGroupResponse>> {
-    let GroupReader { context, collection, freshness } = reader;
+    let GroupReader {
+        context,
+        collection,
+        freshness,
+    } = reader;
     let asked = |group: &&Group| AskedGroup {
         group_id: group.group_id,
         slots_index: group.slots_index,
@@ -79,12 +88,20 @@ pub(super) async fn search(
 /// Waits until other nodes could answer in place of a silent one: after a `delay`, or once they lead.
 async fn is_late(reader: GroupReader<'_>, groups: &[&Group], delay: std::time::Duration) {
     let cluster = reader.context.cluster();
-    let leaders =
-        Vec::from_iter(groups.iter().map(|group| (group.group_id, cluster.leaders.borrow().of(group.group_id))));
+    let leaders = Vec::from_iter(
+        groups
+            .iter()
+            .map(|group| (group.group_id, cluster.leaders.borrow().of(group.group_id))),
+    );
     // Most calls end before that, and need not watch the leaders.
     tokio::time::sleep(delay).await;
     let replaced = |(group, leader): (GroupId, crate::cluster_map::leaders::Leader)| {
-        Box::pin(other_leader_elected(cluster, group, leader.node_id.unwrap_or_default(), leader.term))
+        Box::pin(other_leader_elected(
+            cluster,
+            group,
+            leader.node_id.unwrap_or_default(),
+            leader.term,
+        ))
     };
     if reader.freshness.needs_leader() {
         select_all(leaders.into_iter().map(replaced)).await;

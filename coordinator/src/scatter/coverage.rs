@@ -43,24 +43,42 @@ pub(crate) fn accept(asked: usize, failures: &[(GroupId, ApiError)], allow_parti
         return Ok(());
     }
     // The caller's own errors are the same in every group, and are returned as they are.
-    let told = |reason| failures.iter().find(|(_, e)| e.reason == reason).map(|(_, e)| e.clone());
-    let the_callers =
-        [Reason::CollectionNotFound, Reason::InvalidArgument, Reason::InvalidEmbedding, Reason::MessageTooLarge];
+    let told = |reason| {
+        failures
+            .iter()
+            .find(|(_, e)| e.reason == reason)
+            .map(|(_, e)| e.clone())
+    };
+    let the_callers = [
+        Reason::CollectionNotFound,
+        Reason::InvalidArgument,
+        Reason::InvalidEmbedding,
+        Reason::MessageTooLarge,
+    ];
     if let Some(error) = the_callers.into_iter().find_map(told) {
         return Err(error);
     }
     // If all groups are overloaded, the client gets their hint when to retry.
-    if let Some((_, error)) = failures.first().filter(|_| failures.iter().all(|(_, e)| e.reason == Reason::Overloaded))
+    if let Some((_, error)) = failures
+        .first()
+        .filter(|_| failures.iter().all(|(_, e)| e.reason == Reason::Overloaded))
     {
         return Err(error.clone());
     }
     let groups: Vec<_> = failures.iter().map(|(group, _)| group.to_string()).collect();
-    let why: Vec<_> = failures.iter().map(|(group, error)| format!("group {group}: {error}")).collect();
+    let why: Vec<_> = failures
+        .iter()
+        .map(|(group, error)| format!("group {group}: {error}"))
+        .collect();
     let text = format!(
         "{} of {asked} shard groups did not answer ({}){}",
         failures.len(),
         why.join("; "),
-        if allow_partial { "" } else { "; allow_partial accepts an answer without them" }
+        if allow_partial {
+            ""
+        } else {
+            "; allow_partial accepts an answer without them"
+        }
     );
     Err(ApiError::new(Reason::PartialAnswer, text)
         .with("group_id", groups[..groups.len().min(MAX_NAMED_GROUPS)].join(",")))
@@ -78,7 +96,10 @@ mod tests {
     fn coverage_names_the_groups_without_an_answer() {
         let c = coverage(3, &failed(&[2], Reason::GroupUnavailable));
         assert_eq!((c.groups_asked, c.groups_answered), (3, 2));
-        assert_eq!((c.failures[0].group_id, c.failures[0].code), (2, tonic::Code::Unavailable as i32));
+        assert_eq!(
+            (c.failures[0].group_id, c.failures[0].code),
+            (2, tonic::Code::Unavailable as i32)
+        );
     }
 
     #[test]

@@ -44,7 +44,9 @@ impl EventPoll {
         loop {
             tokio::time::sleep(INTERVAL).await;
             self.0.lock().retain(|_, readers| !readers.is_closed());
-            let Some(map) = cluster.known_map().filter(|_| !self.0.lock().is_empty()) else { continue };
+            let Some(map) = cluster.known_map().filter(|_| !self.0.lock().is_empty()) else {
+                continue;
+            };
             let news = poll(cluster, &map, &mut indexes).await;
             for (key, readers) in self.0.lock().iter() {
                 if news.as_ref().is_none_or(|news| news.contains(key)) || !map.has_subscription(*key) {
@@ -63,12 +65,24 @@ async fn poll(
 ) -> Option<HashSet<SubscriptionKey>> {
     let (deadline, mut calls) = (Deadline::after(TIMEOUT), Vec::new());
     for &group_id in map.groups.keys() {
-        let header = Some(GroupRequestHeader { group_id, cluster_id: map.cluster_id.clone(), ..Default::default() });
-        let request = PollEventsRequest { header, after_index: indexes.get(&group_id).copied().unwrap_or(0) };
+        let header = Some(GroupRequestHeader {
+            group_id,
+            cluster_id: map.cluster_id.clone(),
+            ..Default::default()
+        });
+        let request = PollEventsRequest {
+            header,
+            after_index: indexes.get(&group_id).copied().unwrap_or(0),
+        };
         calls.push(call_leader(cluster, group_id, deadline, request));
     }
     let answers = try_join_all(calls).await.ok()?;
-    *indexes = map.groups.keys().copied().zip(answers.iter().map(|answer| answer.applied_index)).collect();
+    *indexes = map
+        .groups
+        .keys()
+        .copied()
+        .zip(answers.iter().map(|answer| answer.applied_index))
+        .collect();
     let is_complete = answers.iter().all(|answer| !answer.is_incomplete);
     is_complete.then(|| answers.into_iter().flat_map(|answer| answer.subscriptions).collect())
 }

@@ -15,7 +15,10 @@ pub(crate) struct Freshness {
 impl Freshness {
     /// A read with it sees all acknowledged writes.
     pub(crate) fn linearizable() -> Self {
-        Self { consistency: Consistency::Linearizable, session: Session::default() }
+        Self {
+            consistency: Consistency::Linearizable,
+            session: Session::default(),
+        }
     }
 
     /// The applied index that a replica of `group` must have reached.
@@ -51,8 +54,14 @@ mod tests {
             (Consistency::Session, false, 40),
             (Consistency::Any, false, 0),
         ] {
-            let freshness = Freshness { consistency, session: session.clone() };
-            assert_eq!((freshness.needs_leader(), freshness.min_applied_index(2)), (leader, index));
+            let freshness = Freshness {
+                consistency,
+                session: session.clone(),
+            };
+            assert_eq!(
+                (freshness.needs_leader(), freshness.min_applied_index(2)),
+                (leader, index)
+            );
         }
     }
 }

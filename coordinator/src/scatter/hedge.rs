@@ -42,7 +42,11 @@ impl HedgeDelay {
 
 fn moved(estimate: f64, sample: f64) -> f64 {
     let step = STEP * estimate;
-    let next = if sample > estimate { estimate + step * QUANTILE } else { estimate - step * (1.0 - QUANTILE) };
+    let next = if sample > estimate {
+        estimate + step * QUANTILE
+    } else {
+        estimate - step * (1.0 - QUANTILE)
+    };
     next.clamp(MIN_DELAY.as_secs_f64(), MAX_DELAY.as_secs_f64())
 }
 

@@ -27,7 +27,11 @@ pub(crate) async fn call_replica<R: NodeRequest>(
     request: R,
 ) -> Result<R::Response, ApiError> {
     let (cluster, deadline) = (&coordinator.cluster, budget.deadline);
-    let hedge = if R::KIND == CallKind::Lookup { &coordinator.lookup_hedge } else { &coordinator.search_hedge };
+    let hedge = if R::KIND == CallKind::Lookup {
+        &coordinator.lookup_hedge
+    } else {
+        &coordinator.search_hedge
+    };
     let mut backoff = Backoff::in_cluster();
     let last = loop {
         let map = cluster.map().await?;
@@ -39,7 +43,10 @@ pub(crate) async fn call_replica<R: NodeRequest>(
         let last = match race(calls, deadline, hedge).await {
             Ok(answer) => return Ok(answer),
             // Every replica reports this, so the map is outdated.
-            Err(Some(CallError { next: RetryAction::Stop | RetryAction::Moved, error })) => return Err(error),
+            Err(Some(CallError {
+                next: RetryAction::Stop | RetryAction::Moved,
+                error,
+            })) => return Err(error),
             Err(error) => error,
         };
         let pause = cluster.wait_for_new_map(&mut backoff, budget.until);
@@ -107,8 +114,15 @@ mod tests {
     const FOR_EVER: Duration = Duration::from_secs(3600);
 
     fn failed(next: RetryAction) -> CallError {
-        let reason = if next == RetryAction::Stop { Reason::InvalidArgument } else { Reason::NodeUnreachable };
-        CallError { next, error: ApiError::new(reason, "x") }
+        let reason = if next == RetryAction::Stop {
+            Reason::InvalidArgument
+        } else {
+            Reason::NodeUnreachable
+        };
+        CallError {
+            next,
+            error: ApiError::new(reason, "x"),
+        }
     }
 
     #[tokio::test]
@@ -117,7 +131,10 @@ mod tests {
         let (deadline, hedge) = (Deadline::after(Duration::from_secs(10)), HedgeDelay::default());
         let nodes = vec![Err(Reason::DataLoss), Err(Reason::Overloaded), Ok(3)];
         assert_eq!(race(nodes.into_iter().map(call), deadline, &hedge).await.unwrap(), 3);
-        let error = race([call(Err(Reason::DataLoss))].into_iter(), deadline, &hedge).await.unwrap_err().unwrap();
+        let error = race([call(Err(Reason::DataLoss))].into_iter(), deadline, &hedge)
+            .await
+            .unwrap_err()
+            .unwrap();
         assert_eq!(error.error.reason, Reason::DataLoss);
     }
 
@@ -129,14 +146,23 @@ mod tests {
             tokio::time::sleep(wait).await;
             answer.map_err(failed)
         };
-        let got = race(nodes.into_iter().map(call), Deadline::after(Duration::from_secs(10)), &hedge).await;
+        let got = race(
+            nodes.into_iter().map(call),
+            Deadline::after(Duration::from_secs(10)),
+            &hedge,
+        )
+        .await;
         (got.map_err(|e| e.map(|e| e.next)), begun.elapsed())
     }
 
     #[tokio::test]
     async fn a_slow_replica_is_hedged_once() {
-        let (got, took) =
-            raced(vec![(FOR_EVER, Ok(1)), (Duration::from_millis(5), Ok(2)), (Duration::ZERO, Ok(3))]).await;
+        let (got, took) = raced(vec![
+            (FOR_EVER, Ok(1)),
+            (Duration::from_millis(5), Ok(2)),
+            (Duration::ZERO, Ok(3)),
+        ])
+        .await;
         assert_eq!(got, Ok(2));
         assert!(took >= Duration::from_millis(50), "{took:?}");
     }
@@ -154,7 +180,10 @@ mod tests {
 
     #[tokio::test]
     async fn moved_slots_take_precedence_over_unreachable_nodes() {
-        for nodes in [[RetryAction::Moved, RetryAction::Unknown], [RetryAction::OtherReplica, RetryAction::Moved]] {
+        for nodes in [
+            [RetryAction::Moved, RetryAction::Unknown],
+            [RetryAction::OtherReplica, RetryAction::Moved],
+        ] {
             let nodes = nodes.map(|next| (Duration::ZERO, Err(next))).to_vec();
             assert_eq!(raced(nodes).await.0, Err(Some(RetryAction::Moved)));
         }
@@ -167,7 +196,10 @@ mod tests {
         let nodes = vec![(Duration::ZERO, Err(RetryAction::Stop)), (Duration::ZERO, Ok(2))];
         assert_eq!(raced(nodes).await.0, Err(Some(RetryAction::Stop)));
         assert_eq!(raced(vec![]).await.0, Err(None));
-        let nodes = vec![(Duration::ZERO, Err(RetryAction::Unknown)), (Duration::ZERO, Err(RetryAction::OtherReplica))];
+        let nodes = vec![
+            (Duration::ZERO, Err(RetryAction::Unknown)),
+            (Duration::ZERO, Err(RetryAction::OtherReplica)),
+        ];
         assert_eq!(raced(nodes).await.0, Err(Some(RetryAction::OtherReplica)));
     }
 }

@@ -27,7 +27,12 @@ pub(crate) struct RetryBudget {
 impl RetryBudget {
     /// Calls may last until `deadline`; the replicas are retried for [`MAX_RETRY_TIME`].
     pub(crate) fn independent(deadline: Deadline) -> Self {
-        Self { deadline, until: deadline.within(MAX_RETRY_TIME), open: None, end_of_grace: pending().boxed() }
+        Self {
+            deadline,
+            until: deadline.within(MAX_RETRY_TIME),
+            open: None,
+            end_of_grace: pending().boxed(),
+        }
     }
 
     /// One budget for each of `groups` that are searched together.
@@ -40,7 +45,11 @@ impl RetryBudget {
                 let _ = settled.changed().await;
                 tokio::time::sleep(GRACE).await;
             };
-            Self { open: Some(open.clone()), end_of_grace: end_of_grace.boxed(), ..Self::independent(deadline) }
+            Self {
+                open: Some(open.clone()),
+                end_of_grace: end_of_grace.boxed(),
+                ..Self::independent(deadline)
+            }
         };
         (0..groups).map(one).collect()
     }
@@ -85,7 +94,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_group_that_nobody_serves_is_asked_while_others_are_slow_and_a_little_longer() {
-        let [one, two, three] = RetryBudget::shared(Deadline::after(MAX_RETRY_TIME), 3).try_into().ok().unwrap();
+        let [one, two, three] = RetryBudget::shared(Deadline::after(MAX_RETRY_TIME), 3)
+            .try_into()
+            .ok()
+            .unwrap();
         let (dead, also_dead, ()) = tokio::join!(fails(one), fails(two), answers(three, A_LITTLE));
         for took in [dead, also_dead] {
             assert!(took >= A_LITTLE + GRACE && took < LATE, "{took:?}");
@@ -94,7 +106,10 @@ mod tests {
 
     #[tokio::test]
     async fn the_deadline_limits_shared_retries() {
-        let [one, two] = RetryBudget::shared(Deadline::after(A_LITTLE), 2).try_into().ok().unwrap();
+        let [one, two] = RetryBudget::shared(Deadline::after(A_LITTLE), 2)
+            .try_into()
+            .ok()
+            .unwrap();
         let (dead, ()) = tokio::join!(fails(one), answers(two, LATE));
         assert!(dead >= A_LITTLE - Duration::from_millis(20) && dead < LATE, "{dead:?}");
     }

@@ -31,24 +31,43 @@ pub(super) fn choose<'a>(
             Target::Embedding(_) | Target::ImageId(_) => true,
         })
     };
-    let (path, embedding) =
-        (format!("{path}.fields"), terms.iter().find(|term| matches!(term.target, Target::Embedding(_))));
+    let (path, embedding) = (
+        format!("{path}.fields"),
+        terms.iter().find(|term| matches!(term.target, Target::Embedding(_))),
+    );
     if named.is_empty() {
         let default = collection.default_field(&path)?;
         if let Some(term) = embedding {
             let own = collection.embedding_field(&term.path)?;
-            return Ok(vec![(if default.base().id == own.id && can_encode(default) { default } else { own }, 1.0)]);
+            return Ok(vec![(
+                if default.base().id == own.id && can_encode(default) {
+                    default
+                } else {
+                    own
+                },
+                1.0,
+            )]);
         }
-        let ready = collection.schema().added().rev().filter(|field| field.is_vector() && field.is_ready());
+        let ready = collection
+            .schema()
+            .added()
+            .rev()
+            .filter(|field| field.is_vector() && field.is_ready());
         // If none can, the default's error says why.
         return Ok(vec![(
-            std::iter::once(default).chain(ready).find(|field| can_encode(*field)).unwrap_or(default),
+            std::iter::once(default)
+                .chain(ready)
+                .find(|field| can_encode(*field))
+                .unwrap_or(default),
             1.0,
         )]);
     }
     let mut chosen = weighted(&path, collection, named)?;
     if embedding.is_some() && chosen.iter().any(|(field, _)| field.base().id != chosen[0].0.base().id) {
-        return Err(ApiError::field(path, "must name one field only: an embedding belongs to one vector space"));
+        return Err(ApiError::field(
+            path,
+            "must name one field only: an embedding belongs to one vector space",
+        ));
     }
     let can_any = |fields: &[(FieldView, f32)]| fields.iter().any(|(field, _)| can_encode(*field));
     if !can_any(&chosen) {
@@ -109,11 +128,26 @@ mod tests {
             field(18, "pictures", source::MODEL, FieldState::Ready),
             field(19, "new", source::MODEL, FieldState::Backfilling),
         ];
-        let named: Vec<_> = named.iter().map(|name| WeightedField { name: (*name).into(), weight: None }).collect();
-        let terms = [QueryTerm { path: "query".into(), weight: 1.0, target, crop: None }];
+        let named: Vec<_> = named
+            .iter()
+            .map(|name| WeightedField {
+                name: (*name).into(),
+                weight: None,
+            })
+            .collect();
+        let terms = [QueryTerm {
+            path: "query".into(),
+            weight: 1.0,
+            target,
+            crop: None,
+        }];
         let chosen =
             choose("query", &collection, &named, &terms, |field| field.name != "pictures").map_err(|e| e.message)?;
-        Ok(chosen.iter().map(|(field, _)| field.name.as_str()).collect::<Vec<_>>().join(" "))
+        Ok(chosen
+            .iter()
+            .map(|(field, _)| field.name.as_str())
+            .collect::<Vec<_>>()
+            .join(" "))
     }
 
     #[test]
@@ -126,8 +160,16 @@ mod tests {
         assert_eq!(chosen(&["own", "pictures", "new"], picture()).unwrap(), "pictures new");
         assert_eq!(chosen(&["own", "pictures", "new"], text()).unwrap(), "new");
         assert_eq!(chosen(&["new", "own"], Target::ImageId("a".into())).unwrap(), "own new");
-        assert!(chosen(&["own", "new"], embedding()).unwrap_err().contains("one field only"));
+        assert!(
+            chosen(&["own", "new"], embedding())
+                .unwrap_err()
+                .contains("one field only")
+        );
         assert!(chosen(&["new", "new"], text()).unwrap_err().contains("twice"));
-        assert!(chosen(&["old"], text()).unwrap_err().contains("own, words, pictures, new"));
+        assert!(
+            chosen(&["old"], text())
+                .unwrap_err()
+                .contains("own, words, pictures, new")
+        );
     }
 }

@@ -21,11 +21,20 @@ pub(crate) async fn embed(
 ) -> Result<(String, Vec<Result<pb::EmbedResult, ApiError>>), ApiError> {
     let limits = &reader.context.coordinator.limits;
     let inputs = Vec::from_iter(
-        request.inputs.iter().enumerate().map(|(i, input)| terms(&format!("inputs[{i}]"), input, limits)),
+        request
+            .inputs
+            .iter()
+            .enumerate()
+            .map(|(i, input)| terms(&format!("inputs[{i}]"), input, limits)),
     );
     let field = if request.field.is_empty() {
-        let takes_words =
-            |field: FieldView| reader.context.cluster().traits(field).is_none_or(|traits| traits.takes_words);
+        let takes_words = |field: FieldView| {
+            reader
+                .context
+                .cluster()
+                .traits(field)
+                .is_none_or(|traits| traits.takes_words)
+        };
         let all = Vec::from_iter(inputs.iter().flatten().flatten().cloned());
         // Queries and puts take the embeddings of a projection's input.
         choose("inputs", reader.collection, &[], &all, takes_words)?[0].0.base()
@@ -33,9 +42,17 @@ pub(crate) async fn embed(
         validate::collection_name("field", &request.field)?;
         reader.collection.vector("field", &request.field)?
     };
-    let encoder = TermEncoder { reader, field, weight: 1.0, with_regions: false };
+    let encoder = TermEncoder {
+        reader,
+        field,
+        weight: 1.0,
+        with_regions: false,
+    };
     let pending = Vec::from_iter(inputs.into_iter().map(|terms| one(&encoder, terms)));
-    Ok((field.name.clone(), futures::stream::iter(pending).buffered(ENCODED_AT_ONCE).collect().await))
+    Ok((
+        field.name.clone(),
+        futures::stream::iter(pending).buffered(ENCODED_AT_ONCE).collect().await,
+    ))
 }
 
 /// An input as the only term of a query.
@@ -49,20 +66,39 @@ fn terms(
         (true, false) => Target::Text(text.clone()),
         _ => return Err(ApiError::field(path, "must have either a picture or a text")),
     };
-    validate::terms(path, &pb::Query { target: Some(target), ..Default::default() }, limits)
+    validate::terms(
+        path,
+        &pb::Query {
+            target: Some(target),
+            ..Default::default()
+        },
+        limits,
+    )
 }
 
 async fn one(encoder: &TermEncoder<'_>, terms: Result<Vec<QueryTerm>, ApiError>) -> Result<pb::EmbedResult, ApiError> {
     let (terms, base) = (terms?, encoder.field.base());
-    if let [QueryTerm { path, target: pb::term::Target::Text(_), .. }] = &terms[..]
+    if let [
+        QueryTerm {
+            path,
+            target: pb::term::Target::Text(_),
+            ..
+        },
+    ] = &terms[..]
         && base.id != encoder.field.id
     {
         return Err(ApiError::field(
             path,
-            format!("cannot be embedded for a field that was learned from pictures: name {:?}", base.name),
+            format!(
+                "cannot be embedded for a field that was learned from pictures: name {:?}",
+                base.name
+            ),
         ));
     }
-    let encoded = encoder.encode("inputs", &terms).await.map_err(ApiError::unfinished_if_late)?;
+    let encoded = encoder
+        .encode("inputs", &terms)
+        .await
+        .map_err(ApiError::unfinished_if_late)?;
     let values = encoded.embedding.map(|packed| vector::from_bytes(&packed)).transpose();
     let values = values.map_err(|problem| ApiError::new(Reason::Internal, problem.to_string()))?;
     Ok(pb::EmbedResult {

@@ -86,22 +86,44 @@ impl<'a> TermEncoder<'a> {
         let calibration = self.reader.context.cluster().calibration(self.field);
         let (embedding, scale, picture, notes) = match terms {
             [term @ QueryTerm { weight: 1.0, .. }] => {
-                let Part { embedding, thumbnail, notes } = Box::pin(self.part(term)).await?;
-                let picture =
-                    embedding.clone().filter(|_| !thumbnail.is_empty()).map(|embedding| (thumbnail, embedding));
-                let scale = if is_text(term) { calibration.texts } else { calibration.pictures };
+                let Part {
+                    embedding,
+                    thumbnail,
+                    notes,
+                } = Box::pin(self.part(term)).await?;
+                let picture = embedding
+                    .clone()
+                    .filter(|_| !thumbnail.is_empty())
+                    .map(|embedding| (thumbnail, embedding));
+                let scale = if is_text(term) {
+                    calibration.texts
+                } else {
+                    calibration.pictures
+                };
                 (self.projected(embedding).await?, scale, picture, notes)
             }
             _ => {
                 let (weighted, notes) = Box::pin(self.weighted(terms)).await?;
                 let (sum, scale) = terms::sum(&weighted, calibration, self.field.dimension()).unzip();
-                (sum.map(|sum| vector::to_bytes(&sum)), scale.unwrap_or(calibration.texts), None, notes)
+                (
+                    sum.map(|sum| vector::to_bytes(&sum)),
+                    scale.unwrap_or(calibration.texts),
+                    None,
+                    notes,
+                )
             }
         };
         if embedding.is_none() && notes.boost.is_none() && notes.unknown_words.is_empty() {
             return Err(ApiError::field(format!("{path}.terms"), "cancel each other out"));
         }
-        Ok(Encoded { field: self.field, weight: self.weight, embedding, scale, picture, notes })
+        Ok(Encoded {
+            field: self.field,
+            weight: self.weight,
+            embedding,
+            scale,
+            picture,
+            notes,
+        })
     }
 
     /// Those of several terms that have an embedding, and the notes of all.
@@ -111,17 +133,34 @@ impl<'a> TermEncoder<'a> {
             Ok::<_, ApiError>((self.projected(part.embedding).await?, part.notes))
         };
         let parts = try_join_all(Vec::from_iter(terms.iter().map(projected))).await?;
-        let mut all = Notes { timings: slowest(parts.iter().map(|(_, notes)| notes)), ..Notes::default() };
+        let mut all = Notes {
+            timings: slowest(parts.iter().map(|(_, notes)| notes)),
+            ..Notes::default()
+        };
         let (mut weighted, mut boosts) = (Vec::new(), Vec::new());
         for ((embedding, notes), term) in parts.into_iter().zip(terms) {
             let embedding = embedding.map(|packed| vector::from_bytes(&packed)).transpose();
             let embedding = embedding.map_err(|problem| ApiError::new(Reason::Internal, problem.to_string()))?;
-            weighted.extend(embedding.map(|embedding| Term { embedding, weight: term.weight, is_text: is_text(term) }));
-            boosts.extend(notes.boost.map(|boost| if term.weight < 0.0 { not(boost) } else { boost }));
+            weighted.extend(embedding.map(|embedding| Term {
+                embedding,
+                weight: term.weight,
+                is_text: is_text(term),
+            }));
+            boosts.extend(
+                notes
+                    .boost
+                    .map(|boost| if term.weight < 0.0 { not(boost) } else { boost }),
+            );
             all.unknown_words.extend(notes.unknown_words);
             all.common_words.extend(notes.common_words);
         }
-        Ok((weighted, Notes { boost: (!boosts.is_empty()).then(|| all_of(boosts)), ..all }))
+        Ok((
+            weighted,
+            Notes {
+                boost: (!boosts.is_empty()).then(|| all_of(boosts)),
+                ..all
+            },
+        ))
     }
 
     async fn projected(&self, embedding: Option<Bytes>) -> Result<Option<Bytes>, ApiError> {
@@ -133,15 +172,21 @@ impl<'a> TermEncoder<'a> {
             embedding,
             client: self.reader.context.client.0,
         };
-        Box::pin(any_node::ask(self.reader.context, "project the query", request, |_, answer| {
-            Ok(Some(answer.embedding))
-        }))
+        Box::pin(any_node::ask(
+            self.reader.context,
+            "project the query",
+            request,
+            |_, answer| Ok(Some(answer.embedding)),
+        ))
         .await
     }
 
     async fn part(&self, QueryTerm { path, target, crop, .. }: &QueryTerm) -> Result<Part, ApiError> {
         let base = self.field.base();
-        let embedded = |numbers: &[f32]| Part { embedding: Some(vector::to_bytes(numbers)), ..Part::default() };
+        let embedded = |numbers: &[f32]| Part {
+            embedding: Some(vector::to_bytes(numbers)),
+            ..Part::default()
+        };
         match target {
             Target::Embedding(given) => {
                 let mut numbers = given.values.clone();
@@ -154,9 +199,10 @@ impl<'a> TermEncoder<'a> {
                 let needed = Vec::from_iter(is_verified.then_some(THUMBNAIL).into_iter().chain([base.id]));
                 let mut stored = get::image(self.reader, id, &needed).await?.values;
                 match values::whole_embedding(&stored, base.id) {
-                    Some(own) => {
-                        Ok(Part { thumbnail: stored.remove(&THUMBNAIL).unwrap_or_default(), ..embedded(&own) })
-                    }
+                    Some(own) => Ok(Part {
+                        thumbnail: stored.remove(&THUMBNAIL).unwrap_or_default(),
+                        ..embedded(&own)
+                    }),
                     // The model has not seen the image yet.
                     None => self.thumbnail(path, id, None).await,
                 }
@@ -175,10 +221,18 @@ impl<'a> TermEncoder<'a> {
 
     async fn picture(&self, path: &str, picture: Bytes, crop: Option<pb::BoundingBox>) -> Result<Part, ApiError> {
         let (begun, client, base) = (Instant::now(), self.reader.context.client.0, self.field.base());
-        let (vector_space_id, thumbnail) =
-            (base.space_id().to_owned(), crop.is_some() || (self.with_regions && base.regions_field().is_some()));
-        let request =
-            node::EncodePictureRequest { picture, vector_space_id, client, crop, thumbnail, ..Default::default() };
+        let (vector_space_id, thumbnail) = (
+            base.space_id().to_owned(),
+            crop.is_some() || (self.with_regions && base.regions_field().is_some()),
+        );
+        let request = node::EncodePictureRequest {
+            picture,
+            vector_space_id,
+            client,
+            crop,
+            thumbnail,
+            ..Default::default()
+        };
         let encoded = self.ask(path, "encode the picture", request).await?;
         ENCODE_SECONDS.observe_duration(begun.elapsed());
         Ok(encoded)
@@ -187,16 +241,23 @@ impl<'a> TermEncoder<'a> {
     /// Encodes a stored image's thumbnail, or a part of that.
     async fn thumbnail(&self, path: &str, id: &str, crop: Option<pb::BoundingBox>) -> Result<Part, ApiError> {
         let base = self.field.base();
-        match get::image(self.reader, id, &[THUMBNAIL]).await?.values.remove(&THUMBNAIL) {
+        match get::image(self.reader, id, &[THUMBNAIL])
+            .await?
+            .values
+            .remove(&THUMBNAIL)
+        {
             Some(thumbnail) if crop.is_some() || base.has_model() => {
                 Box::pin(self.picture(path, thumbnail, crop)).await
             }
-            None if crop.is_some() => {
-                Err(ApiError::field(path, "is an image without a thumbnail, which a box needs: send its picture"))
-            }
+            None if crop.is_some() => Err(ApiError::field(
+                path,
+                "is an image without a thumbnail, which a box needs: send its picture",
+            )),
             _ => {
-                let problem =
-                    format!("is an image without the field {:?}: search by another one, or put it again", base.name);
+                let problem = format!(
+                    "is an image without the field {:?}: search by another one, or put it again",
+                    base.name
+                );
                 Err(ApiError::bad_field(Reason::VectorSpaceMismatch, path, problem))
             }
         }
@@ -212,7 +273,10 @@ impl<'a> TermEncoder<'a> {
         validate::encodable(path, std::iter::once(self.field.base()))?;
         let (begun, dimension) = (Instant::now(), self.field.base().dimension());
         let checked = |address: &str, answer: R::Response| match answer.into() {
-            Part { embedding: Some(packed), .. } if packed.len() != dimension * 4 => {
+            Part {
+                embedding: Some(packed),
+                ..
+            } if packed.len() != dimension * 4 => {
                 let text = format!(
                     "node {address} encodes to {} numbers; the field's dimension is {dimension}",
                     packed.len() / 4
@@ -221,11 +285,13 @@ impl<'a> TermEncoder<'a> {
             }
             part => Ok(part),
         };
-        let mut part = any_node::ask(self.reader.context, task, request, checked).await.map_err(|mut error| {
-            // The node only knows the last part of the path.
-            error.fields.iter_mut().for_each(|(named, _)| path.clone_into(named));
-            error
-        })?;
+        let mut part = any_node::ask(self.reader.context, task, request, checked)
+            .await
+            .map_err(|mut error| {
+                // The node only knows the last part of the path.
+                error.fields.iter_mut().for_each(|(named, _)| path.clone_into(named));
+                error
+            })?;
         part.notes.timings.encode = begun.elapsed().try_into().ok();
         Ok(part)
     }
@@ -240,16 +306,30 @@ impl From<node::EncodePictureResponse> for Part {
         let [decode, encode_queue, inference] = [encoded.decode_micros, encoded.queue_micros, encoded.inference_micros]
             .map(|micros| Duration::from_micros(micros).try_into().ok());
         let notes = Notes {
-            timings: SearchTimings { decode, encode_queue, inference, ..Default::default() },
+            timings: SearchTimings {
+                decode,
+                encode_queue,
+                inference,
+                ..Default::default()
+            },
             ..Notes::default()
         };
-        Self { embedding: Some(encoded.embeddings.unwrap_or_default().whole), thumbnail: encoded.thumbnail, notes }
+        Self {
+            embedding: Some(encoded.embeddings.unwrap_or_default().whole),
+            thumbnail: encoded.thumbnail,
+            notes,
+        }
     }
 }
 
 impl From<node::EncodeTextResponse> for Part {
     fn from(
-        node::EncodeTextResponse { subject, unknown_words, boost, common_words }: node::EncodeTextResponse,
+        node::EncodeTextResponse {
+            subject,
+            unknown_words,
+            boost,
+            common_words,
+        }: node::EncodeTextResponse,
     ) -> Self {
         let embedding = match subject {
             Some(Subject::Embedding(embedding)) => Some(embedding),
@@ -257,6 +337,15 @@ impl From<node::EncodeTextResponse> for Part {
             // It is refused like any embedding of the wrong dimension.
             None => Some(Bytes::new()),
         };
-        Self { embedding, notes: Notes { boost, unknown_words, common_words, ..Notes::default() }, ..Self::default() }
+        Self {
+            embedding,
+            notes: Notes {
+                boost,
+                unknown_words,
+                common_words,
+                ..Notes::default()
+            },
+            ..Self::default()
+        }
     }
 }

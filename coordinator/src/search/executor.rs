@@ -62,7 +62,13 @@ impl<'a> Options<'a> {
             validate::attribute_name(&format!("attribute_names[{i}]"), name)?;
         }
         let include_attributes = include_attributes || !attribute_names.is_empty();
-        Ok(Self { begun: Instant::now(), allow_partial: false, include_attributes, attribute_names, include_thumbnail })
+        Ok(Self {
+            begun: Instant::now(),
+            allow_partial: false,
+            include_attributes,
+            attribute_names,
+            include_thumbnail,
+        })
     }
 
     pub(super) fn chosen(self, mut attributes: Attributes) -> Attributes {
@@ -98,7 +104,10 @@ pub(crate) async fn execute(
     let concerns_hidden = |plan: &Plan| !plan.include_hidden || plan.query.filter.as_ref().is_some_and(asks_for_hidden);
     if report.has_hidden && report.stand_ins_digest != known.digest && plans.iter().any(concerns_hidden) {
         let now = Box::pin(hidden::refresh(
-            GroupReader { context: &for_groups(reader, options), ..reader },
+            GroupReader {
+                context: &for_groups(reader, options),
+                ..reader
+            },
             options.allow_partial,
         ))
         .await?;
@@ -106,19 +115,46 @@ pub(crate) async fn execute(
             (rankings, report) = Box::pin(retrieve(reader, plans, options, &now.vacancies)).await?;
         }
     }
-    for (plan, ranking) in plans.iter().zip(&mut rankings).filter(|(plan, _)| report.has_hidden && !plan.include_hidden)
+    for (plan, ranking) in plans
+        .iter()
+        .zip(&mut rankings)
+        .filter(|(plan, _)| report.has_hidden && !plan.include_hidden)
     {
-        let asking = GroupReader { context: &for_groups(reader, options), ..reader };
-        let within = hidden::within(asking, plan.query.filter.as_ref(), words::of(plan), options.allow_partial);
+        let asking = GroupReader {
+            context: &for_groups(reader, options),
+            ..reader
+        };
+        let within = hidden::within(
+            asking,
+            plan.query.filter.as_ref(),
+            words::of(plan),
+            options.allow_partial,
+        );
         if let Some(within) = Box::pin(within).await? {
-            let within = within.union(&reader.context.coordinator.vacancies.get(reader.collection.entry.uid).vacancies);
-            let again = Box::pin(retrieve(reader, std::slice::from_ref(plan), options, &within)).await?.0;
+            let within = within.union(
+                &reader
+                    .context
+                    .coordinator
+                    .vacancies
+                    .get(reader.collection.entry.uid)
+                    .vacancies,
+            );
+            let again = Box::pin(retrieve(reader, std::slice::from_ref(plan), options, &within))
+                .await?
+                .0;
             again.into_iter().for_each(|found| *ranking = found);
         }
     }
-    let staged =
-        Vec::from_iter(plans.iter().zip(&mut rankings).map(|(plan, ranking)| run_stages(reader, plan, ranking)));
-    futures::stream::iter(staged).buffer_unordered(STAGED_AT_ONCE).try_collect::<()>().await?;
+    let staged = Vec::from_iter(
+        plans
+            .iter()
+            .zip(&mut rankings)
+            .map(|(plan, ranking)| run_stages(reader, plan, ranking)),
+    );
+    futures::stream::iter(staged)
+        .buffer_unordered(STAGED_AT_ONCE)
+        .try_collect::<()>()
+        .await?;
     let respond = |(plan, ranking)| response(reader.collection.schema(), plan, ranking, &report, options);
     let mut responses = Vec::from_iter(plans.iter().zip(rankings).map(respond));
     if report.failures.is_empty() && responses.iter().any(|response| response.hits.is_empty()) {
@@ -144,27 +180,48 @@ async fn retrieve(
 ) -> Result<(Vec<Ranking>, Report), ApiError> {
     let uses =
         |plan: &Plan| usize::from(!plan.include_hidden) + plan.query.filter.as_ref().map_or(0, conditions_on_hidden);
-    reader.context.memory.reserve(vacancies.bytes() * plans.iter().map(uses).sum::<usize>())?;
+    reader
+        .context
+        .memory
+        .reserve(vacancies.bytes() * plans.iter().map(uses).sum::<usize>())?;
     let query = |plan: &Plan| GroupQuery {
         limit: plan.depth() as u32,
         filter: plan.query.filter.clone().map(|filter| vacancies.resolve(filter)),
         excluded: (!plan.include_hidden).then(|| vacancies.hidden()),
         ..plan.query.clone()
     };
-    let (begun, mut report, mut merges) =
-        (Instant::now(), Report::default(), Vec::from_iter(plans.iter().map(query).map(Merge::new)));
-    let field_ids =
-        if options.include_attributes { Parts::default().field_ids(reader.collection.schema()) } else { Vec::new() };
+    let (begun, mut report, mut merges) = (
+        Instant::now(),
+        Report::default(),
+        Vec::from_iter(plans.iter().map(query).map(Merge::new)),
+    );
+    let field_ids = if options.include_attributes {
+        Parts::default().field_ids(reader.collection.schema())
+    } else {
+        Vec::new()
+    };
     loop {
-        let queries = Vec::from_iter(merges.iter().filter(|merge| !merge.is_complete()).map(Merge::next_query));
+        let queries = Vec::from_iter(
+            merges
+                .iter()
+                .filter(|merge| !merge.is_complete())
+                .map(Merge::next_query),
+        );
         if queries.is_empty() {
             report.searching = begun.elapsed();
             return Ok((merges.into_iter().map(Merge::into_ranking).collect(), report));
         }
-        let request = node::SearchGroupRequest { queries, field_ids: field_ids.clone(), ..Default::default() };
-        let answers = GroupReader { context: &for_groups(reader, options), ..reader }
-            .all(&request, options.allow_partial)
-            .await?;
+        let request = node::SearchGroupRequest {
+            queries,
+            field_ids: field_ids.clone(),
+            ..Default::default()
+        };
+        let answers = GroupReader {
+            context: &for_groups(reader, options),
+            ..reader
+        }
+        .all(&request, options.allow_partial)
+        .await?;
         let answered = Instant::now();
         let mut groups = report.add(answers, request.queries.len(), options.allow_partial)?;
         let hits = groups.iter().flat_map(IntoIter::as_slice).flat_map(|found| &found.hits);
@@ -174,7 +231,11 @@ async fn retrieve(
             open.for_each(|merge| merge.add(groups.iter_mut().filter_map(Iterator::next).collect()));
             merges
         };
-        merges = if is_quick { add() } else { reader.context.compute(add).await? };
+        merges = if is_quick {
+            add()
+        } else {
+            reader.context.compute(add).await?
+        };
         report.merging += answered.elapsed();
     }
 }
@@ -182,7 +243,9 @@ async fn retrieve(
 /// The request with the deadline of the groups' answers.
 fn for_groups(reader: GroupReader<'_>, options: Options) -> Context {
     let deadline = reader.context.deadline;
-    reader.context.with_deadline(deadline.within(time_for_groups(deadline.left(), options.allow_partial)))
+    reader
+        .context
+        .with_deadline(deadline.within(time_for_groups(deadline.left(), options.allow_partial)))
 }
 
 impl Report {
@@ -207,7 +270,10 @@ impl Report {
                     groups.push(answer.hits.into_iter());
                 }
                 Ok(answer) => {
-                    let text = format!("shard group {group} gave {} answers to {queries} queries", answer.hits.len());
+                    let text = format!(
+                        "shard group {group} gave {} answers to {queries} queries",
+                        answer.hits.len()
+                    );
                     failures.push((group, ApiError::new(Reason::Internal, text)));
                 }
                 Err(error) => failures.push((group, error)),
@@ -227,16 +293,38 @@ impl Report {
 fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, options: Options) -> Found {
     let field = |at: u32| schema.get(plan.knn(at)?.field_id);
     let used = Vec::from_iter((0..plan.query.retrievers.len() as u32).filter_map(field));
-    let hit = |GroupHit { id, score, r#box, scores, values, collapsed_by, matches }| {
+    let hit = |GroupHit {
+                   id,
+                   score,
+                   r#box,
+                   scores,
+                   values,
+                   collapsed_by,
+                   matches,
+               }| {
         let verified = ranking.verified.contains(&id);
-        let relevance = plan.scale.map(|scale| if verified { 1.0 } else { relevance(scale, score) });
+        let relevance = plan
+            .scale
+            .map(|scale| if verified { 1.0 } else { relevance(scale, score) });
         let scores = scores
             .into_iter()
             .filter(|_| used.len() > 1)
             .filter_map(|(at, score)| Some((field(at)?.name.clone(), score)));
-        let hit =
-            pb::Hit { id, score, relevance, scores: scores.collect(), verified, r#box, matches, ..Default::default() };
-        PageHit { hit, collapsed_by, values }
+        let hit = pb::Hit {
+            id,
+            score,
+            relevance,
+            scores: scores.collect(),
+            verified,
+            r#box,
+            matches,
+            ..Default::default()
+        };
+        PageHit {
+            hit,
+            collapsed_by,
+            values,
+        }
     };
     let timings = pb::SearchTimings {
         total: options.begun.elapsed().try_into().ok(),
@@ -251,31 +339,55 @@ fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, opti
         timings: Some(timings),
         unknown_words: words::unknown(plan, &ranking.hits),
         reading: plan.reading.clone(),
-        fields: plan.compared().filter_map(|(_, knn)| Some(schema.get(knn.field_id)?.name.clone())).collect(),
+        fields: plan
+            .compared()
+            .filter_map(|(_, knn)| Some(schema.get(knn.field_id)?.name.clone()))
+            .collect(),
         missing_counts: used
             .iter()
             .copied()
-            .chain(schema.added().filter(|field| field.is_text() && words::of(plan).is_some()))
+            .chain(
+                schema
+                    .added()
+                    .filter(|field| field.is_text() && words::of(plan).is_some()),
+            )
             .filter_map(|field| Some((field.name.clone(), *report.missing_counts.get(&field.id)?)))
             .collect(),
         ..Default::default()
     };
     let is_full = plan.k > 0 && ranking.hits.len() == plan.k;
-    let refusal = plan.refusal.clone().filter(|_| ranking.hits.is_empty() && plan.query.shown.is_none());
-    Found { hits: ranking.hits.into_iter().map(hit).collect(), is_full, refusal, response }
+    let refusal = plan
+        .refusal
+        .clone()
+        .filter(|_| ranking.hits.is_empty() && plan.query.shown.is_none());
+    Found {
+        hits: ranking.hits.into_iter().map(hit).collect(),
+        is_full,
+        refusal,
+        response,
+    }
 }
 
 /// Names the unknown attributes in the filters of those plans that have found nothing.
 async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], found: &mut [Found]) {
-    let empty = plans.iter().zip(found).filter(|(plan, found)| found.hits.is_empty() && plan.query.shown.is_none());
+    let empty = plans
+        .iter()
+        .zip(found)
+        .filter(|(plan, found)| found.hits.is_empty() && plan.query.shown.is_none());
     let unmet =
         Vec::from_iter(empty.filter_map(|(plan, found)| Some((plan.query.filter.as_ref()?, &mut found.response))));
     let hints = unknown_attributes::hints(reader, &Vec::from_iter(unmet.iter().map(|(filter, _)| *filter))).await;
     for (filter, response) in unmet {
         let mut needed = filter::attributes(filter, false);
         // A date is looked for in all texts, and nobody has asked for those.
-        if response.reading.as_ref().is_some_and(|reading| !reading.filter.is_empty()) {
-            words::searched(reader.collection).iter().for_each(|name| _ = needed.remove(name));
+        if response
+            .reading
+            .as_ref()
+            .is_some_and(|reading| !reading.filter.is_empty())
+        {
+            words::searched(reader.collection)
+                .iter()
+                .for_each(|name| _ = needed.remove(name));
         }
         let own = |names: &[String]| names.iter().filter(|name| needed.contains(*name)).cloned().collect();
         (response.unknown_attributes, response.mistyped_attributes) = (own(&hints.unknown), own(&hints.mistyped));

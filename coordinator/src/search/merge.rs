@@ -20,10 +20,19 @@ pub(super) struct Merge {
 
 impl Merge {
     pub(super) fn new(query: GroupQuery) -> Self {
-        let collapser =
-            Collapser::new(query.collapse.as_ref().map_or(usize::MAX, |collapse| collapse.max_hits as usize))
-                .after(query.shown.as_ref());
-        Self { is_complete: query.limit == 0, query, ranking: Ranking::default(), collapser }
+        let collapser = Collapser::new(
+            query
+                .collapse
+                .as_ref()
+                .map_or(usize::MAX, |collapse| collapse.max_hits as usize),
+        )
+        .after(query.shown.as_ref());
+        Self {
+            is_complete: query.limit == 0,
+            query,
+            ranking: Ranking::default(),
+            collapser,
+        }
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -44,8 +53,13 @@ impl Merge {
     /// Takes the answer of each group to [`Merge::next_query`].
     pub(super) fn add(&mut self, groups: Vec<GroupHits>) {
         let (limit, known) = (self.query.limit as usize, self.ranking.hits.len());
-        let cut_off = groups.iter().filter(|group| self.query.collapse.is_some() && group.hits.len() >= limit);
-        let end = cut_off.filter_map(|group| group.hits.last()).min_by(|a, b| by_rank(a, b)).cloned();
+        let cut_off = groups
+            .iter()
+            .filter(|group| self.query.collapse.is_some() && group.hits.len() >= limit);
+        let end = cut_off
+            .filter_map(|group| group.hits.last())
+            .min_by(|a, b| by_rank(a, b))
+            .cloned();
         let (mut found, reserves) = (Vec::new(), &mut self.ranking.reserves);
         for GroupHits { hits, own_hits } in groups {
             found.extend(hits);
@@ -58,7 +72,9 @@ impl Merge {
             reserves.extend(self.ranking.hits.drain(limit.min(self.ranking.hits.len())..));
         } else {
             found.retain(|hit| end.as_ref().is_none_or(|end| by_rank(hit, end).is_le()));
-            plan::merge(found, usize::MAX).into_iter().for_each(|hit| self.offer(hit));
+            plan::merge(found, usize::MAX)
+                .into_iter()
+                .for_each(|hit| self.offer(hit));
         }
         self.is_complete = end.is_none() || [limit, known].contains(&self.ranking.hits.len());
     }

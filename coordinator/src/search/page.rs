@@ -44,7 +44,16 @@ impl Found {
         token: PageToken,
         room: &mut usize,
     ) -> Result<pb::SearchResponse, ApiError> {
-        let (Self { mut hits, is_full, refusal, response }, mut bytes, mut fitting) = (self, 0, 0);
+        let (
+            Self {
+                mut hits,
+                is_full,
+                refusal,
+                response,
+            },
+            mut bytes,
+            mut fitting,
+        ) = (self, 0, 0);
         refusal.map_or(Ok(()), Err)?;
         for some in hits.chunks_mut(get::LARGE_AT_ONCE) {
             // Read only now: each group has sent many candidates that are no hits.
@@ -66,7 +75,11 @@ impl Found {
         *room = room.saturating_sub(bytes);
         let truncated = fitting < hits.len();
         hits.truncate(fitting);
-        let next_page_token = if is_full || truncated { token.after(&hits) } else { String::new() };
+        let next_page_token = if is_full || truncated {
+            token.after(&hits)
+        } else {
+            String::new()
+        };
         Ok(pb::SearchResponse {
             hits: hits.into_iter().map(|one| one.hit).collect(),
             next_page_token,
@@ -79,8 +92,9 @@ impl Found {
 async fn add_thumbnails(reader: GroupReader<'_>, hits: &mut [PageHit]) -> Result<(), ApiError> {
     let ids = Vec::from_iter(hits.iter().map(|one| one.hit.id.clone()));
     let images = get::images(reader, &ids, &[THUMBNAIL]).await?.into_iter();
-    let mut thumbnails: HashMap<_, _> =
-        images.filter_map(|mut image| Some((image.id, image.values.remove(&THUMBNAIL)?))).collect();
+    let mut thumbnails: HashMap<_, _> = images
+        .filter_map(|mut image| Some((image.id, image.values.remove(&THUMBNAIL)?)))
+        .collect();
     for PageHit { hit, .. } in hits {
         hit.thumbnail = thumbnails.remove(&hit.id).unwrap_or_default().into();
     }

@@ -33,7 +33,10 @@ pub(crate) struct Plan {
 impl Plan {
     /// How many hits the first stage needs.
     pub(super) fn depth(&self) -> usize {
-        self.stages.iter().rev().fold(self.k, |wanted, stage| stage.depth(wanted))
+        self.stages
+            .iter()
+            .rev()
+            .fold(self.k, |wanted, stage| stage.depth(wanted))
     }
 
     /// The retriever at a position, if it is one of nearest images.
@@ -52,7 +55,12 @@ impl Plan {
 
     /// The condition of the images that rank higher than others.
     pub(crate) fn boost(&self) -> Option<&Filter> {
-        match &self.query.retrievers.get(self.query.fusion.as_ref()?.boost? as usize)?.kind {
+        match &self
+            .query
+            .retrievers
+            .get(self.query.fusion.as_ref()?.boost? as usize)?
+            .kind
+        {
             Some(Kind::Condition(filter)) => Some(filter),
             _ => None,
         }

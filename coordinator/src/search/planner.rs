@@ -20,7 +20,10 @@ use crate::router::GroupReader;
 use crate::validate::{self, QueryTerm, filter};
 
 /// The scale on which the score 1, which all images of a period have, is certain.
-const ALL_MATCH: ScoreScale = ScoreScale { unrelated: 0.0, alike: 0.1 };
+const ALL_MATCH: ScoreScale = ScoreScale {
+    unrelated: 0.0,
+    alike: 0.1,
+};
 
 /// Checks a query and encodes its terms. `path` is its place in the request.
 pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
@@ -28,15 +31,29 @@ pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query)
     let (reading, period) = Box::pin(reading::read(reader, &mut terms)).await;
     let text_weight = validate::text_weight(&format!("{path}.text_weight"), query.text_weight)?;
     // Scans and screenshots have no time of taking, and IMG_2019 may have another.
-    let written = reading.iter().filter(|_| text_weight > 0.0).filter_map(reading::as_written);
+    let written = reading
+        .iter()
+        .filter(|_| text_weight > 0.0)
+        .filter_map(reading::as_written);
     let written = written.map(|date| any_contains(&words::searched(reader.collection), date));
     let period = period.map(|taken| any_of(written.chain([taken])));
-    Ok(Plan { reading, ..of_terms(reader, path, query, terms, period, text_weight).await? })
+    Ok(Plan {
+        reading,
+        ..of_terms(reader, path, query, terms, period, text_weight).await?
+    })
 }
 
 /// As [`plan`], but only what pictures show counts. What a query means must not depend on the images of the moment if it is stored.
 pub(crate) async fn plan_literally(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
-    of_terms(reader, path, query, validate::terms(path, query, &reader.context.coordinator.limits)?, None, 0.0).await
+    of_terms(
+        reader,
+        path,
+        query,
+        validate::terms(path, query, &reader.context.coordinator.limits)?,
+        None,
+        0.0,
+    )
+    .await
 }
 
 /// `period`: the filter that some of its words have become. Without it, there are `terms`.
@@ -48,7 +65,9 @@ async fn of_terms(
     period: Option<pb::Filter>,
     text_weight: f32,
 ) -> Result<Plan, ApiError> {
-    let (limits, at) = (&reader.context.coordinator.limits, |name: &str| format!("{path}.{name}"));
+    let (limits, at) = (&reader.context.coordinator.limits, |name: &str| {
+        format!("{path}.{name}")
+    });
     let filter = read_filter(reader, &at("filter"), query)?;
     let k = validate::k(&at("k"), query.k, limits)?;
     let min_score = validate::min_score(&at("min_score"), query.min_score)?;
@@ -56,9 +75,16 @@ async fn of_terms(
     let accuracy = validate::accuracy(&at("accuracy"), query.accuracy)?;
     let diversity = validate::diversity(&at("diversity"), query.diversity)?;
     let collapse = collapse(reader, path, query)?;
-    let filter = [filter, period.clone()].into_iter().flatten().reduce(|own, period| all_of([own, period]));
+    let filter = [filter, period.clone()]
+        .into_iter()
+        .flatten()
+        .reduce(|own, period| all_of([own, period]));
     if let ([], Some(period)) = (&terms[..], &period) {
-        let all = GroupQuery { filter, collapse, ..plan::single(plan::condition(period.clone()), 0) };
+        let all = GroupQuery {
+            filter,
+            collapse,
+            ..plan::single(plan::condition(period.clone()), 0)
+        };
         return Ok(Plan {
             query: all,
             k,
@@ -68,18 +94,38 @@ async fn of_terms(
         });
     }
     // Words find no more with regions, and their calibration is that of whole pictures.
-    let with_regions =
-        !query.without_regions && terms.iter().any(|term| term.weight > 0.0 && !matches!(term.target, Target::Text(_)));
-    let takes_words = |field: FieldView| reader.context.cluster().traits(field).is_none_or(|traits| traits.takes_words);
+    let with_regions = !query.without_regions
+        && terms
+            .iter()
+            .any(|term| term.weight > 0.0 && !matches!(term.target, Target::Text(_)));
+    let takes_words = |field: FieldView| {
+        reader
+            .context
+            .cluster()
+            .traits(field)
+            .is_none_or(|traits| traits.takes_words)
+    };
     let fields = choose(path, reader.collection, &query.fields, &terms, takes_words)?;
     let encoded = encode(reader, path, &fields, &terms, with_regions).await;
-    let common = Vec::from_iter(encoded.iter().flatten().flat_map(|one| &one.notes.common_words).cloned());
+    let common = Vec::from_iter(
+        encoded
+            .iter()
+            .flatten()
+            .flat_map(|one| &one.notes.common_words)
+            .cloned(),
+    );
     let words = TextQuery::new(reader.collection, &terms, &common, text_weight);
     let (mut plan, encoded) = with_words(encoded, words, &terms, with_regions)?;
     if plan.query.retrievers.is_empty() {
         return Ok(plan);
     }
-    let own_image = |term: &QueryTerm| if let Target::ImageId(id) = &term.target { Some(id.clone()) } else { None };
+    let own_image = |term: &QueryTerm| {
+        if let Target::ImageId(id) = &term.target {
+            Some(id.clone())
+        } else {
+            None
+        }
+    };
     plan.query = GroupQuery {
         filter,
         collapse,
@@ -89,7 +135,9 @@ async fn of_terms(
         ..plan.query
     };
     let has_box = terms.iter().any(|term| term.crop.is_some());
-    let verify = encoded.first().and_then(|_| Verify::new(&mut plan.query, &encoded, with_regions, has_box));
+    let verify = encoded
+        .first()
+        .and_then(|_| Verify::new(&mut plan.query, &encoded, with_regions, has_box));
     let threshold = Threshold::new(min_score, min_relevance, plan.scale).ok_or_else(|| {
         ApiError::bad_field(
             Reason::NotCalibrated,
@@ -99,13 +147,23 @@ async fn of_terms(
     })?;
     let diversify = Diversify::new(encoded.first().map_or(fields[0].0, |first| first.field), k, diversity);
     let stages = [verify.map(boxed), Some(boxed(threshold)), diversify.map(boxed)];
-    Ok(Plan { k, stages: stages.into_iter().flatten().collect(), include_hidden: query.include_hidden, ..plan })
+    Ok(Plan {
+        k,
+        stages: stages.into_iter().flatten().collect(),
+        include_hidden: query.include_hidden,
+        ..plan
+    })
 }
 
 fn read_filter(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<pb::Filter>, ApiError> {
-    let Some(filter) = filter::read(path, query.filter.as_ref())? else { return Ok(None) };
+    let Some(filter) = filter::read(path, query.filter.as_ref())? else {
+        return Ok(None);
+    };
     // Its parameters can make it much larger than its message.
-    reader.context.memory.reserve(filter.encoded_len() + filter::listed(&filter) * size_of::<pb::AttributeValue>())?;
+    reader
+        .context
+        .memory
+        .reserve(filter.encoded_len() + filter::listed(&filter) * size_of::<pb::AttributeValue>())?;
     Ok(Some(filter))
 }
 
@@ -120,29 +178,48 @@ fn with_words<'a>(
     let encoded = match encoded {
         Ok(encoded) => encoded,
         Err(refusal) => {
-            let are_texts = terms.iter().all(|term| matches!(term.target, Target::Text(_)) && term.weight > 0.0);
+            let are_texts = terms
+                .iter()
+                .all(|term| matches!(term.target, Target::Text(_)) && term.weight > 0.0);
             let Some(words) = words.filter(|_| are_texts && WORDS_NOT_TAKEN.contains(&refusal.reason)) else {
                 return Err(refusal);
             };
-            return Ok((Plan { refusal: Some(refusal), ..words.alone() }, Vec::new()));
+            return Ok((
+                Plan {
+                    refusal: Some(refusal),
+                    ..words.alone()
+                },
+                Vec::new(),
+            ));
         }
     };
     let mut plan = retrievers::of(&encoded, with_regions);
     if encoded.iter().all(Encoded::is_unknown) {
         let alone = words.map(TextQuery::alone).unwrap_or_default();
-        return Ok((Plan { unknown_words: plan.unknown_words, timings: plan.timings, ..alone }, Vec::new()));
+        return Ok((
+            Plan {
+                unknown_words: plan.unknown_words,
+                timings: plan.timings,
+                ..alone
+            },
+            Vec::new(),
+        ));
     }
     words.into_iter().for_each(|words| words.add_to(&mut plan));
     Ok((plan, encoded))
 }
 
 fn collapse(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<Collapse>, ApiError> {
-    let by =
-        validate::group_by(&format!("{path}.group_by"), query.group_by.clone(), &reader.context.coordinator.limits)?;
+    let by = validate::group_by(
+        &format!("{path}.group_by"),
+        query.group_by.clone(),
+        &reader.context.coordinator.limits,
+    )?;
     match (query.collapse_duplicates, by) {
-        (true, Some(_)) => {
-            Err(ApiError::field(format!("{path}.collapse_duplicates"), "cannot be combined with group_by"))
-        }
+        (true, Some(_)) => Err(ApiError::field(
+            format!("{path}.collapse_duplicates"),
+            "cannot be combined with group_by",
+        )),
         (true, None) => Ok(Some(one_of_each_group())),
         (false, by) => Ok(by.map(|pb::GroupBy { attribute, max_hits }| Collapse { attribute, max_hits })),
     }
@@ -150,7 +227,10 @@ fn collapse(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Op
 
 /// See `Query.collapse_duplicates`.
 pub(super) fn one_of_each_group() -> Collapse {
-    Collapse { attribute: duplicates::state::GROUP.to_owned(), max_hits: 1 }
+    Collapse {
+        attribute: duplicates::state::GROUP.to_owned(),
+        max_hits: 1,
+    }
 }
 
 pub(super) fn boxed(stage: impl Stage + 'static) -> Box<dyn Stage> {
@@ -165,13 +245,21 @@ async fn encode<'a>(
     terms: &[QueryTerm],
     with_regions: bool,
 ) -> Result<Vec<Encoded<'a>>, ApiError> {
-    let encoders =
-        Vec::from_iter(fields.iter().map(|&(field, weight)| TermEncoder { reader, field, weight, with_regions }));
-    let mut encoded = join_all(Vec::from_iter(encoders.iter().map(|encoder| encoder.encode(path, terms)))).await;
+    let encoders = Vec::from_iter(fields.iter().map(|&(field, weight)| TermEncoder {
+        reader,
+        field,
+        weight,
+        with_regions,
+    }));
+    let mut encoded = join_all(Vec::from_iter(
+        encoders.iter().map(|encoder| encoder.encode(path, terms)),
+    ))
+    .await;
     // A model that knows none of the words is left out, like one that takes no words.
     if encoded.iter().flatten().any(|one| !one.is_unknown()) {
         encoded.retain(|one| {
-            !one.as_ref().map_or_else(|error| error.reason == Reason::InvalidArgument, Encoded::is_unknown)
+            !one.as_ref()
+                .map_or_else(|error| error.reason == Reason::InvalidArgument, Encoded::is_unknown)
         });
     }
     encoded.into_iter().collect()

@@ -15,8 +15,9 @@ const NEGATIONS: [&str; 4] = ["without", "no", "not", "except"];
 /// Words at which what is negated ends.
 const JOINTS: [&str; 8] = ["and", "but", "with", "in", "on", "at", "from", "near"];
 /// Words that say nothing beside a date.
-const FILLERS: [&str; 12] =
-    ["all", "my", "our", "the", "taken", "photo", "photos", "picture", "pictures", "pics", "image", "images"];
+const FILLERS: [&str; 12] = [
+    "all", "my", "our", "the", "taken", "photo", "photos", "picture", "pictures", "pics", "image", "images",
+];
 const QUOTES: [char; 6] = ['"', '“', '”', '„', '«', '»'];
 
 /// A word as it was typed.
@@ -45,13 +46,22 @@ pub(super) async fn read(reader: GroupReader<'_>, terms: &mut Vec<QueryTerm>) ->
         }
         _ => None,
     };
-    let Some((at, reading)) = terms.iter().enumerate().find_map(of) else { return (None, None) };
+    let Some((at, reading)) = terms.iter().enumerate().find_map(of) else {
+        return (None, None);
+    };
     let Some(filter) = parse(&reading.filter).ok().filter(|_| !reading.filter.is_empty()) else {
         return (Some(reading), None);
     };
     // A year may also be that of a car or a wine.
     if has_any(reader, filter.clone()).await == Some(false) {
-        return (Some(Reading { filter: String::new(), text: String::new(), ..reading }), None);
+        return (
+            Some(Reading {
+                filter: String::new(),
+                text: String::new(),
+                ..reading
+            }),
+            None,
+        );
     }
     match reading.text.as_str() {
         "" => drop(terms.remove(at)),
@@ -63,7 +73,9 @@ pub(super) async fn read(reader: GroupReader<'_>, terms: &mut Vec<QueryTerm>) ->
 /// The words of a date as a name or a receipt may have them. Their order does not count, so there are none for a month in numbers that
 /// is asked for alone: 2019-07 would list 2019-03-07.
 pub(super) fn as_written(Reading { date, text, .. }: &Reading) -> Option<&str> {
-    let rest = date.split_once(' ').filter(|(first, _)| WITHIN.contains(&first.to_lowercase().as_str()));
+    let rest = date
+        .split_once(' ')
+        .filter(|(first, _)| WITHIN.contains(&first.to_lowercase().as_str()));
     let date = rest.map_or(date.as_str(), |(_, rest)| rest);
     let is_month = date.len() == "2019-07".len() && !date.contains(char::is_alphabetic);
     Some(date).filter(|_| !is_month || !text.is_empty())
@@ -79,13 +91,21 @@ fn of_text(text: &str) -> Reading {
     let mut words = words(text);
     let period = Period::among(&Vec::from_iter(words.iter().map(|word| word.plain())));
     let Some(Period { place, filter }) = period else {
-        return Reading { negated: negated(&words), ..Reading::default() };
+        return Reading {
+            negated: negated(&words),
+            ..Reading::default()
+        };
     };
     let date = joined(&Vec::from_iter(words.drain(place)));
     if words.iter().all(|word| FILLERS.contains(&word.plain().as_str())) {
         words.clear();
     }
-    Reading { date, filter, text: joined(&words), negated: negated(&words) }
+    Reading {
+        date,
+        filter,
+        text: joined(&words),
+        negated: negated(&words),
+    }
 }
 
 fn words(text: &str) -> Vec<Word<'_>> {
@@ -100,7 +120,10 @@ fn words(text: &str) -> Vec<Word<'_>> {
 }
 
 fn joined(words: &[Word<'_>]) -> String {
-    Vec::from_iter(words.iter().map(|word| word.text)).join(" ").trim_matches([',', ';', ' ']).to_owned()
+    Vec::from_iter(words.iter().map(|word| word.text))
+        .join(" ")
+        .trim_matches([',', ';', ' '])
+        .to_owned()
 }
 
 fn negated(words: &[Word<'_>]) -> String {
@@ -122,21 +145,36 @@ mod tests {
         for (text, expected) in [
             ("dog 2019", ["2019", "dog", ""]),
             ("Snow in March 2022, at night", ["in March 2022", "Snow at night", ""]),
-            ("a \"1967 Mustang\" since 2020", ["since 2020", "a \"1967 Mustang\"", ""]),
-            ("a man without a hat on a bench 2021", ["2021", "a man without a hat on a bench", "a hat"]),
+            (
+                "a \"1967 Mustang\" since 2020",
+                ["since 2020", "a \"1967 Mustang\"", ""],
+            ),
+            (
+                "a man without a hat on a bench 2021",
+                ["2021", "a man without a hat on a bench", "a hat"],
+            ),
             ("my photos from 2019", ["from 2019", "", ""]),
             ("no people, sunny", ["", "", "people"]),
             ("a “no smoking 2019” sign", ["", "", ""]),
             ("say no", ["", "", ""]),
         ] {
-            let Reading { date, text: rest, negated, .. } = of_text(text);
+            let Reading {
+                date,
+                text: rest,
+                negated,
+                ..
+            } = of_text(text);
             assert_eq!([date, rest, negated], expected, "{text}");
         }
     }
 
     #[test]
     fn a_date_is_also_looked_for_as_words_unless_they_are_in_other_dates() {
-        for (text, expected) in [("Rome in 2019", Some("2019")), ("Rome 2019-07", Some("2019-07")), ("2019-07", None)] {
+        for (text, expected) in [
+            ("Rome in 2019", Some("2019")),
+            ("Rome 2019-07", Some("2019-07")),
+            ("2019-07", None),
+        ] {
             assert_eq!(as_written(&of_text(text)), expected);
         }
     }

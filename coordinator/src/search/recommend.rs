@@ -37,23 +37,39 @@ pub(crate) async fn recommend(
     reader: GroupReader<'_>,
     request: &pb::RecommendRequest,
 ) -> Result<pb::RecommendResponse, ApiError> {
-    let options = Options::new(request.include_attributes, &request.attribute_names, request.include_thumbnail)?;
+    let options = Options::new(
+        request.include_attributes,
+        &request.attribute_names,
+        request.include_thumbnail,
+    )?;
     check_history(request)?;
-    let name = if request.field.is_empty() { &reader.collection.entry.default_field } else { &request.field };
+    let name = if request.field.is_empty() {
+        &reader.collection.entry.default_field
+    } else {
+        &request.field
+    };
     validate::collection_name("field", name)?;
     let field = reader.collection.vector("field", name)?;
     let k = validate::k("k", request.k, &reader.context.coordinator.limits)?;
-    let (filter, diversity) =
-        (filter::read("filter", request.filter.as_ref())?, validate::diversity("diversity", request.diversity)?);
-    let same =
-        pb::Query { filter: filter.clone(), collapse_duplicates: request.collapse_duplicates, ..Default::default() };
+    let (filter, diversity) = (
+        filter::read("filter", request.filter.as_ref())?,
+        validate::diversity("diversity", request.diversity)?,
+    );
+    let same = pb::Query {
+        filter: filter.clone(),
+        collapse_duplicates: request.collapse_duplicates,
+        ..Default::default()
+    };
     let token = PageToken::first(&request.collection, reader.collection, &same)
         .at(&request.page_token, &reader.context.coordinator.limits)?;
 
     let (likes, dislikes, unknown_ids) = read_history(reader, field, request).await?;
     let (likes, calibration) = (Arc::new(likes), reader.context.cluster().calibration(field));
     let clustered = Arc::clone(&likes);
-    let (interests, aims) = reader.context.compute(move || interests(&clustered, &dislikes, k, calibration)).await?;
+    let (interests, aims) = reader
+        .context
+        .compute(move || interests(&clustered, &dislikes, k, calibration))
+        .await?;
     let plan = |(embedding, scale): Aim| {
         let query = GroupQuery {
             filter: filter.clone(),
@@ -65,15 +81,37 @@ pub(crate) async fn recommend(
         // Interests may share hits, so each brings more than its share.
         let (k, stage) = match Diversify::new(field, k, diversity) {
             Some(stage) => (k, boxed(stage)),
-            None => (k.max(HubsLast::NEIGHBOURHOOD), boxed(HubsLast { field: field.name.clone() })),
+            None => (
+                k.max(HubsLast::NEIGHBOURHOOD),
+                boxed(HubsLast {
+                    field: field.name.clone(),
+                }),
+            ),
         };
-        Plan { query, k, scale, stages: vec![stage], ..Plan::default() }
+        Plan {
+            query,
+            k,
+            scale,
+            stages: vec![stage],
+            ..Plan::default()
+        }
     };
     let plans = Vec::from_iter(aims.into_iter().map(plan));
     let mut found = Box::pin(execute(reader, &plans, options)).await?;
-    let hits = take_turns(&interests, found.iter_mut().map(|answer| std::mem::take(&mut answer.hits)).collect(), k);
+    let hits = take_turns(
+        &interests,
+        found
+            .iter_mut()
+            .map(|answer| std::mem::take(&mut answer.hits))
+            .collect(),
+        k,
+    );
     let hits = Box::pin(explained(reader, field, &likes, hits)).await?;
-    let found = Found { is_full: hits.len() == k, hits, ..found.pop().unwrap_or_default() };
+    let found = Found {
+        is_full: hits.len() == k,
+        hits,
+        ..found.pop().unwrap_or_default()
+    };
     let mut room = MAX_PAGE_BYTES - unknown_ids.iter().map(String::len).sum::<usize>();
     let page = found.page(reader, options, token, &mut room).await?;
     Ok(pb::RecommendResponse {
@@ -98,7 +136,9 @@ fn check_history(request: &pb::RecommendRequest) -> Result<(), ApiError> {
         MAX_IDS,
     )?;
     for (field, ids) in [("likes", &request.likes), ("dislikes", &request.dislikes)] {
-        ids.iter().enumerate().try_for_each(|(i, id)| validate::image_id(&format!("{field}[{i}]"), id))?;
+        ids.iter()
+            .enumerate()
+            .try_for_each(|(i, id)| validate::image_id(&format!("{field}[{i}]"), id))?;
     }
     let liked: HashSet<&String> = request.likes.iter().collect();
     match request.dislikes.iter().position(|id| liked.contains(id)) {
@@ -121,8 +161,10 @@ async fn read_history(
         Embedded { ids, embeddings }
     });
     if likes.ids.is_empty() {
-        let text =
-            format!("none of the likes is an image with the field {:?}, not even {:?}", field.name, request.likes[0]);
+        let text = format!(
+            "none of the likes is an image with the field {:?}, not even {:?}",
+            field.name, request.likes[0]
+        );
         return Err(ApiError::new(Reason::ImageNotFound, text));
     }
     Ok((likes, dislikes, unknown))
@@ -138,7 +180,11 @@ fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calib
     let same = scale.map(|scale| 1.0 - (1.0 - scale.alike) / 4.0);
     let interests = omma_learn::interests(&likes.embeddings, MAX_INTERESTS.min(k), same);
     let term = |mut embedding: Vec<f32>, weight| {
-        normalise(&mut embedding, dimension).ok().map(|()| Term { embedding, weight, is_text: false })
+        normalise(&mut embedding, dimension).ok().map(|()| Term {
+            embedding,
+            weight,
+            is_text: false,
+        })
     };
     // A dislike that resembles no like says nothing about them.
     let is_related = |(_, score): &(usize, f32)| scale.is_none_or(|scale| 2.0 * score > scale.unrelated + scale.alike);
@@ -150,9 +196,16 @@ fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calib
         for at in (0..nearest_likes.len())
             .filter(|at| nearest_likes[*at].is_some_and(|(like, _)| interest.likes.contains(&like)))
         {
-            avoided.iter_mut().zip(&dislikes.embeddings[at]).for_each(|(sum, number)| *sum += number);
+            avoided
+                .iter_mut()
+                .zip(&dislikes.embeddings[at])
+                .for_each(|(sum, number)| *sum += number);
         }
-        let terms = Vec::from_iter(term(interest.sum.clone(), 1.0).into_iter().chain(term(avoided, -DISLIKE_WEIGHT)));
+        let terms = Vec::from_iter(
+            term(interest.sum.clone(), 1.0)
+                .into_iter()
+                .chain(term(avoided, -DISLIKE_WEIGHT)),
+        );
         let first = || (likes.embeddings[interest.likes[0]].clone(), scale);
         terms::sum(&terms, calibration, dimension).unwrap_or_else(first)
     };
@@ -182,14 +235,39 @@ async fn explained(
     likes: &Arc<Embedded>,
     hits: Vec<(&Interest, PageHit)>,
 ) -> Result<Vec<PageHit>, ApiError> {
-    let unclear = hits.iter().filter(|(interest, _)| interest.likes.len() > 1).map(|(_, one)| one.hit.id.clone());
+    let unclear = hits
+        .iter()
+        .filter(|(interest, _)| interest.likes.len() > 1)
+        .map(|(_, one)| one.hit.id.clone());
     let embeddings: HashMap<_, _> = get::embeddings(reader, field, &Vec::from_iter(unclear)).await?;
-    let (likes, hits) =
-        (likes.clone(), Vec::from_iter(hits.into_iter().map(|(interest, hit)| (interest.likes.clone(), hit))));
-    let explain = move |(own, PageHit { hit, collapsed_by, values }): (Vec<usize>, PageHit)| {
+    let (likes, hits) = (
+        likes.clone(),
+        Vec::from_iter(hits.into_iter().map(|(interest, hit)| (interest.likes.clone(), hit))),
+    );
+    let explain = move |(
+        own,
+        PageHit {
+            hit,
+            collapsed_by,
+            values,
+        },
+    ): (Vec<usize>, PageHit)| {
         let candidates = own.iter().map(|at| likes.embeddings[*at].as_slice());
-        let best = embeddings.get(&hit.id).and_then(|embedding| nearest(candidates, embedding)).map_or(0, |(at, _)| at);
-        PageHit { hit: pb::Hit { seed_id: likes.ids[own[best]].clone(), ..hit }, collapsed_by, values }
+        let best = embeddings
+            .get(&hit.id)
+            .and_then(|embedding| nearest(candidates, embedding))
+            .map_or(0, |(at, _)| at);
+        PageHit {
+            hit: pb::Hit {
+                seed_id: likes.ids[own[best]].clone(),
+                ..hit
+            },
+            collapsed_by,
+            values,
+        }
     };
-    reader.context.compute(move || hits.into_iter().map(explain).collect()).await
+    reader
+        .context
+        .compute(move || hits.into_iter().map(explain).collect())
+        .await
 }

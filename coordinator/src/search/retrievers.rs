@@ -14,16 +14,27 @@ use super::encode::{Encoded, slowest};
 /// The plan of a query, as far as its `encoded` terms decide it. There is at least one of them.
 pub(super) fn of(encoded: &[Encoded], with_regions: bool) -> Plan {
     let notes = || encoded.iter().map(|one| &one.notes);
-    let mut unknown_words = notes().next().map(|first| first.unknown_words.clone()).unwrap_or_default();
+    let mut unknown_words = notes()
+        .next()
+        .map(|first| first.unknown_words.clone())
+        .unwrap_or_default();
     // A word is unknown only if no model knows it.
     unknown_words.retain(|word| notes().all(|notes| notes.unknown_words.contains(word)));
     let (timings, boost) = (slowest(notes()), notes().find_map(|notes| notes.boost.clone()));
 
     let embedded = Vec::from_iter(encoded.iter().filter_map(|one| Some((one, one.embedding.as_ref()?))));
     if let ([], Some(colours)) = (&embedded[..], &boost) {
-        let (query, scale) =
-            (plan::single(plan::condition(colours.clone()), 0), encoded.iter().find_map(|one| one.scale));
-        return Plan { query, scale, unknown_words, timings, ..Plan::default() };
+        let (query, scale) = (
+            plan::single(plan::condition(colours.clone()), 0),
+            encoded.iter().find_map(|one| one.scale),
+        );
+        return Plan {
+            query,
+            scale,
+            unknown_words,
+            timings,
+            ..Plan::default()
+        };
     }
     let (shares, scale) = shares(&Vec::from_iter(embedded.iter().map(|(one, _)| (one.weight, one.scale))));
     let (mut query, mut fusion) = (GroupQuery::default(), Fusion::default());
@@ -31,11 +42,24 @@ pub(super) fn of(encoded: &[Encoded], with_regions: bool) -> Plan {
         let mut inputs = vec![fusion::whole(add_knn(&mut query, one.field, embedding))];
         let regions = one.field.regions_field().filter(|_| with_regions);
         inputs.extend(regions.map(|regions| fusion::of_regions(add_knn(&mut query, regions, embedding))));
-        fusion.signals.push(Signal { weight, baseline: one.scale.map_or(0.0, |scale| scale.unrelated), inputs });
+        fusion.signals.push(Signal {
+            weight,
+            baseline: one.scale.map_or(0.0, |scale| scale.unrelated),
+            inputs,
+        });
     }
     fusion.boost = boost.is_some().then_some(query.retrievers.len() as u32);
     query.retrievers.extend(boost.map(plan::condition));
-    Plan { query: GroupQuery { fusion: Some(fusion), ..query }, scale, unknown_words, timings, ..Plan::default() }
+    Plan {
+        query: GroupQuery {
+            fusion: Some(fusion),
+            ..query
+        },
+        scale,
+        unknown_words,
+        timings,
+        ..Plan::default()
+    }
 }
 
 /// The position of the retriever of a field's nearest images, which is added unless the query has it.
@@ -50,15 +74,21 @@ pub(super) fn add_knn(query: &mut GroupQuery, field: FieldView, embedding: &Byte
 /// The share of each field in the fused score, by its weight and its scale. Also the scale of that score, if all have one.
 fn shares(fields: &[(f32, Option<ScoreScale>)]) -> (Vec<f32>, Option<ScoreScale>) {
     let scales: Option<Vec<ScoreScale>> = fields.iter().map(|(_, scale)| *scale).collect();
-    let span = |at: usize| scales.as_ref().map_or(1.0, |scales| scales[at].alike - scales[at].unrelated);
+    let span = |at: usize| {
+        scales
+            .as_ref()
+            .map_or(1.0, |scales| scales[at].alike - scales[at].unrelated)
+    };
     let factors = Vec::from_iter(fields.iter().enumerate().map(|(at, (weight, _))| weight / span(at)));
     let sum: f32 = factors.iter().sum();
     let shares = Vec::from_iter(factors.iter().map(|factor| factor / sum));
     let mean = |scales: &[ScoreScale], of: fn(&ScoreScale) -> f32| {
         scales.iter().zip(&shares).map(|(own, share)| share * of(own)).sum()
     };
-    let scale =
-        scales.map(|all| ScoreScale { unrelated: mean(&all, |own| own.unrelated), alike: mean(&all, |own| own.alike) });
+    let scale = scales.map(|all| ScoreScale {
+        unrelated: mean(&all, |own| own.unrelated),
+        alike: mean(&all, |own| own.alike),
+    });
     (shares, scale)
 }
 
@@ -68,9 +98,21 @@ mod tests {
 
     #[test]
     fn equal_weights_count_equally_whatever_the_range_of_the_scores() {
-        let (wide, narrow) = (ScoreScale { unrelated: 0.0, alike: 0.75 }, ScoreScale { unrelated: 0.5, alike: 0.75 });
+        let (wide, narrow) = (
+            ScoreScale {
+                unrelated: 0.0,
+                alike: 0.75,
+            },
+            ScoreScale {
+                unrelated: 0.5,
+                alike: 0.75,
+            },
+        );
         let (calibrated, scale) = shares(&[(1.0, Some(wide)), (1.0, Some(narrow))]);
-        assert_eq!(Vec::from_iter(calibrated.iter().map(|share| (share * 100.0).round())), [25.0, 75.0]);
+        assert_eq!(
+            Vec::from_iter(calibrated.iter().map(|share| (share * 100.0).round())),
+            [25.0, 75.0]
+        );
         assert!((scale.unwrap().unrelated - 0.375).abs() < 1e-6);
         assert_eq!(shares(&[(1.0, Some(wide)), (1.0, None)]), (vec![0.5, 0.5], None));
         assert_eq!(shares(&[(3.0, Some(narrow))]), (vec![1.0], Some(narrow)));

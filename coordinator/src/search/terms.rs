@@ -22,11 +22,19 @@ pub(super) fn sum(terms: &[Term], model: Calibration, dimension: usize) -> Optio
     let scale_of = |term: &Term| if term.is_text { model.texts } else { model.pictures };
     let scales: Option<Vec<ScoreScale>> = terms.iter().map(scale_of).collect();
     let share = if scales.is_some() { share_of_avoided(terms) } else { 1.0 };
-    let weight = |term: &Term| if term.weight < 0.0 { term.weight * share } else { term.weight };
+    let weight = |term: &Term| {
+        if term.weight < 0.0 {
+            term.weight * share
+        } else {
+            term.weight
+        }
+    };
     let mut sum = vec![0.0; dimension];
     for (i, term) in terms.iter().enumerate() {
         let factor = weight(term) / scales.as_ref().map_or(1.0, |scales| span(scales[i]));
-        sum.iter_mut().zip(&term.embedding).for_each(|(sum, value)| *sum += factor * value);
+        sum.iter_mut()
+            .zip(&term.embedding)
+            .for_each(|(sum, value)| *sum += factor * value);
     }
     let length = dot(&sum, &sum).sqrt();
     vector::normalise(&mut sum, dimension).ok()?;
@@ -36,7 +44,10 @@ pub(super) fn sum(terms: &[Term], model: Calibration, dimension: usize) -> Optio
             alike += weight(term) * (scale.unrelated / span(scale) + expected_level(term, terms, model));
             weights += weight(term).abs();
         }
-        ScoreScale { unrelated: (alike - weights) / length, alike: alike / length }
+        ScoreScale {
+            unrelated: (alike - weights) / length,
+            alike: alike / length,
+        }
     });
     // Tiny weights may round to no length.
     Some((sum, scale.filter(|scale| span(*scale).is_normal())))
@@ -66,7 +77,12 @@ fn expected_level(term: &Term, all: &[Term], model: Calibration) -> f32 {
         };
         Some((dot(&term.embedding, &wanted.embedding) - scale.unrelated) / span(scale))
     };
-    all.iter().filter(|other| other.weight > 0.0).filter_map(level).fold(0.0, f32::max).min(1.0) / 2.0
+    all.iter()
+        .filter(|other| other.weight > 0.0)
+        .filter_map(level)
+        .fold(0.0, f32::max)
+        .min(1.0)
+        / 2.0
 }
 
 fn span(scale: ScoreScale) -> f32 {
@@ -81,16 +97,32 @@ fn dot(a: &[f32], b: &[f32]) -> f32 {
 mod tests {
     use super::*;
 
-    const PICTURES: ScoreScale = ScoreScale { unrelated: 0.4, alike: 0.7 };
-    const TEXTS: ScoreScale = ScoreScale { unrelated: 0.0, alike: 0.1 };
-    const MODEL: Calibration = Calibration { pictures: Some(PICTURES), texts: Some(TEXTS) };
+    const PICTURES: ScoreScale = ScoreScale {
+        unrelated: 0.4,
+        alike: 0.7,
+    };
+    const TEXTS: ScoreScale = ScoreScale {
+        unrelated: 0.0,
+        alike: 0.1,
+    };
+    const MODEL: Calibration = Calibration {
+        pictures: Some(PICTURES),
+        texts: Some(TEXTS),
+    };
 
     fn picture(embedding: [f32; 2], weight: f32) -> Term {
-        Term { embedding: embedding.into(), weight, is_text: false }
+        Term {
+            embedding: embedding.into(),
+            weight,
+            is_text: false,
+        }
     }
 
     fn text(embedding: [f32; 2], weight: f32) -> Term {
-        Term { is_text: true, ..picture(embedding, weight) }
+        Term {
+            is_text: true,
+            ..picture(embedding, weight)
+        }
     }
 
     /// By how many spans the score of `image` is above the lowest that matches.
@@ -117,7 +149,10 @@ mod tests {
     fn only_the_ratio_of_weights_matters() {
         for weight in [0.01, 1.0, 100.0] {
             assert_near(margin(&[text([0.0, 1.0], weight)], [0.3, 0.15]), 0.5);
-            assert_near(margin(&[picture([1.0, 0.0], weight), picture([1.0, 0.0], weight)], [0.55, 0.0]), -0.5);
+            assert_near(
+                margin(&[picture([1.0, 0.0], weight), picture([1.0, 0.0], weight)], [0.55, 0.0]),
+                -0.5,
+            );
         }
     }
 
@@ -148,13 +183,19 @@ mod tests {
 
     #[test]
     fn hits_may_resemble_a_text_that_is_avoided() {
-        assert_near(margin(&[text([1.0, 0.0], 1.0), text([0.0, 1.0], -0.5)], [0.1, 0.05]), 0.0);
+        assert_near(
+            margin(&[text([1.0, 0.0], 1.0), text([0.0, 1.0], -0.5)], [0.1, 0.05]),
+            0.0,
+        );
     }
 
     #[test]
     fn without_a_calibration_of_every_part_the_sum_is_plain() {
         let terms = [picture([1.0, 0.0], 3.0), text([0.0, 1.0], 4.0)];
-        assert_eq!(sum(&terms, Calibration { texts: None, ..MODEL }, 2), Some((vec![0.6, 0.8], None)));
+        assert_eq!(
+            sum(&terms, Calibration { texts: None, ..MODEL }, 2),
+            Some((vec![0.6, 0.8], None))
+        );
     }
 
     #[test]

@@ -46,13 +46,19 @@ impl PageToken {
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let bytes = (text.len() <= MAX_TOKEN_BYTES).then(|| URL_SAFE_NO_PAD.decode(text))?.ok()?;
+        let bytes = (text.len() <= MAX_TOKEN_BYTES)
+            .then(|| URL_SAFE_NO_PAD.decode(text))?
+            .ok()?;
         Self::decode(Bytes::from(bytes)).ok()
     }
 
     /// The beginning of a search in `collection`, which the request calls `name`.
     pub(crate) fn first(name: &str, collection: &Collection, query: &pb::Query) -> Self {
-        let mut query = pb::Query { k: 0, accuracy: None, ..query.clone() };
+        let mut query = pb::Query {
+            k: 0,
+            accuracy: None,
+            ..query.clone()
+        };
         if let Some(pb::query::Target::Picture(picture)) = &mut query.target {
             picture.truncate(HASHED_PICTURE_BYTES);
         }
@@ -61,8 +67,16 @@ impl PageToken {
                 picture.truncate(HASHED_PICTURE_BYTES);
             }
         }
-        let search = pb::SearchRequest { collection: name.to_owned(), query: Some(query), ..Default::default() };
-        Self { collection_uid: collection.entry.uid, search: fingerprint(search.encode_to_vec()).into(), shown: None }
+        let search = pb::SearchRequest {
+            collection: name.to_owned(),
+            query: Some(query),
+            ..Default::default()
+        };
+        Self {
+            collection_uid: collection.entry.uid,
+            search: fingerprint(search.encode_to_vec()).into(),
+            shown: None,
+        }
     }
 
     /// The place in this search that a request's `page_token` names.
@@ -74,10 +88,17 @@ impl PageToken {
         let token = Self::parse(text)
             .filter(|token| (token.collection_uid, &token.search) == (self.collection_uid, &self.search));
         let token = token.ok_or_else(|| {
-            ApiError::field("page_token", "is not from an earlier page with the same collection and query")
+            ApiError::field(
+                "page_token",
+                "is not from an earlier page with the same collection and query",
+            )
         })?;
         let most = DEPTH_IN_PAGES * limits.max_k;
-        if token.shown.as_ref().is_none_or(|shown| unpack(&shown.ids).len() >= most) {
+        if token
+            .shown
+            .as_ref()
+            .is_none_or(|shown| unpack(&shown.ids).len() >= most)
+        {
             let problem = format!(
                 "leads beyond the first {most} hits, or {MAX_VALUES} values of grouped hits: narrow the search by a filter, or list the images"
             );
@@ -95,7 +116,10 @@ impl PageToken {
             ids.extend(fingerprint(&hit.id));
             values.extend(collapsed_by);
         }
-        let shown = (unpack(&values).len() <= MAX_VALUES).then(|| Shown { ids: ids.into(), values: values.into() });
+        let shown = (unpack(&values).len() <= MAX_VALUES).then(|| Shown {
+            ids: ids.into(),
+            values: values.into(),
+        });
         URL_SAFE_NO_PAD.encode(Self { shown, ..self }.encode_to_vec())
     }
 }
@@ -109,14 +133,37 @@ mod tests {
 
     #[test]
     fn the_limit_of_pages_is_an_error_and_not_their_end() {
-        let (first, limits) = (PageToken { collection_uid: 7, search: vec![1], shown: None }, Limits::default());
+        let (first, limits) = (
+            PageToken {
+                collection_uid: 7,
+                search: vec![1],
+                shown: None,
+            },
+            Limits::default(),
+        );
         for (values, pages) in [(0, 10), (2, 10), (5, 5), (30, 1)] {
             let tags = value_fingerprints(Some(&strings((0..values).map(|n| n.to_string()))));
-            let hits =
-                vec![PageHit { hit: pb::Hit::default(), collapsed_by: tags, values: Default::default() }; limits.max_k];
-            let last = (0..pages).fold(String::new(), |text, _| first.clone().at(&text, &limits).unwrap().after(&hits));
+            let hits = vec![
+                PageHit {
+                    hit: pb::Hit::default(),
+                    collapsed_by: tags,
+                    values: Default::default()
+                };
+                limits.max_k
+            ];
+            let last = (0..pages).fold(String::new(), |text, _| {
+                first.clone().at(&text, &limits).unwrap().after(&hits)
+            });
             assert_eq!(PageToken::collection_of(&last), 7);
-            assert!(first.clone().at(&last, &limits).unwrap_err().message.contains("leads beyond"), "{values}");
+            assert!(
+                first
+                    .clone()
+                    .at(&last, &limits)
+                    .unwrap_err()
+                    .message
+                    .contains("leads beyond"),
+                "{values}"
+            );
         }
     }
 }

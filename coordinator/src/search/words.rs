@@ -37,7 +37,12 @@ impl TextQuery {
             for (part, is_quoted) in reading::quoted_parts(text) {
                 for text in asked(part) {
                     if words.len() < MAX_WORDS && words.iter().all(|known| known.text != text) {
-                        words.push(Word { is_common: common.contains(&text), text, is_quoted, ..Word::default() });
+                        words.push(Word {
+                            is_common: common.contains(&text),
+                            text,
+                            is_quoted,
+                            ..Word::default()
+                        });
                     }
                 }
             }
@@ -46,28 +51,49 @@ impl TextQuery {
         let attributes = searched(collection);
         // Beside a picture, words only say how the hits are to differ from it.
         let weight = weight * f32::powi(of_texts / of_all, 2);
-        (weight > 0.0 && !words.is_empty()).then_some(Self { words: Words { words, attributes }, weight })
+        (weight > 0.0 && !words.is_empty()).then_some(Self {
+            words: Words { words, attributes },
+            weight,
+        })
     }
 
     /// Adds the words to the `plan` of what pictures show.
     pub(super) fn add_to(self, plan: &mut Plan) {
         let span = plan.scale.map_or(USUAL_SPAN, |scale| scale.alike - scale.unrelated);
-        let span = if plan.compared().next().is_some() { span } else { SPAN_OF_COLOURS };
-        let bonus = Bonus { retriever: plan.query.retrievers.len() as u32, weight: self.weight * SPANS * span };
+        let span = if plan.compared().next().is_some() {
+            span
+        } else {
+            SPAN_OF_COLOURS
+        };
+        let bonus = Bonus {
+            retriever: plan.query.retrievers.len() as u32,
+            weight: self.weight * SPANS * span,
+        };
         plan.query.fusion.get_or_insert_default().bonus = Some(bonus);
         plan.query.retrievers.push(plan::words(self.words));
     }
 
     /// The plan of nothing but the words.
     pub(super) fn alone(self) -> Plan {
-        let scale = Some(ScoreScale { unrelated: 0.0, alike: 1.0 / SPANS });
-        Plan { query: plan::single(plan::words(self.words), 0), scale, ..Plan::default() }
+        let scale = Some(ScoreScale {
+            unrelated: 0.0,
+            alike: 1.0 / SPANS,
+        });
+        Plan {
+            query: plan::single(plan::words(self.words), 0),
+            scale,
+            ..Plan::default()
+        }
     }
 }
 
 /// The attributes in which the searches of a collection look for words.
 pub(super) fn searched(collection: &Collection) -> Vec<String> {
-    let fields = collection.schema().added().filter(|field| field.is_text()).map(|field| field.name.clone());
+    let fields = collection
+        .schema()
+        .added()
+        .filter(|field| field.is_text())
+        .map(|field| field.name.clone());
     let mut attributes = Vec::from(SEARCHED.map(str::to_owned));
     for name in collection.entry.text_attributes.iter().cloned().chain(fields) {
         attributes.extend((!attributes.contains(&name)).then_some(name));
@@ -84,11 +110,18 @@ pub(super) fn of(plan: &Plan) -> Option<&Words> {
 pub(super) fn unknown(plan: &Plan, hits: &[GroupHit]) -> Vec<String> {
     let matches = hits.iter().flat_map(|hit| &hit.matches);
     let mut written = std::collections::BTreeSet::new();
-    for text in matches.flat_map(|TextMatch { words, .. }| words).filter(|_| !plan.unknown_words.is_empty()) {
+    for text in matches
+        .flat_map(|TextMatch { words, .. }| words)
+        .filter(|_| !plan.unknown_words.is_empty())
+    {
         words::written(text, |word| _ = written.insert(word.to_owned()));
     }
     let all = of(plan).map_or(&[][..], |own| &own.words);
     let is_written = |asked: &Word| written.iter().any(|word| words::fit(asked, word).is_some());
     let is_matched = |text: String| all.iter().any(|asked| asked.text == text && is_written(asked));
-    plan.unknown_words.iter().filter(|word| !asked(word).into_iter().all(is_matched)).cloned().collect()
+    plan.unknown_words
+        .iter()
+        .filter(|word| !asked(word).into_iter().all(is_matched))
+        .cloned()
+        .collect()
 }

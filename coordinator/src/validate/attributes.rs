@@ -32,9 +32,21 @@ pub(super) fn attributes(
     attributes: &BTreeMap<String, AttributeValue>,
     limits: &Limits,
 ) -> Result<(), ApiError> {
-    at_most(field, ["has", "entries"], attributes.len(), "max-attributes", limits.max_attributes)?;
+    at_most(
+        field,
+        ["has", "entries"],
+        attributes.len(),
+        "max-attributes",
+        limits.max_attributes,
+    )?;
     let bytes = byte_count(attributes);
-    at_most(field, ["is", "bytes large"], bytes, "max-attribute-bytes", limits.max_attribute_bytes)?;
+    at_most(
+        field,
+        ["is", "bytes large"],
+        bytes,
+        "max-attribute-bytes",
+        limits.max_attribute_bytes,
+    )?;
     for (name, value) in attributes {
         // The length is left to `name_lengths`.
         if name.is_empty() || name.contains(char::is_control) {
@@ -48,9 +60,21 @@ pub(super) fn attributes(
 
 /// Checks the attributes of an image's file.
 pub(super) fn of_file(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
-    at_most(field, ["has", "entries"], attributes.len(), "file attributes", MAX_ATTRIBUTES)?;
+    at_most(
+        field,
+        ["has", "entries"],
+        attributes.len(),
+        "file attributes",
+        MAX_ATTRIBUTES,
+    )?;
     let bytes = byte_count(attributes);
-    at_most(field, ["is", "bytes large"], bytes, "file attribute bytes", file_attributes::MAX_BYTES)?;
+    at_most(
+        field,
+        ["is", "bytes large"],
+        bytes,
+        "file attribute bytes",
+        file_attributes::MAX_BYTES,
+    )?;
     attributes.iter().try_for_each(|(name, value)| {
         file_attributes::check(name, value).map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))
     })
@@ -64,13 +88,25 @@ pub(super) fn list_strings(
     limits: &Limits,
 ) -> Result<(), ApiError> {
     let strings = list_string_count(attributes);
-    at_most(field, ["has", "strings in its lists"], strings, "max-list-strings", limits.max_list_strings)
+    at_most(
+        field,
+        ["has", "strings in its lists"],
+        strings,
+        "max-list-strings",
+        limits.max_list_strings,
+    )
 }
 
 /// Checks the length of the names of a new image's attributes. Images from a backup are exempt, as from `list_strings`.
 pub(super) fn name_lengths(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
     let longest = attributes.keys().map(String::len).max().unwrap_or(0);
-    at_most(field, ["has a name of", "bytes"], longest, "attribute name bytes", MAX_ATTRIBUTE_NAME_BYTES)
+    at_most(
+        field,
+        ["has a name of", "bytes"],
+        longest,
+        "attribute name bytes",
+        MAX_ATTRIBUTE_NAME_BYTES,
+    )
 }
 
 /// Refuses names by which filters know other fields.

@@ -26,7 +26,9 @@ pub(super) fn complete(
     if [source::TAGS, source::MAP].contains(&new.source.as_str()) {
         weighed_input(path, &new, schema)?;
         let problem = "must be set, unless the field is added to a collection that exists";
-        let given = new.projection.ok_or_else(|| ApiError::field(format!("{path}projection"), problem))?;
+        let given = new
+            .projection
+            .ok_or_else(|| ApiError::field(format!("{path}projection"), problem))?;
         plain.words = new.words;
         let fits = |weights: &[f32]| !plain.words.is_empty() && schema.view(&plain).may_have_weights(weights.len());
         plain.projection = Some(projection::checked(path, given, "fit the input and the words", fits)?);
@@ -35,20 +37,33 @@ pub(super) fn complete(
 }
 
 fn input<'a>(path: &str, new: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
-    let default = schema.default_field().map(FieldView::base).filter(|_| new.input.is_empty());
-    projection::input(path, default.map_or(&new.input, |default| &default.settings().name), schema)
+    let default = schema
+        .default_field()
+        .map(FieldView::base)
+        .filter(|_| new.input.is_empty());
+    projection::input(
+        path,
+        default.map_or(&new.input, |default| &default.settings().name),
+        schema,
+    )
 }
 
 /// Checks the sizes of the words and the names of attributes in any new field.
 pub(super) fn sizes(path: &str, new: &Field) -> Result<(), ApiError> {
     let lists = [
         ("words", &new.words, MAX_FIELD_WORDS),
-        ("attributes", &new.attributes, (MAX_ATTRIBUTES, MAX_ATTRIBUTE_NAME_BYTES)),
+        (
+            "attributes",
+            &new.attributes,
+            (MAX_ATTRIBUTES, MAX_ATTRIBUTE_NAME_BYTES),
+        ),
     ];
     for (name, texts, (most, most_bytes)) in lists {
         let at = format!("{path}{name}");
         at_most(&at, ["has", "entries"], texts.len(), "entries of a field", most)?;
-        texts.iter().try_for_each(|text| bytes_at_most(&at, text.len(), "entry bytes", most_bytes))?;
+        texts
+            .iter()
+            .try_for_each(|text| bytes_at_most(&at, text.len(), "entry bytes", most_bytes))?;
     }
     bytes_at_most(
         &format!("{path}label_attribute"),
@@ -72,8 +87,15 @@ pub(crate) fn weighed_input<'a>(path: &str, new: &Field, schema: Schema<'a>) -> 
     }
     let input = input(path, new, schema)?;
     if input.dimension() > MAX_PROJECTED_DIMENSION {
-        let problem = format!("has {} dimensions; at most {MAX_PROJECTED_DIMENSION} are allowed", input.dimension());
-        return Err(ApiError::bad_field(Reason::InvalidArgument, format!("{path}input"), problem));
+        let problem = format!(
+            "has {} dimensions; at most {MAX_PROJECTED_DIMENSION} are allowed",
+            input.dimension()
+        );
+        return Err(ApiError::bad_field(
+            Reason::InvalidArgument,
+            format!("{path}input"),
+            problem,
+        ));
     }
     Ok(input)
 }

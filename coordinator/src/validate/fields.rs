@@ -27,16 +27,28 @@ pub(crate) struct Surroundings<'a> {
 /// with a dot.
 pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<Field, ApiError> {
     let (at, schema) = (|name: &str| format!("{path}{name}"), Schema::from(within.collection));
-    for (name, value) in [("name", &new.name), ("source", &new.source), ("input", &new.input), ("model", &new.model)] {
+    for (name, value) in [
+        ("name", &new.name),
+        ("source", &new.source),
+        ("input", &new.input),
+        ("model", &new.model),
+    ] {
         if !value.is_empty() {
             collection_name(&at(name), value)?;
         }
     }
-    new.vector_space.iter().try_for_each(|space| vector_space(&at("vector_space"), space))?;
-    new.projection.iter().try_for_each(|given| projection::sizes(path, given))?;
+    new.vector_space
+        .iter()
+        .try_for_each(|space| vector_space(&at("vector_space"), space))?;
+    new.projection
+        .iter()
+        .try_for_each(|given| projection::sizes(path, given))?;
     derived::sizes(path, &new)?;
     let (given, is_inferred) = (new.clone(), new.source.is_empty());
-    let reader = within.models.iter().find(|model| model.name == new.model && reads_text(model));
+    let reader = within
+        .models
+        .iter()
+        .find(|model| model.name == new.model && reads_text(model));
     let text_source = within.sources.iter().find(|known| known.kind() == FieldKind::Text);
     let mut new = match new.source.as_str() {
         source
@@ -46,7 +58,10 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
             of_text(path, new, known, reader)?
         }
         _ if reader.is_some() => {
-            return Err(ApiError::field(at("model"), "reads text, and makes no embeddings: leave the source out"));
+            return Err(ApiError::field(
+                at("model"),
+                "reads text, and makes no embeddings: leave the source out",
+            ));
         }
         source if source == source::PROJECTION || (is_inferred && new.projection.is_some()) => {
             projection::complete(path, new, schema)?
@@ -58,7 +73,10 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
     let unused = [
         ("input", !given.input.is_empty() && new.input != given.input),
         ("model", !given.model.is_empty() && new.model != given.model),
-        ("vector_space", given.vector_space.is_some() && new.vector_space != given.vector_space),
+        (
+            "vector_space",
+            given.vector_space.is_some() && new.vector_space != given.vector_space,
+        ),
         ("projection", given.projection.is_some() && new.projection.is_none()),
         (
             "background",
@@ -73,7 +91,10 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
     if let Some((name, _)) = unused.into_iter().find(|(_, is_unused)| *is_unused) {
         return Err(ApiError::field(
             at(name),
-            format!("does not fit this field, whose source is {:?}: leave it out", new.source),
+            format!(
+                "does not fit this field, whose source is {:?}: leave it out",
+                new.source
+            ),
         ));
     }
     if given.background && !new.background && within.collection.without_thumbnails {
@@ -82,11 +103,25 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
             "needs thumbnails to compute the field from, and the collection keeps none",
         ));
     }
-    new.name = if given.name.is_empty() { usual_name(&new, schema) } else { given.name };
-    new.attributes.iter_mut().for_each(|own| *own = format!("{}.{own}", new.name));
+    new.name = if given.name.is_empty() {
+        usual_name(&new, schema)
+    } else {
+        given.name
+    };
+    new.attributes
+        .iter_mut()
+        .for_each(|own| *own = format!("{}.{own}", new.name));
     check_name(&at("name"), schema.view(&new), &within.collection.expiry_attribute)?;
-    let state = if given.state == FieldState::Backfilling as i32 { FieldState::Backfilling } else { FieldState::Ready };
-    Ok(Field { background: given.background || new.background, state: state.into(), ..new })
+    let state = if given.state == FieldState::Backfilling as i32 {
+        FieldState::Backfilling
+    } else {
+        FieldState::Ready
+    };
+    Ok(Field {
+        background: given.background || new.background,
+        state: state.into(),
+        ..new
+    })
 }
 
 /// A field of a model, or of supplied embeddings.
@@ -101,9 +136,16 @@ fn of_whole_pictures(path: &str, new: Field, models: &[Model]) -> Result<Field, 
     }
     Ok(Field {
         kind: FieldKind::Vector.into(),
-        source: if model.is_some() { source::MODEL } else { source::SUPPLIED }.to_owned(),
+        source: if model.is_some() {
+            source::MODEL
+        } else {
+            source::SUPPLIED
+        }
+        .to_owned(),
         model: model.map(|model| model.name.clone()).unwrap_or_default(),
-        vector_space: new.vector_space.or_else(|| model?.vector_space.as_ref().map(whole_space)),
+        vector_space: new
+            .vector_space
+            .or_else(|| model?.vector_space.as_ref().map(whole_space)),
         ..Field::default()
     })
 }
@@ -114,8 +156,12 @@ fn model_of<'a>(path: &str, new: &Field, models: &'a [Model]) -> Result<Option<&
     let model = match (new.model.as_str(), &new.vector_space) {
         ("", None) => return Err(ApiError::field(field("model"), "must be set, or else vector_space")),
         ("", Some(space)) => {
-            let is_it =
-                |model: &&Model| model.vector_space.as_ref().is_some_and(|own| own.id == own_space_id(&space.id));
+            let is_it = |model: &&Model| {
+                model
+                    .vector_space
+                    .as_ref()
+                    .is_some_and(|own| own.id == own_space_id(&space.id))
+            };
             models.iter().filter(|model| !reads_text(model)).find(is_it)
         }
         (name, _) => Some(models.iter().find(|model| model.name == name).ok_or_else(|| {
@@ -126,11 +172,21 @@ fn model_of<'a>(path: &str, new: &Field, models: &'a [Model]) -> Result<Option<&
     };
     if let (Some(own), Some(given)) = (model.and_then(|model| model.vector_space.as_ref()), &new.vector_space) {
         if own.id != own_space_id(&given.id) {
-            let problem = format!("is {:?}; that of the cluster's model {} is {:?}", given.id, new.model, own.id);
-            return Err(ApiError::bad_field(Reason::VectorSpaceMismatch, field("vector_space.id"), problem));
+            let problem = format!(
+                "is {:?}; that of the cluster's model {} is {:?}",
+                given.id, new.model, own.id
+            );
+            return Err(ApiError::bad_field(
+                Reason::VectorSpaceMismatch,
+                field("vector_space.id"),
+                problem,
+            ));
         }
         if own.dimension != given.dimension {
-            let problem = format!("is {}; the model's space of this id has {}", given.dimension, own.dimension);
+            let problem = format!(
+                "is {}; the model's space of this id has {}",
+                given.dimension, own.dimension
+            );
             return Err(ApiError::field(field("vector_space.dimension"), problem).with("expected", own.dimension));
         }
     }
@@ -143,8 +199,14 @@ fn regions(path: &str, new: Field, schema: Schema) -> Result<Field, ApiError> {
         // Only a restore without models has the regions of a supplied field, and it says their vector space.
         name => input.name == name && (input.has_model() || new.vector_space.is_some()),
     };
-    let inputs = schema.default_field().map(FieldView::base).into_iter().chain(schema.added());
-    let input = inputs.filter(|input| input.is_vector() && input.input().is_none()).find(is_meant);
+    let inputs = schema
+        .default_field()
+        .map(FieldView::base)
+        .into_iter()
+        .chain(schema.added());
+    let input = inputs
+        .filter(|input| input.is_vector() && input.input().is_none())
+        .find(is_meant);
     let problem = "must be a field of the collection with a model, or with the given one: add that first";
     let input = input.ok_or_else(|| ApiError::field(format!("{path}input"), problem))?;
     Ok(Field {
@@ -164,18 +226,33 @@ fn of_text(path: &str, new: Field, source: &FieldSource, reader: Option<&Model>)
             "must be a model of the cluster that reads text: `omma collection add-model COLLECTION {}` hands one over",
             source.name
         );
-        return Err(ApiError::bad_field(Reason::ModelNotFound, format!("{path}model"), problem));
+        return Err(ApiError::bad_field(
+            Reason::ModelNotFound,
+            format!("{path}model"),
+            problem,
+        ));
     }
-    Ok(Field { kind: source.kind, source: source.name.clone(), model: new.model, gated: new.gated, ..Field::default() })
+    Ok(Field {
+        kind: source.kind,
+        source: source.name.clone(),
+        model: new.model,
+        gated: new.gated,
+        ..Field::default()
+    })
 }
 
 /// A field of one of the shard nodes' `sources`. Its attributes still lack its name.
 fn of_registry(path: &str, new: Field, sources: &[FieldSource], schema: Schema) -> Result<Field, ApiError> {
     let known = sources.iter().find(|known| known.name == new.source).ok_or_else(|| {
-        let others =
-            sources.iter().map(|known| format!("; {} ({})", known.name, known.description)).collect::<String>();
+        let others = sources
+            .iter()
+            .map(|known| format!("; {} ({})", known.name, known.description))
+            .collect::<String>();
         let with_settings = [source::MODEL, source::SUPPLIED, source::REGIONS, source::PROJECTION].join("; ");
-        ApiError::field(format!("{path}source"), format!("is {:?}; there are: {with_settings}{others}", new.source))
+        ApiError::field(
+            format!("{path}source"),
+            format!("is {:?}; there are: {with_settings}{others}", new.source),
+        )
     })?;
     let plain = Field {
         kind: known.kind,
@@ -183,12 +260,20 @@ fn of_registry(path: &str, new: Field, sources: &[FieldSource], schema: Schema) 
         attributes: known.attributes.clone(),
         ..Field::default()
     };
-    if known.has_input { derived::complete(path, new, plain, known, schema) } else { Ok(plain) }
+    if known.has_input {
+        derived::complete(path, new, plain, known, schema)
+    } else {
+        Ok(plain)
+    }
 }
 
 /// The name that such a field has already, or else that of its model or source, with an ending if another field has that.
 fn usual_name(new: &Field, schema: Schema) -> String {
-    let of_model = || schema.added().filter(|known| (&known.source, &known.model) == (&new.source, &new.model));
+    let of_model = || {
+        schema
+            .added()
+            .filter(|known| (&known.source, &known.model) == (&new.source, &new.model))
+    };
     let ending = match new.source.as_str() {
         source::SUPPLIED => return DEFAULT_NAME.to_owned(),
         source::PROJECTION => return String::new(),
@@ -210,7 +295,9 @@ fn usual_name(new: &Field, schema: Schema) -> String {
 fn check_name(path: &str, new: FieldView, expiry_attribute: &str) -> Result<(), ApiError> {
     collection_name(path, &new.name)?;
     if new.name.starts_with(built_in::PREFIX)
-        || new.attribute_names().any(|name| file_attributes::is_known(name) || name == expiry_attribute)
+        || new
+            .attribute_names()
+            .any(|name| file_attributes::is_known(name) || name == expiry_attribute)
     {
         return Err(ApiError::field(
             path,
@@ -222,7 +309,11 @@ fn check_name(path: &str, new: FieldView, expiry_attribute: &str) -> Result<(), 
 
 /// Checks the id and the dimension of a vector space.
 pub(crate) fn vector_space(field: &str, space: &VectorSpace) -> Result<(), ApiError> {
-    named(&format!("{field}.id"), "vector space id bytes", check_request_id(&space.id))?;
+    named(
+        &format!("{field}.id"),
+        "vector space id bytes",
+        check_request_id(&space.id),
+    )?;
     if space.id.is_empty() {
         return Err(ApiError::field(format!("{field}.id"), InvalidName::Empty));
     }
@@ -237,7 +328,10 @@ pub(crate) fn vector_space(field: &str, space: &VectorSpace) -> Result<(), ApiEr
 pub(crate) fn quantization(field: &str, value: i32) -> Result<(), ApiError> {
     match Quantization::try_from(value) {
         Ok(_) => Ok(()),
-        Err(_) => Err(ApiError::field(field, format!("is {value}, which this server does not know"))),
+        Err(_) => Err(ApiError::field(
+            field,
+            format!("is {value}, which this server does not know"),
+        )),
     }
 }
 
@@ -246,7 +340,10 @@ pub(crate) fn encodable<'a>(path: &str, fields: impl Iterator<Item = FieldView<'
     if fields.clone().any(FieldView::has_model) {
         return Ok(());
     }
-    let names: Vec<_> = fields.filter(|field| field.is_vector()).map(|field| format!("{:?}", field.name)).collect();
+    let names: Vec<_> = fields
+        .filter(|field| field.is_vector())
+        .map(|field| format!("{:?}", field.name))
+        .collect();
     let problem = format!(
         "cannot be encoded: callers supply the field {}, which has no model; send an embedding",
         names.join(", ")

@@ -25,19 +25,33 @@ const MAX_ON_HIDDEN: usize = 2;
 
 /// Checks a filter, if there is one, and parses its texts. `field` is its path in the request.
 pub(crate) fn read(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
-    Reader { root: field, most_bytes: MAX_FILTER_BYTES, ..Reader::default() }.whole(filter)
+    Reader {
+        root: field,
+        most_bytes: MAX_FILTER_BYTES,
+        ..Reader::default()
+    }
+    .whole(filter)
 }
 
 /// As [`read`], for a write that changes or deletes images. A part that was left empty by mistake must not widen its work.
 pub(crate) fn read_for_write(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
-    Reader { root: field, most_bytes: MAX_JOB_FILTER_BYTES, is_for_write: true, ..Reader::default() }.whole(filter)
+    Reader {
+        root: field,
+        most_bytes: MAX_JOB_FILTER_BYTES,
+        is_for_write: true,
+        ..Reader::default()
+    }
+    .whole(filter)
 }
 
 /// The conditions of a filter that join no others, each with whether it is negated.
 pub(crate) fn leaves(filter: &Filter) -> Vec<(&Condition, bool)> {
     match &filter.condition {
         None => Vec::new(),
-        Some(Condition::Not(part)) => leaves(part).into_iter().map(|(leaf, negated)| (leaf, !negated)).collect(),
+        Some(Condition::Not(part)) => leaves(part)
+            .into_iter()
+            .map(|(leaf, negated)| (leaf, !negated))
+            .collect(),
         Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().flat_map(leaves).collect(),
         Some(leaf) => vec![(leaf, false)],
     }
@@ -65,12 +79,19 @@ pub(crate) fn attributes(filter: &Filter, negated: bool) -> BTreeSet<String> {
         Condition::Within(c) => Some(format!("{}.latitude", c.attribute)),
         Condition::Ids(_) | Condition::Text(_) | Condition::Not(_) | Condition::AllOf(_) | Condition::AnyOf(_) => None,
     };
-    leaves(filter).into_iter().filter(|(_, own)| *own == negated).filter_map(name).collect()
+    leaves(filter)
+        .into_iter()
+        .filter(|(_, own)| *own == negated)
+        .filter_map(name)
+        .collect()
 }
 
 /// The first attribute of a filter, negated or not, that `is_it`.
 pub(crate) fn find_attribute(filter: &Filter, is_it: impl Fn(&str) -> bool) -> Option<String> {
-    [false, true].into_iter().flat_map(|negated| attributes(filter, negated)).find(|name| is_it(name))
+    [false, true]
+        .into_iter()
+        .flat_map(|negated| attributes(filter, negated))
+        .find(|name| is_it(name))
 }
 
 /// Reads one filter. It adds up the parts as it goes, so that it stops soon if their texts expand to too much.
@@ -112,7 +133,10 @@ impl Reader<'_> {
             return Err(ApiError::field(field, problem).with_limit("filter depth", MAX_FILTER_DEPTH));
         }
         parameters(field, filter)?;
-        let condition = filter.condition.as_ref().ok_or_else(|| ApiError::field(field, "has no condition"))?;
+        let condition = filter
+            .condition
+            .as_ref()
+            .ok_or_else(|| ApiError::field(field, "has no condition"))?;
         if let Condition::Text(text) = condition
             && !text.trim().is_empty()
         {
@@ -140,7 +164,9 @@ impl Reader<'_> {
                 return Ok(Some(any_of(parts.ok_or_else(|| empty("any_of"))?)));
             }
             Condition::Not(part) => {
-                return Ok(Some(not(self.part(&at("not"), part, depth + 1)?.ok_or_else(|| empty("not"))?)));
+                return Ok(Some(not(self
+                    .part(&at("not"), part, depth + 1)?
+                    .ok_or_else(|| empty("not"))?)));
             }
             Condition::Equals(c) => {
                 attribute(&at("equals"), &c.attribute)?;
@@ -162,7 +188,12 @@ impl Reader<'_> {
     }
 
     fn parts(&mut self, field: &str, filters: &[Filter], depth: usize) -> Result<Vec<Option<Filter>>, ApiError> {
-        validate::count(&format!("{field}.filters"), filters.len(), "filter conditions", MAX_FILTER_CONDITIONS)?;
+        validate::count(
+            &format!("{field}.filters"),
+            filters.len(),
+            "filter conditions",
+            MAX_FILTER_CONDITIONS,
+        )?;
         filters
             .iter()
             .enumerate()
@@ -174,13 +205,14 @@ impl Reader<'_> {
         let parsed =
             parse_with(text, given).map_err(|problem| ApiError::field(field, format!("cannot be read: {problem}")))?;
         // The path of a condition means nothing in a text.
-        self.part(field, &parsed, depth).map_err(|error| match error.fields.first() {
-            Some((path, problem)) if path.len() > field.len() => ApiError {
-                metadata: error.metadata.clone(),
-                ..ApiError::field(field, format!("has a part that {problem}"))
-            },
-            _ => error,
-        })
+        self.part(field, &parsed, depth)
+            .map_err(|error| match error.fields.first() {
+                Some((path, problem)) if path.len() > field.len() => ApiError {
+                    metadata: error.metadata.clone(),
+                    ..ApiError::field(field, format!("has a part that {problem}"))
+                },
+                _ => error,
+            })
     }
 
     fn list<T>(
@@ -190,7 +222,13 @@ impl Reader<'_> {
         check: impl Fn(&str, &T) -> Result<(), ApiError>,
     ) -> Result<(), ApiError> {
         self.values += entries.len();
-        validate::at_most(field, ["brings the filter to", "values"], self.values, "filter values", MAX_FILTER_VALUES)?;
+        validate::at_most(
+            field,
+            ["brings the filter to", "values"],
+            self.values,
+            "filter values",
+            MAX_FILTER_VALUES,
+        )?;
         self.check_filled(field, !entries.is_empty())?;
         let wrong = entries.iter().position(|entry| check(field, entry).is_err());
         wrong.map_or(Ok(()), |i| check(&format!("{field}[{i}]"), &entries[i]))
@@ -212,7 +250,13 @@ fn parameters(field: &str, filter: &Filter) -> Result<(), ApiError> {
     let count = filter.parameters.len() + filter.list_parameters.len();
     validate::at_most(field, ["has", "parameters"], count, "filter parameters", MAX_PARAMETERS)?;
     let listed = filter.list_parameters.values().map(|list| list.values.len()).sum();
-    validate::at_most(field, ["has", "values in its parameters"], listed, "filter values", MAX_FILTER_VALUES)?;
+    validate::at_most(
+        field,
+        ["has", "values in its parameters"],
+        listed,
+        "filter values",
+        MAX_FILTER_VALUES,
+    )?;
     // `brand != '$brand'` would hold for all images.
     let is_given = |name: &&str| filter.parameters.contains_key(*name) || filter.list_parameters.contains_key(*name);
     if let Some(Condition::Text(text)) = &filter.condition
@@ -227,7 +271,10 @@ fn parameters(field: &str, filter: &Filter) -> Result<(), ApiError> {
     match filter.condition {
         Some(Condition::Text(_)) => Ok(()),
         _ if count == 0 => Ok(()),
-        _ => Err(ApiError::field(field, "has parameters, but no text: put them beside the text that names them")),
+        _ => Err(ApiError::field(
+            field,
+            "has parameters, but no text: put them beside the text that names them",
+        )),
     }
 }
 
@@ -247,7 +294,10 @@ fn quoted_names(text: &str) -> impl Iterator<Item = &str> {
     });
     signs.flat_map(move |(at, _)| {
         let rest = text[at + 1..].trim_start_matches('{');
-        let length = rest.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_').count();
+        let length = rest
+            .bytes()
+            .take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')
+            .count();
         (1..length.min(LONGEST)).chain([length]).map(move |end| &rest[..end])
     })
 }
@@ -259,28 +309,50 @@ fn attribute(field: &str, name: &str) -> Result<(), ApiError> {
 fn value(field: &str, value: Option<&AttributeValue>) -> Result<(), ApiError> {
     let value = value.ok_or_else(|| ApiError::field(field, "must be set"))?;
     if let Some(Kind::StringListValue(_)) = &value.kind {
-        return Err(ApiError::field(field, "is a list of strings; compare with its strings one by one"));
+        return Err(ApiError::field(
+            field,
+            "is a list of strings; compare with its strings one by one",
+        ));
     }
     super::attributes::attribute(value).map_err(|problem| ApiError::field(field, problem))
 }
 
 fn attribute_or_id(field: &str, name: &str) -> Result<(), ApiError> {
-    if name == words::ID { Ok(()) } else { attribute(field, name) }
+    if name == words::ID {
+        Ok(())
+    } else {
+        attribute(field, name)
+    }
 }
 
 fn contains(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
     attribute_or_id(field, attribute)?;
     let field = format!("{field}.text");
-    validate::bytes_at_most(&field, text.len(), "filter text bytes", MAX_WORDS * words::MAX_WORD_BYTES)?;
+    validate::bytes_at_most(
+        &field,
+        text.len(),
+        "filter text bytes",
+        MAX_WORDS * words::MAX_WORD_BYTES,
+    )?;
     match words::asked(text).len() {
-        0 => Err(ApiError::field(field, "has no word: only letters and digits are compared")),
+        0 => Err(ApiError::field(
+            field,
+            "has no word: only letters and digits are compared",
+        )),
         count => validate::at_most(&field, ["has", "words"], count, "filter words", MAX_WORDS),
     }
 }
 
 fn begins_with(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
     attribute_or_id(field, attribute)?;
-    let (field, most) = (format!("{field}.text"), if attribute == words::ID { MAX_ID_BYTES } else { MAX_PREFIX_BYTES });
+    let (field, most) = (
+        format!("{field}.text"),
+        if attribute == words::ID {
+            MAX_ID_BYTES
+        } else {
+            MAX_PREFIX_BYTES
+        },
+    );
     match text.len() {
         0 => Err(ApiError::field(field, "is empty, which all strings begin with")),
         bytes => validate::bytes_at_most(&field, bytes, "filter prefix bytes", most),
@@ -290,12 +362,26 @@ fn begins_with(field: &str, TextCondition { attribute, text }: &TextCondition) -
 fn circle(field: &str, circle: &WithinCondition) -> Result<(), ApiError> {
     attribute(field, &circle.attribute)?;
     let parts = [
-        ("latitude", circle.latitude.abs() <= 90.0, "must be a latitude from -90 to 90"),
-        ("longitude", circle.longitude.abs() <= 180.0, "must be a longitude from -180 to 180"),
-        ("meters", (0.0..f64::INFINITY).contains(&circle.meters), "must be a distance of 0 or more"),
+        (
+            "latitude",
+            circle.latitude.abs() <= 90.0,
+            "must be a latitude from -90 to 90",
+        ),
+        (
+            "longitude",
+            circle.longitude.abs() <= 180.0,
+            "must be a longitude from -180 to 180",
+        ),
+        (
+            "meters",
+            (0.0..f64::INFINITY).contains(&circle.meters),
+            "must be a distance of 0 or more",
+        ),
     ];
     let wrong = parts.into_iter().find(|(_, is_right, _)| !is_right);
-    wrong.map_or(Ok(()), |(name, _, problem)| Err(ApiError::field(format!("{field}.{name}"), problem)))
+    wrong.map_or(Ok(()), |(name, _, problem)| {
+        Err(ApiError::field(format!("{field}.{name}"), problem))
+    })
 }
 
 fn range(field: &str, range: &RangeCondition) -> Result<(), ApiError> {
@@ -322,9 +408,10 @@ fn range(field: &str, range: &RangeCondition) -> Result<(), ApiError> {
         });
     }
     match times[..] {
-        [lower, upper] if lower != upper => {
-            Err(ApiError::field(field, "has a number and a timestamp as bounds, which cannot be compared"))
-        }
+        [lower, upper] if lower != upper => Err(ApiError::field(
+            field,
+            "has a number and a timestamp as bounds, which cannot be compared",
+        )),
         _ => Ok(()),
     }
 }

@@ -25,9 +25,10 @@ pub(crate) fn images(images: &mut [NewImage], collection: &Collection, limits: &
         image(&format!("images[{i}]"), new, collection, limits)?;
         match seen.insert(new.id.clone(), i) {
             None => Ok(()),
-            Some(first) => {
-                Err(ApiError::field(format!("images[{i}].id"), format!("is the same as images[{first}].id")))
-            }
+            Some(first) => Err(ApiError::field(
+                format!("images[{i}].id"),
+                format!("is the same as images[{first}].id"),
+            )),
         }
     }))
 }
@@ -45,15 +46,28 @@ pub(crate) fn image(
     limits: &Limits,
 ) -> Result<(), ApiError> {
     new_id(&format!("{path}.id"), &image.id, limits)?;
-    of_caller(&format!("{path}.attributes"), &image.attributes, collection.schema(), limits)?;
+    of_caller(
+        &format!("{path}.attributes"),
+        &image.attributes,
+        collection.schema(),
+        limits,
+    )?;
     of_file(&format!("{path}.file_attributes"), &image.file_attributes)?;
     if !image.file_attributes.is_empty() && !matches!(image.content, Some(Content::Picture(_))) {
         return Err(ApiError::field(format!("{path}.file_attributes"), "need a picture"));
     }
     named_boxes(&format!("{path}.boxes"), image, collection)?;
-    bytes_at_most(&format!("{path}.if_match"), image.if_match.len(), "etag bytes", MAX_ETAG_BYTES)?;
+    bytes_at_most(
+        &format!("{path}.if_match"),
+        image.if_match.len(),
+        "etag bytes",
+        MAX_ETAG_BYTES,
+    )?;
     if image.if_absent && !image.if_match.is_empty() {
-        return Err(ApiError::field(format!("{path}.if_absent"), "cannot be combined with if_match"));
+        return Err(ApiError::field(
+            format!("{path}.if_absent"),
+            "cannot be combined with if_match",
+        ));
     }
     named_embeddings(&format!("{path}.embeddings"), image, collection)?;
     update_mask(&format!("{path}.update_mask"), image, collection)?;
@@ -85,7 +99,10 @@ fn named_boxes(field: &str, image: &NewImage, collection: &Collection) -> Result
         Some(Content::Picture(_)) if collection.schema().added().any(FieldView::is_regions) => Ok(()),
         Some(Content::Picture(_)) => {
             let name = &collection.entry.name;
-            Err(ApiError::field(field, format!("need regions: `omma collection update {name} --regions on` adds them")))
+            Err(ApiError::field(
+                field,
+                format!("need regions: `omma collection update {name} --regions on` adds them"),
+            ))
         }
         _ => Err(ApiError::field(field, "need a picture")),
     }
@@ -98,14 +115,23 @@ fn named_embeddings(path: &str, image: &mut NewImage, collection: &Collection) -
         collection_name(path, name)?;
         let (field, path) = (collection.vector(path, name)?, format!("{path}[{name:?}]"));
         if let Some(input) = field.computed_from() {
-            return Err(ApiError::field(path, format!("is computed from the field {:?}: leave it out", input.name)));
+            return Err(ApiError::field(
+                path,
+                format!("is computed from the field {:?}: leave it out", input.name),
+            ));
         }
         if field.has_model() && matches!(image.content, Some(Content::Picture(_))) {
-            return Err(ApiError::field(path, "is computed from the picture by the field's model: leave it out"));
+            return Err(ApiError::field(
+                path,
+                "is computed from the picture by the field's model: leave it out",
+            ));
         }
         embedding(&path, &mut sent.values, field)?;
         if *name == collection.entry.embedding_field && matches!(image.content, Some(Content::Embedding(_))) {
-            return Err(ApiError::field(path, "is given twice: the embedding without a name is for this field"));
+            return Err(ApiError::field(
+                path,
+                "is given twice: the embedding without a name is for this field",
+            ));
         }
     }
     Ok(())
@@ -122,15 +148,24 @@ fn update_mask(path: &str, image: &NewImage, collection: &Collection) -> Result<
         return Err(ApiError::field(path, "cannot be combined with a picture or if_absent"));
     }
     if !image.attributes.is_empty() {
-        return Err(ApiError::field(path, "cannot be combined with attributes: UpdateAttributes changes those"));
+        return Err(ApiError::field(
+            path,
+            "cannot be combined with attributes: UpdateAttributes changes those",
+        ));
     }
     for name in mask {
         collection_name(path, name)?;
         if collection.field(path, name)?.is_computed() {
-            return Err(ApiError::field(path, format!("names {name:?}, which Omma computes: leave it out")));
+            return Err(ApiError::field(
+                path,
+                format!("names {name:?}, which Omma computes: leave it out"),
+            ));
         }
     }
-    let unnamed = image.content.as_ref().map(|_| collection.entry.embedding_field.as_str());
+    let unnamed = image
+        .content
+        .as_ref()
+        .map(|_| collection.entry.embedding_field.as_str());
     let mut given = image.embeddings.keys().map(String::as_str).chain(unnamed);
     match given.find(|name| !mask.iter().any(|named| named == name)) {
         Some(name) => Err(ApiError::field(path, format!("lacks {name:?}, which would be ignored"))),
@@ -145,7 +180,10 @@ pub(crate) fn etags(etags: &BTreeMap<String, String>, ids: &[String]) -> Result<
         image_id("if_match", id)?;
         bytes_at_most("if_match", etag.len(), "etag bytes", MAX_ETAG_BYTES)?;
         if etag.is_empty() || ids.binary_search(id).is_err() {
-            return Err(ApiError::field("if_match", format!("needs an etag for {id:?}, and that id among the ids")));
+            return Err(ApiError::field(
+                "if_match",
+                format!("needs an etag for {id:?}, and that id among the ids"),
+            ));
         }
     }
     Ok(())
@@ -198,8 +236,18 @@ mod tests {
     fn embeddings_are_normalised_or_refused() {
         let mut good = with_embedding("a", &[3.0, 4.0]);
         check(&mut good).unwrap();
-        assert_eq!(good.content, Some(Content::Embedding(Embedding { values: vec![0.6, 0.8] })));
-        for bad in [&[0.0, 0.0][..], &[f32::NAN, 1.0], &[1.0, f32::NEG_INFINITY], &[1.0], &[1.0, 2.0, 3.0], &[]] {
+        assert_eq!(
+            good.content,
+            Some(Content::Embedding(Embedding { values: vec![0.6, 0.8] }))
+        );
+        for bad in [
+            &[0.0, 0.0][..],
+            &[f32::NAN, 1.0],
+            &[1.0, f32::NEG_INFINITY],
+            &[1.0],
+            &[1.0, 2.0, 3.0],
+            &[],
+        ] {
             let error = check(&mut with_embedding("a", bad)).unwrap_err();
             assert_eq!(error.reason, Reason::InvalidEmbedding, "{bad:?}");
             assert_eq!(error.fields[0].0, "image.embedding");
@@ -213,7 +261,10 @@ mod tests {
         }
         for bad in ["", "a\0", "line\nbreak", &"x".repeat(257)] {
             let error = check(&mut with_embedding(bad, &[1.0, 0.0])).unwrap_err();
-            assert_eq!((error.reason, error.fields[0].0.as_str()), (Reason::InvalidArgument, "image.id"));
+            assert_eq!(
+                (error.reason, error.fields[0].0.as_str()),
+                (Reason::InvalidArgument, "image.id")
+            );
         }
     }
 
@@ -221,25 +272,42 @@ mod tests {
     fn pictures_have_a_size() {
         let sized = |n| {
             let content = Some(Content::Picture(Bytes::from(vec![0; n])));
-            check(&mut NewImage { id: "a".into(), content, ..Default::default() }).map_err(|e| e.reason)
+            check(&mut NewImage {
+                id: "a".into(),
+                content,
+                ..Default::default()
+            })
+            .map_err(|e| e.reason)
         };
         assert_eq!(sized(10), Ok(()));
         assert_eq!(sized(11), Err(Reason::PictureTooLarge));
         assert_eq!(sized(0), Err(Reason::InvalidPicture));
-        let nothing = check(&mut NewImage { id: "a".into(), ..Default::default() }).unwrap_err();
+        let nothing = check(&mut NewImage {
+            id: "a".into(),
+            ..Default::default()
+        })
+        .unwrap_err();
         assert_eq!(nothing.fields[0].0, "image");
     }
 
     #[test]
     fn errors_name_the_fields_of_all_invalid_images() {
         let good = || with_embedding("a", &[1.0, 0.0]);
-        let mut batch = vec![good(), with_embedding("", &[1.0, 0.0]), good(), with_embedding("d", &[0.0, 0.0])];
+        let mut batch = vec![
+            good(),
+            with_embedding("", &[1.0, 0.0]),
+            good(),
+            with_embedding("d", &[0.0, 0.0]),
+        ];
         let error = images(&mut batch, &collection(2), &limits()).unwrap_err();
         let fields: Vec<_> = error.fields.iter().map(|f| f.0.as_str()).collect();
         assert_eq!(fields, ["images[1].id", "images[2].id", "images[3].embedding"]);
         assert!(error.fields[1].1.contains("images[0].id"));
         let mut many: Vec<_> = (0..200).map(|_| with_embedding("", &[])).collect();
-        assert_eq!(images(&mut many, &collection(2), &limits()).unwrap_err().fields.len(), MAX_PROBLEMS);
+        assert_eq!(
+            images(&mut many, &collection(2), &limits()).unwrap_err().fields.len(),
+            MAX_PROBLEMS
+        );
         assert!(image_count(&[], &limits()).is_err());
         assert!(image_count(&vec![good(); 257], &limits()).is_err());
         assert!(image_count(&vec![good(); 256], &limits()).is_ok());
@@ -262,8 +330,16 @@ mod tests {
         assert!(with("", Some(Kind::BoolValue(true))).is_err());
         assert!(with("x", Some(Kind::StringValue("y".repeat(64 << 10)))).is_err());
         let mut many = with_embedding("a", &[1.0, 0.0]);
-        many.attributes =
-            (0..65).map(|i| (i.to_string(), AttributeValue { kind: Some(Kind::BoolValue(true)) })).collect();
+        many.attributes = (0..65)
+            .map(|i| {
+                (
+                    i.to_string(),
+                    AttributeValue {
+                        kind: Some(Kind::BoolValue(true)),
+                    },
+                )
+            })
+            .collect();
         assert!(check(&mut many).is_err());
     }
 }

@@ -35,11 +35,20 @@ impl Type {
     fn filter(self, name: &str) -> Filter {
         match self {
             Self::Number => at_least(name, float(f64::MIN)),
-            Self::Time => at_least(name, timestamp(prost_types::Timestamp { seconds: i64::MIN, nanos: 0 })),
+            Self::Time => at_least(
+                name,
+                timestamp(prost_types::Timestamp {
+                    seconds: i64::MIN,
+                    nanos: 0,
+                }),
+            ),
             Self::Bool => is_in(name, [false, true].map(boolean)),
-            Self::Text => {
-                all_of([exists(name), not(any_of([Self::Number, Self::Time, Self::Bool].map(|own| own.filter(name))))])
-            }
+            Self::Text => all_of([
+                exists(name),
+                not(any_of(
+                    [Self::Number, Self::Time, Self::Bool].map(|own| own.filter(name)),
+                )),
+            ]),
         }
     }
 }
@@ -53,8 +62,14 @@ pub(crate) fn under_negations(filter: &Filter) -> Vec<(String, Filter)> {
             Condition::Equals(one) => (&one.attribute, Vec::from_iter(&one.value)),
             Condition::In(list) => (&list.attribute, Vec::from_iter(&list.values)),
             Condition::Range(range) => {
-                let lower = range.lower.iter().map(|(Lower::GreaterThan(value) | Lower::AtLeast(value))| value);
-                let upper = range.upper.iter().map(|(Upper::LessThan(value) | Upper::AtMost(value))| value);
+                let lower = range
+                    .lower
+                    .iter()
+                    .map(|(Lower::GreaterThan(value) | Lower::AtLeast(value))| value);
+                let upper = range
+                    .upper
+                    .iter()
+                    .map(|(Upper::LessThan(value) | Upper::AtMost(value))| value);
                 (&range.attribute, lower.chain(upper).collect())
             }
             Condition::Contains(own) | Condition::BeginsWith(own) if !own.attribute.is_empty() => {
@@ -62,7 +77,9 @@ pub(crate) fn under_negations(filter: &Filter) -> Vec<(String, Filter)> {
             }
             _ => continue,
         };
-        let compared = BTreeSet::from_iter(values.into_iter().map(Type::of)).into_iter().map(|own| own.filter(name));
+        let compared = BTreeSet::from_iter(values.into_iter().map(Type::of))
+            .into_iter()
+            .map(|own| own.filter(name));
         found.push((name.clone(), all_of([exists(name), not(any_of(compared))])));
         found.extend(with_other_type(leaf));
     }
@@ -79,7 +96,11 @@ pub(crate) fn with_other_type(condition: &Condition) -> Option<(String, Filter)>
     let other = |kind: &Kind| match kind {
         Kind::StringValue(text) => {
             let fraction = text.parse().ok().filter(|number: &f64| number.is_finite()).map(float);
-            text.parse().ok().map(integer).or(fraction).or(text.parse().ok().map(boolean))
+            text.parse()
+                .ok()
+                .map(integer)
+                .or(fraction)
+                .or(text.parse().ok().map(boolean))
         }
         Kind::IntegerValue(number) => Some(string(number.to_string())),
         Kind::FloatValue(number) => Some(string(number.to_string())),

@@ -71,10 +71,21 @@ pub(crate) fn picture_url(field: &str, url: &str) -> Result<(), ApiError> {
 
 /// Checks the names of the further attributes in which searches look for words.
 pub(crate) fn text_attributes(field: &str, names: &[String]) -> Result<(), ApiError> {
-    at_most(field, ["has", "entries"], names.len(), "text attributes", MAX_TEXT_ATTRIBUTES.0)?;
+    at_most(
+        field,
+        ["has", "entries"],
+        names.len(),
+        "text attributes",
+        MAX_TEXT_ATTRIBUTES.0,
+    )?;
     names.iter().enumerate().try_for_each(|(i, name)| {
         attribute_name(&format!("{field}[{i}]"), name)?;
-        bytes_at_most(&format!("{field}[{i}]"), name.len(), "text attribute name bytes", MAX_TEXT_ATTRIBUTES.1)
+        bytes_at_most(
+            &format!("{field}[{i}]"),
+            name.len(),
+            "text attribute name bytes",
+            MAX_TEXT_ATTRIBUTES.1,
+        )
     })
 }
 
@@ -82,7 +93,12 @@ pub(crate) fn text_attributes(field: &str, names: &[String]) -> Result<(), ApiEr
 pub(crate) fn target_recall(field: &str, recall: Option<f64>) -> Result<(), ApiError> {
     let (least, most) = omma_common::limits::TARGET_RECALLS.into_inner();
     let wrong = recall.filter(|recall| !(least..=most).contains(recall));
-    wrong.map_or(Ok(()), |wrong| Err(ApiError::field(field, format!("is {wrong}; {least} to {most} are allowed"))))
+    wrong.map_or(Ok(()), |wrong| {
+        Err(ApiError::field(
+            field,
+            format!("is {wrong}; {least} to {most} are allowed"),
+        ))
+    })
 }
 
 /// Checks the name of the attribute that says when images expire, which may be empty.
@@ -91,7 +107,11 @@ pub(crate) fn expiry_attribute(field: &str, name: &str) -> Result<(), ApiError> 
         let problem = "is the time at which pictures were taken, so they would all be deleted: choose another name";
         return Err(ApiError::field(field, problem));
     }
-    if name.is_empty() { Ok(()) } else { attribute_name(field, name) }
+    if name.is_empty() {
+        Ok(())
+    } else {
+        attribute_name(field, name)
+    }
 }
 
 /// Checks an attribute's name.
@@ -161,7 +181,9 @@ pub(crate) fn image_ids(ids: &[String]) -> Result<(), ApiError> {
 /// Combines the problems of many parts into one error.
 fn all(checks: impl Iterator<Item = Result<(), ApiError>>) -> Result<(), ApiError> {
     let mut problems = checks.filter_map(Result::err);
-    let Some(mut first) = problems.next() else { return Ok(()) };
+    let Some(mut first) = problems.next() else {
+        return Ok(());
+    };
     for problem in problems.take(MAX_PROBLEMS - 1) {
         first.fields.extend(problem.fields);
     }
@@ -190,7 +212,10 @@ pub(crate) mod tests {
             kind: pb::FieldKind::Vector.into(),
             source: omma_common::schema::source::MODEL.into(),
             model: "m".into(),
-            vector_space: Some(VectorSpace { id: "s".into(), dimension }),
+            vector_space: Some(VectorSpace {
+                id: "s".into(),
+                dimension,
+            }),
             state: pb::FieldState::Ready.into(),
             ..Default::default()
         };
@@ -201,35 +226,69 @@ pub(crate) mod tests {
             fields: vec![field],
             ..Default::default()
         };
-        Collection { entry, deleting: false, last_field_id: 16, cluster_id: "x".into() }
+        Collection {
+            entry,
+            deleting: false,
+            last_field_id: 16,
+            cluster_id: "x".into(),
+        }
     }
 
     pub(crate) fn limits() -> Limits {
-        Limits { max_picture_bytes: 10, ..Limits::default() }
+        Limits {
+            max_picture_bytes: 10,
+            ..Limits::default()
+        }
     }
 
     pub(crate) fn with_embedding(id: &str, values: &[f32]) -> NewImage {
-        let content = Some(Content::Embedding(Embedding { values: values.to_vec() }));
-        NewImage { id: id.into(), content, ..Default::default() }
+        let content = Some(Content::Embedding(Embedding {
+            values: values.to_vec(),
+        }));
+        NewImage {
+            id: id.into(),
+            content,
+            ..Default::default()
+        }
     }
 
     #[test]
     fn errors_name_the_exceeded_limit_and_its_value() {
-        let limits = Limits { max_k: 5, max_queries: 2, max_put_images: 1, max_id_bytes: 3, ..limits() };
-        let limits = Limits { max_attributes: 1, max_attribute_bytes: 20, max_list_strings: 2, ..limits };
+        let limits = Limits {
+            max_k: 5,
+            max_queries: 2,
+            max_put_images: 1,
+            max_id_bytes: 3,
+            ..limits()
+        };
+        let limits = Limits {
+            max_attributes: 1,
+            max_attribute_bytes: 20,
+            max_list_strings: 2,
+            ..limits
+        };
         let attributes = |names: &[&str]| {
-            let value = AttributeValue { kind: Some(Kind::BoolValue(true)) };
+            let value = AttributeValue {
+                kind: Some(Kind::BoolValue(true)),
+            };
             let attributes: BTreeMap<_, _> = names.iter().map(|name| ((*name).to_owned(), value.clone())).collect();
             super::attributes::attributes("attributes", &attributes, &limits)
         };
-        let strings =
-            AttributeValue { kind: Some(Kind::StringListValue(StringList { values: vec![String::new(); 3] })) };
+        let strings = AttributeValue {
+            kind: Some(Kind::StringListValue(StringList {
+                values: vec![String::new(); 3],
+            })),
+        };
         let strings = super::attributes::list_strings("attributes", &[("a".to_owned(), strings)].into(), &limits);
         let (good, ids) = (with_embedding("a", &[1.0, 0.0]), vec!["a".to_owned(); MAX_IDS + 1]);
         for (outcome, name, value) in [
             (k("k", 6, &limits).map(drop), "max-k", "5"),
             (query_count(3, &limits), "max-queries", "2"),
-            (image_count(&[good.clone(), good.clone()], &limits), "max-put-images", "1"),
+            (
+                image_count(&[good.clone(), good.clone()], &limits),
+                "max-put-images",
+                "1",
+            ),
             (image_ids(&ids), "ids", "1000"),
             (new_id("id", "abcd", &limits), "max-id-bytes", "3"),
             (new_id("id", &"x".repeat(300), &limits), "max-id-bytes", "3"),
@@ -242,7 +301,10 @@ pub(crate) mod tests {
             (picture("picture", &[0; 11], &limits), "max-picture-bytes", "10"),
         ] {
             let told = outcome.unwrap_err().metadata;
-            assert_eq!(told[..2], [("limit_name", name.to_owned()), ("limit", value.to_owned())]);
+            assert_eq!(
+                told[..2],
+                [("limit_name", name.to_owned()), ("limit", value.to_owned())]
+            );
         }
         assert_eq!(k("k", 0, &limits).unwrap(), 5);
         assert!(image_id("id", "abcd").is_ok(), "one that is stored already");

@@ -56,23 +56,29 @@ pub(crate) fn diversity(field: &str, diversity: Option<f32>) -> Result<f32, ApiE
 pub(crate) fn text_weight(field: &str, weight: Option<f32>) -> Result<f32, ApiError> {
     match weight.unwrap_or(1.0) {
         weight @ 0.0..=100.0 => Ok(weight),
-        weight => Err(ApiError::field(field, format!("is {weight}; 0 to 100 are allowed, and 1 is usual"))),
+        weight => Err(ApiError::field(
+            field,
+            format!("is {weight}; 0 to 100 are allowed, and 1 is usual"),
+        )),
     }
 }
 
 /// How thoroughly to search: a factor from 0.1 to 100.
 pub(crate) fn accuracy(field: &str, accuracy: Option<f32>) -> Result<Option<f32>, ApiError> {
     match accuracy {
-        Some(a) if !(0.1..=omma_common::limits::EXACT_ACCURACY).contains(&a) => {
-            Err(ApiError::field(field, format!("is {a}; 0.1 to 100 are allowed, and 1 is usual")))
-        }
+        Some(a) if !(0.1..=omma_common::limits::EXACT_ACCURACY).contains(&a) => Err(ApiError::field(
+            field,
+            format!("is {a}; 0.1 to 100 are allowed, and 1 is usual"),
+        )),
         _ => Ok(accuracy),
     }
 }
 
 /// The limit of hits per value; 0 means 1.
 pub(crate) fn group_by(field: &str, by: Option<GroupBy>, limits: &Limits) -> Result<Option<GroupBy>, ApiError> {
-    let Some(GroupBy { attribute, max_hits }) = by else { return Ok(None) };
+    let Some(GroupBy { attribute, max_hits }) = by else {
+        return Ok(None);
+    };
     attribute_name(&format!("{field}.attribute"), &attribute)?;
     let max_hits = k(&format!("{field}.max_hits"), max_hits.max(1), limits)? as u32;
     Ok(Some(GroupBy { attribute, max_hits }))
@@ -80,14 +86,28 @@ pub(crate) fn group_by(field: &str, by: Option<GroupBy>, limits: &Limits) -> Res
 
 /// Consistency and session tokens of a read.
 pub(crate) fn freshness(consistency: i32, tokens: &[SessionToken]) -> Result<Freshness, ApiError> {
-    let consistency = Consistency::try_from(consistency)
-        .map_err(|_| ApiError::field("consistency", format!("is {consistency}, which is not a consistency level")))?;
-    at_most("session_tokens", ["has", "entries"], tokens.len(), "session tokens", MAX_SESSION_TOKENS)?;
+    let consistency = Consistency::try_from(consistency).map_err(|_| {
+        ApiError::field(
+            "consistency",
+            format!("is {consistency}, which is not a consistency level"),
+        )
+    })?;
+    at_most(
+        "session_tokens",
+        ["has", "entries"],
+        tokens.len(),
+        "session tokens",
+        MAX_SESSION_TOKENS,
+    )?;
     let bytes = tokens.iter().map(|token| token.value.len()).sum();
     bytes_at_most("session_tokens", bytes, "session token bytes", MAX_SESSION_TOKEN_BYTES)?;
     let session = Session::from_tokens(tokens).map_err(|problem| ApiError::field("session_tokens", problem))?;
     Ok(Freshness {
-        consistency: if consistency == Consistency::Unspecified { Consistency::Linearizable } else { consistency },
+        consistency: if consistency == Consistency::Unspecified {
+            Consistency::Linearizable
+        } else {
+            consistency
+        },
         session,
     })
 }

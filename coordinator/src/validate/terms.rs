@@ -31,15 +31,26 @@ pub(crate) fn terms(path: &str, query: &pb::Query, limits: &Limits) -> Result<Ve
     let terms = match (&query.target, query.terms.len()) {
         (target, 0) => vec![(path.to_owned(), 1.0, target.clone().map(Target::from), query.r#box)],
         (Some(_), _) => {
-            return Err(ApiError::field(field, "cannot be combined with another target: make that a term, too"));
+            return Err(ApiError::field(
+                field,
+                "cannot be combined with another target: make that a term, too",
+            ));
         }
         _ if query.r#box.is_some() => {
-            return Err(ApiError::field(format!("{path}.box"), "belongs to one of the terms: put it there"));
+            return Err(ApiError::field(
+                format!("{path}.box"),
+                "belongs to one of the terms: put it there",
+            ));
         }
         (None, number) => {
             count(&field, number, "terms", MAX_TERMS)?;
             let term = |(i, term): (usize, &pb::Term)| {
-                (format!("{field}[{i}]"), term.weight.unwrap_or(1.0), term.target.clone(), term.r#box)
+                (
+                    format!("{field}[{i}]"),
+                    term.weight.unwrap_or(1.0),
+                    term.target.clone(),
+                    term.r#box,
+                )
             };
             query.terms.iter().enumerate().map(term).collect()
         }
@@ -68,8 +79,16 @@ pub(crate) fn terms(path: &str, query: &pb::Query, limits: &Limits) -> Result<Ve
             Target::Picture(_) | Target::ImageId(_) => boxes::check(crop),
             Target::Text(_) | Target::Embedding(_) => Err("needs a picture or a stored image".to_owned()),
         };
-        let crop = crop.map(checked).transpose().map_err(|problem| ApiError::field(format!("{path}.box"), problem))?;
-        Ok(QueryTerm { path: field, weight, target, crop })
+        let crop = crop
+            .map(checked)
+            .transpose()
+            .map_err(|problem| ApiError::field(format!("{path}.box"), problem))?;
+        Ok(QueryTerm {
+            path: field,
+            weight,
+            target,
+            crop,
+        })
     };
     terms.into_iter().map(check).collect()
 }
@@ -79,30 +98,55 @@ mod tests {
     use super::*;
 
     fn part(target: Option<Target>, weight: Option<f32>) -> pb::Term {
-        pb::Term { target, weight, r#box: None }
+        pb::Term {
+            target,
+            weight,
+            r#box: None,
+        }
     }
 
     #[test]
     fn errors_name_the_invalid_term() {
         let id = || Some(Target::ImageId("a".into()));
-        let only = |target: Target| pb::Query { target: Some(target.into()), ..Default::default() };
-        let several = |terms| pb::Query { terms, ..Default::default() };
+        let only = |target: Target| pb::Query {
+            target: Some(target.into()),
+            ..Default::default()
+        };
+        let several = |terms| pb::Query {
+            terms,
+            ..Default::default()
+        };
         for (query, path) in [
             (several(vec![]), "query"),
             (only(Target::ImageId(String::new())), "query.image_id"),
             (only(Target::Text("x".repeat(1001))), "query.text"),
-            (pb::Query { terms: vec![part(id(), None)], ..only(Target::Text("x".into())) }, "query.terms"),
+            (
+                pb::Query {
+                    terms: vec![part(id(), None)],
+                    ..only(Target::Text("x".into()))
+                },
+                "query.terms",
+            ),
             (several(vec![part(id(), None); 17]), "query.terms"),
             (several(vec![part(None, None)]), "query.terms[0]"),
-            (several(vec![part(id(), None), part(id(), Some(0.0))]), "query.terms[1].weight"),
+            (
+                several(vec![part(id(), None), part(id(), Some(0.0))]),
+                "query.terms[1].weight",
+            ),
             (several(vec![part(id(), Some(f32::NAN))]), "query.terms[0].weight"),
         ] {
             let error = terms("query", &query, &Limits::default()).unwrap_err();
             assert_eq!(error.fields[0].0, path, "{error}");
         }
-        let good = several(vec![part(id(), None), part(Some(Target::Text("red".into())), Some(-0.5))]);
+        let good = several(vec![
+            part(id(), None),
+            part(Some(Target::Text("red".into())), Some(-0.5)),
+        ]);
         let good = terms("query", &good, &Limits::default()).unwrap();
         let weights: Vec<_> = good.iter().map(|term| (term.path.as_str(), term.weight)).collect();
-        assert_eq!(weights, [("query.terms[0].image_id", 1.0), ("query.terms[1].text", -0.5)]);
+        assert_eq!(
+            weights,
+            [("query.terms[0].image_id", 1.0), ("query.terms[1].text", -0.5)]
+        );
     }
 }

@@ -37,8 +37,18 @@ pub(crate) fn read(
     limits: &Limits,
 ) -> Result<Vec<AttributeUpdate>, ApiError> {
     count("updates", given.len(), "ids", MAX_IDS)?;
-    let bytes = given.iter().flat_map(|update| &update.condition).map(Message::encoded_len).sum();
-    at_most("updates", ["has", "bytes of conditions"], bytes, "bytes of all conditions", MAX_ALL_CONDITION_BYTES)?;
+    let bytes = given
+        .iter()
+        .flat_map(|update| &update.condition)
+        .map(Message::encoded_len)
+        .sum();
+    at_most(
+        "updates",
+        ["has", "bytes of conditions"],
+        bytes,
+        "bytes of all conditions",
+        MAX_ALL_CONDITION_BYTES,
+    )?;
     let (mut updates, mut seen) = (Vec::with_capacity(given.len()), HashMap::with_capacity(given.len()));
     all(given.iter().enumerate().map(|(i, update)| {
         let checked = match seen.insert(&update.id, i) {
@@ -47,8 +57,14 @@ pub(crate) fn read(
         };
         // Writing the paths of valid fields, too, would cost more than checking them.
         checked.map_err(|mut error| {
-            error.fields.iter_mut().for_each(|(field, _)| *field = format!("updates[{i}].{field}"));
-            ApiError { message: format!("updates[{i}].{}", error.message), ..error }
+            error
+                .fields
+                .iter_mut()
+                .for_each(|(field, _)| *field = format!("updates[{i}].{field}"));
+            ApiError {
+                message: format!("updates[{i}].{}", error.message),
+                ..error
+            }
         })
     }))?;
     Ok(updates)
@@ -59,32 +75,55 @@ fn one(update: &AttributeUpdate, schema: Schema, limits: &Limits) -> Result<Attr
     bytes_at_most("if_match", update.if_match.len(), "etag bytes", MAX_ETAG_BYTES)?;
     of_file("file_attributes", &update.file_attributes)?;
     if update.file_attributes.contains_key(BOXES) {
-        return Err(ApiError::field("file_attributes", "has boxes, whose regions need the picture: put it again"));
+        return Err(ApiError::field(
+            "file_attributes",
+            "has boxes, whose regions need the picture: put it again",
+        ));
     }
     let condition = condition(update.condition.as_ref())?;
     change(update, schema, limits)?;
-    Ok(AttributeUpdate { condition, ..update.clone() })
+    Ok(AttributeUpdate {
+        condition,
+        ..update.clone()
+    })
 }
 
 fn condition(given: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
     let check_size = |own: Option<&Filter>| {
-        bytes_at_most("condition", own.map_or(0, Message::encoded_len), "condition bytes", MAX_CONDITION_BYTES)
+        bytes_at_most(
+            "condition",
+            own.map_or(0, Message::encoded_len),
+            "condition bytes",
+            MAX_CONDITION_BYTES,
+        )
     };
     check_size(given)?;
     let parsed = filter::read_for_write("condition", given)?;
     check_size(parsed.as_ref())?;
     if given.is_some() && parsed.is_none() {
-        return Err(ApiError::field("condition", "is empty, so it would hold for every image: leave it out"));
+        return Err(ApiError::field(
+            "condition",
+            "is empty, so it would hold for every image: leave it out",
+        ));
     }
     if parsed.as_ref().is_some_and(asks_for_hidden) {
-        return Err(ApiError::field("condition", format!("has {HIDDEN}, which depends on other images: leave it out")));
+        return Err(ApiError::field(
+            "condition",
+            format!("has {HIDDEN}, which depends on other images: leave it out"),
+        ));
     }
     Ok(parsed)
 }
 
 /// Checks what an update sets and removes.
 pub(crate) fn change(update: &AttributeUpdate, schema: Schema, limits: &Limits) -> Result<(), ApiError> {
-    let AttributeUpdate { set, remove, remove_others, file_attributes, .. } = update;
+    let AttributeUpdate {
+        set,
+        remove,
+        remove_others,
+        file_attributes,
+        ..
+    } = update;
     of_caller("set", set, schema, limits)?;
     at_most("remove", ["has", "entries"], remove.len(), "attributes", MAX_ATTRIBUTES)?;
     for name in remove {

@@ -46,7 +46,10 @@ pub(crate) fn backup_image(
     let (digest, field) = (image.content_digest.len(), format!("{path}.content_digest"));
     bytes_at_most(&field, digest, "digest bytes", blake3::OUT_LEN)?;
     if (1..blake3::OUT_LEN).contains(&digest) {
-        return Err(ApiError::field(field, format!("has {digest} bytes; a digest has {}", blake3::OUT_LEN)));
+        return Err(ApiError::field(
+            field,
+            format!("has {digest} bytes; a digest has {}", blake3::OUT_LEN),
+        ));
     }
     if image.create_time.is_some_and(|time| time.seconds > LAST_SECOND) {
         return Err(ApiError::field(format!("{path}.create_time"), "is after the year 9999"));
@@ -61,7 +64,10 @@ pub(crate) fn backup_image(
     )?;
     for (i, BackupValue { field: name, value }) in image.values.iter().enumerate() {
         let (path, value) = (format!("{path}.values[{i}]"), value.clone());
-        collection_name(&format!("{path}.field"), name.strip_prefix(built_in::PREFIX).unwrap_or(name))?;
+        collection_name(
+            &format!("{path}.field"),
+            name.strip_prefix(built_in::PREFIX).unwrap_or(name),
+        )?;
         let field = schema
             .all()
             .find(|field| field.name == *name)
@@ -97,8 +103,13 @@ pub(super) fn carry_over(
     if !matches!(image.content, Some(Content::Picture(_))) {
         return Err(ApiError::field(path, "needs a picture"));
     }
-    let known = carried.values.iter().filter_map(|(id, value)| Some((collection.schema().get(*id)?, value)));
-    known.into_iter().try_for_each(|(field, value)| stored_value(path, field, value, limits))
+    let known = carried
+        .values
+        .iter()
+        .filter_map(|(id, value)| Some((collection.schema().get(*id)?, value)));
+    known
+        .into_iter()
+        .try_for_each(|(field, value)| stored_value(path, field, value, limits))
 }
 
 /// Decodes a message that has few entries. Those within bytes do not count among the fields of their request.
@@ -118,8 +129,12 @@ fn decode_short<M: Message + Default>(encoded: &[u8]) -> Option<M> {
 /// replica would decode that again and again.
 fn decode_attributes(encoded: &[u8]) -> Option<AttributesValue> {
     const MOST_FIELDS: usize = 4096;
-    omma_proto::codec::field_count("AttributesValue", encoded).ok().filter(|fields| *fields <= MOST_FIELDS)?;
-    AttributesValue::decode(encoded).ok().filter(|decoded| encoded.len() <= decoded.encoded_len())
+    omma_proto::codec::field_count("AttributesValue", encoded)
+        .ok()
+        .filter(|fields| *fields <= MOST_FIELDS)?;
+    AttributesValue::decode(encoded)
+        .ok()
+        .filter(|decoded| encoded.len() <= decoded.encoded_len())
 }
 
 /// Checks that a value has the form that the kind of its field demands.
@@ -131,9 +146,15 @@ fn stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limits) ->
         FieldKind::Attributes => of_attributes(path, field, &decode_attributes(value).ok_or_else(unreadable)?, limits),
         FieldKind::Number | FieldKind::Keywords => {
             bytes_at_most(path, value.len(), "value bytes", MAX_SCALAR_BYTES)?;
-            values::fits(&StoredField { kind: field.kind, ..Default::default() }, value)
-                .then_some(())
-                .ok_or_else(unreadable)
+            values::fits(
+                &StoredField {
+                    kind: field.kind,
+                    ..Default::default()
+                },
+                value,
+            )
+            .then_some(())
+            .ok_or_else(unreadable)
         }
         FieldKind::Text => {
             bytes_at_most(path, value.len(), "value bytes", MAX_TEXT_VALUE_BYTES)?;
@@ -158,13 +179,20 @@ fn embeddings(path: &str, field: FieldView, value: &Bytes) -> Result<(), ApiErro
     if Embeddings::has_dimension(value, field.dimension()) && Embeddings::from_value(value).is_ok_and(fits) {
         return Ok(());
     }
-    let problem = format!("must have embeddings of {} numbers with length 1, and valid boxes", field.dimension());
+    let problem = format!(
+        "must have embeddings of {} numbers with length 1, and valid boxes",
+        field.dimension()
+    );
     Err(ApiError::bad_field(Reason::InvalidEmbedding, path, problem))
 }
 
 fn of_attributes(path: &str, field: FieldView, value: &AttributesValue, limits: &Limits) -> Result<(), ApiError> {
     // Flags do not lower these: the image may be older than the flags.
-    let limits = &Limits { max_attributes: MAX_ATTRIBUTES, max_attribute_bytes: MAX_ATTRIBUTE_BYTES, ..*limits };
+    let limits = &Limits {
+        max_attributes: MAX_ATTRIBUTES,
+        max_attribute_bytes: MAX_ATTRIBUTE_BYTES,
+        ..*limits
+    };
     bytes_at_most(path, value.payload.len(), "payload bytes", MAX_ANNOTATION_BYTES)?;
     if field.id == built_in::FILE {
         return of_file(path, &value.attributes);
@@ -179,7 +207,10 @@ fn of_attributes(path: &str, field: FieldView, value: &AttributesValue, limits: 
     match value.attributes.keys().find(is_foreign) {
         Some(name) => Err(ApiError::field(
             path,
-            format!("has the attribute {name:.64?}, which the field {:?} cannot have", field.name),
+            format!(
+                "has the attribute {name:.64?}, which the field {:?} cannot have",
+                field.name
+            ),
         )),
         None => Ok(()),
     }
@@ -195,7 +226,14 @@ mod tests {
     use crate::validate::tests::collection;
 
     fn image(field: &str, value: Bytes) -> BackupImage {
-        BackupImage { id: "a".into(), values: vec![BackupValue { field: field.into(), value }], ..Default::default() }
+        BackupImage {
+            id: "a".into(),
+            values: vec![BackupValue {
+                field: field.into(),
+                value,
+            }],
+            ..Default::default()
+        }
     }
 
     fn read(image: &BackupImage) -> Result<PutRecord, ApiError> {
@@ -209,7 +247,11 @@ mod tests {
     #[test]
     fn attributes_may_hide_nothing() {
         let encoded = |value| {
-            AttributesValue { attributes: [("x".to_owned(), value)].into(), ..Default::default() }.encode_to_vec()
+            AttributesValue {
+                attributes: [("x".to_owned(), value)].into(),
+                ..Default::default()
+            }
+            .encode_to_vec()
         };
         let plain = encoded(boolean(true));
         assert!(decode_attributes(&plain).is_some());
@@ -220,10 +262,31 @@ mod tests {
     #[test]
     fn embeddings_are_restored_as_they_are_if_they_fit_their_field() {
         let good = embedded(&[0.6, 0.800_01]);
-        assert_eq!(Vec::from_iter(read(&good).unwrap().values.into_values()), [good.values[0].value.clone()]);
-        let part = (BoundingBox { left: 0.0, top: 0.0, width: 0.5, height: 0.5 }, vec![0.6, 0.8]);
-        let with_part = image("default", Embeddings { whole: vec![0.6, 0.8], parts: vec![part] }.to_value());
-        for bad in [&[0.6, 0.9][..], &[1.0], &[f32::NAN, 1.0], &[0.0, 0.0]].map(embedded).into_iter().chain([with_part])
+        assert_eq!(
+            Vec::from_iter(read(&good).unwrap().values.into_values()),
+            [good.values[0].value.clone()]
+        );
+        let part = (
+            BoundingBox {
+                left: 0.0,
+                top: 0.0,
+                width: 0.5,
+                height: 0.5,
+            },
+            vec![0.6, 0.8],
+        );
+        let with_part = image(
+            "default",
+            Embeddings {
+                whole: vec![0.6, 0.8],
+                parts: vec![part],
+            }
+            .to_value(),
+        );
+        for bad in [&[0.6, 0.9][..], &[1.0], &[f32::NAN, 1.0], &[0.0, 0.0]]
+            .map(embedded)
+            .into_iter()
+            .chain([with_part])
         {
             assert_eq!(read(&bad).unwrap_err().reason, Reason::InvalidEmbedding, "{bad:?}");
         }
@@ -233,14 +296,32 @@ mod tests {
     fn invalid_images_are_not_restored() {
         let good = embedded(&[0.6, 0.8]);
         let with = |field, name: &str, value| {
-            image(field, values::of_attributes([(name.to_owned(), value)].into(), Bytes::new()))
+            image(
+                field,
+                values::of_attributes([(name.to_owned(), value)].into(), Bytes::new()),
+            )
         };
         let many = (0..65).map(|n| (n.to_string(), boolean(true))).collect();
         for bad in [
-            BackupImage { id: String::new(), ..good.clone() },
-            BackupImage { create_time: Some(Timestamp { seconds: 1 << 62, nanos: 0 }), ..good.clone() },
-            BackupImage { content_digest: vec![1], ..good.clone() },
-            BackupImage { values: [good.values.clone(), good.values].concat(), ..good },
+            BackupImage {
+                id: String::new(),
+                ..good.clone()
+            },
+            BackupImage {
+                create_time: Some(Timestamp {
+                    seconds: 1 << 62,
+                    nanos: 0,
+                }),
+                ..good.clone()
+            },
+            BackupImage {
+                content_digest: vec![1],
+                ..good.clone()
+            },
+            BackupImage {
+                values: [good.values.clone(), good.values].concat(),
+                ..good
+            },
             image("other", Bytes::new()),
             image("omma.colours", values::of_scalar(&boolean(true))),
             image("omma.attributes", values::of_attributes(many, Bytes::new())),

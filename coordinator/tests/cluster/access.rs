@@ -48,9 +48,14 @@ impl Folder {
     }
 
     fn public(&self, ca: &Authority) -> PublicTlsArgs {
-        let issued = ca.issue("public", None, &["127.0.0.1".into()], SystemTime::now(), DAY).unwrap();
+        let issued = ca
+            .issue("public", None, &["127.0.0.1".into()], SystemTime::now(), DAY)
+            .unwrap();
         let (cert, key) = (self.file("cert", &issued.cert), self.file("key", &issued.key));
-        PublicTlsArgs { tls_cert: Some(cert), tls_key: Some(key) }
+        PublicTlsArgs {
+            tls_cert: Some(cert),
+            tls_key: Some(key),
+        }
     }
 }
 
@@ -66,7 +71,10 @@ struct As<'a> {
 impl As<'_> {
     fn link(&self) -> Link {
         let dialer = match self.ca {
-            Some(ca) => Dialer::client(&ServerTrust { ca: Some(ca.to_owned()) }).unwrap(),
+            Some(ca) => Dialer::client(&ServerTrust {
+                ca: Some(ca.to_owned()),
+            })
+            .unwrap(),
             None => Dialer::plain(Plaintext::Loopback),
         };
         let address = self.cluster.address.strip_prefix("http://").unwrap();
@@ -85,7 +93,11 @@ impl As<'_> {
 /// The names of all methods of the public API, from the descriptors.
 fn rpcs() -> BTreeSet<String> {
     let set = prost_types::FileDescriptorSet::decode(omma_proto::DESCRIPTORS).unwrap();
-    let services = set.file.into_iter().filter(|f| f.package() == "omma.v1").flat_map(|f| f.service);
+    let services = set
+        .file
+        .into_iter()
+        .filter(|f| f.package() == "omma.v1")
+        .flat_map(|f| f.service);
     services.flat_map(|s| s.method).map(|m| m.name().to_owned()).collect()
 }
 
@@ -110,7 +122,11 @@ async fn every_call_is_denied_without_credentials_role_or_collection() {
     let (stranger, _) = key(&all, &["*"]);
     let file = folder.file("keys", &[here_line, read_line, write_line, admin_line].join("\n"));
     let cluster = Cluster::start_with(|config| config.access.api_keys = Some(file)).await;
-    let with = |header: Option<&str>| As { cluster: &cluster, ca: None, header: header.map(str::to_owned) };
+    let with = |header: Option<&str>| As {
+        cluster: &cluster,
+        ca: None,
+        header: header.map(str::to_owned),
+    };
 
     let rpcs = rpcs();
     assert!(rpcs.len() >= 12, "{rpcs:?}");
@@ -122,7 +138,11 @@ async fn every_call_is_denied_without_credentials_role_or_collection() {
             Some("Basic eDp5"),
             Some("Bearer eyJhbGciOiJub25lIn0.e30."),
         ] {
-            assert_eq!(reason(with(bad).call(rpc, "here").await), Some(Reason::Unauthenticated), "{rpc} {bad:?}");
+            assert_eq!(
+                reason(with(bad).call(rpc, "here").await),
+                Some(Reason::Unauthenticated),
+                "{rpc} {bad:?}"
+            );
         }
         // For another collection, or for the whole cluster.
         let elsewhere = reason(with(Some(&here)).call(rpc, "there").await);
@@ -163,13 +183,32 @@ async fn jobs_are_shown_to_their_collections_and_filled_vectors_are_for_admins()
         let metadata = &mut cluster.state.lock().metadata;
         (metadata.jobs, metadata.version) = (vec![job(1, "here"), job(2, "there")], metadata.version + 1);
     }
-    let mut jobs =
-        pb::job_service_client::JobServiceClient::new(As { cluster: &cluster, ca: None, header: Some(writer) }.link());
-    let listed = jobs.list_jobs(pb::ListJobsRequest::default()).await.unwrap().into_inner().jobs;
+    let mut jobs = pb::job_service_client::JobServiceClient::new(
+        As {
+            cluster: &cluster,
+            ca: None,
+            header: Some(writer),
+        }
+        .link(),
+    );
+    let listed = jobs
+        .list_jobs(pb::ListJobsRequest::default())
+        .await
+        .unwrap()
+        .into_inner()
+        .jobs;
     assert_eq!(listed.iter().map(|job| job.job_id).collect::<Vec<_>>(), [1]);
-    assert_eq!(reason(jobs.get_job(pb::GetJobRequest { job_id: 2 }).await.map(drop)), Some(Reason::JobNotFound));
+    assert_eq!(
+        reason(jobs.get_job(pb::GetJobRequest { job_id: 2 }).await.map(drop)),
+        Some(Reason::JobNotFound)
+    );
     for (job_id, expected) in [(1, Reason::PermissionDenied), (2, Reason::JobNotFound)] {
-        let cancelled = jobs.cancel_job(pb::CancelJobRequest { job_id, ..Default::default() }).await;
+        let cancelled = jobs
+            .cancel_job(pb::CancelJobRequest {
+                job_id,
+                ..Default::default()
+            })
+            .await;
         assert_eq!(reason(cancelled.map(drop)), Some(expected));
     }
 }
@@ -181,13 +220,20 @@ async fn a_list_shows_the_callers_collections_only() {
     let (all, all_line) = key(&[Role::Read, Role::Admin], &["*"]);
     let file = folder.file("keys", &format!("{some_line}\n{all_line}"));
     let cluster = Cluster::start_with(|config| config.access.api_keys = Some(file)).await;
-    let with = |header: &str| As { cluster: &cluster, ca: None, header: Some(header.to_owned()) };
+    let with = |header: &str| As {
+        cluster: &cluster,
+        ca: None,
+        header: Some(header.to_owned()),
+    };
     for name in ["a", "b", "c"] {
         with(&all).call("CreateCollection", name).await.unwrap();
     }
     for (header, names) in [(&all, &["a", "b", "c"][..]), (&some, &["b"])] {
         let mut client = CollectionServiceClient::new(with(header).link());
-        let request = pb::ListCollectionsRequest { page_size: 3, ..Default::default() };
+        let request = pb::ListCollectionsRequest {
+            page_size: 3,
+            ..Default::default()
+        };
         let answer = client.list_collections(request).await.unwrap().into_inner();
         let shown: Vec<_> = answer.collections.iter().map(|c| c.name.as_str()).collect();
         assert_eq!((shown.as_slice(), answer.next_page_token.as_str()), (names, ""));
@@ -203,16 +249,31 @@ async fn an_alias_gives_no_rights_and_takes_none() {
     let (all, all_line) = key(&[Role::Read, Role::Admin], &["*"]);
     let file = folder.file("keys", &[reader_line, owner_line, all_line].join("\n"));
     let cluster = Cluster::start_with(|config| config.access.api_keys = Some(file)).await;
-    let with = |header: &str| As { cluster: &cluster, ca: None, header: Some(header.to_owned()) };
+    let with = |header: &str| As {
+        cluster: &cluster,
+        ca: None,
+        header: Some(header.to_owned()),
+    };
     for name in ["v1", "v2"] {
         with(&all).call("CreateCollection", name).await.unwrap();
     }
     let set = async |header: &str, name: &str, collection: &str| {
-        let request = pb::SetAliasRequest { alias: name.into(), collection: collection.into(), ..Default::default() };
-        CollectionServiceClient::new(with(header).link()).set_alias(request).await.map(drop)
+        let request = pb::SetAliasRequest {
+            alias: name.into(),
+            collection: collection.into(),
+            ..Default::default()
+        };
+        CollectionServiceClient::new(with(header).link())
+            .set_alias(request)
+            .await
+            .map(drop)
     };
     let denied = Some(Reason::PermissionDenied);
-    assert_eq!(reason(set(&owner, "live", "v1").await), denied, "the name itself is not its own");
+    assert_eq!(
+        reason(set(&owner, "live", "v1").await),
+        denied,
+        "the name itself is not its own"
+    );
     set(&all, "live", "v1").await.unwrap();
     for rpc in ["GetCollection", "GetImage", "ListImages", "CountImages", "Search"] {
         assert_ne!(reason(with(&reader).call(rpc, "live").await), denied, "{rpc}");
@@ -225,7 +286,15 @@ async fn an_alias_gives_no_rights_and_takes_none() {
         }
     }
     let mut client = CollectionServiceClient::new(with(&reader).link());
-    assert!(client.list_aliases(pb::ListAliasesRequest {}).await.unwrap().into_inner().aliases.is_empty());
+    assert!(
+        client
+            .list_aliases(pb::ListAliasesRequest {})
+            .await
+            .unwrap()
+            .into_inner()
+            .aliases
+            .is_empty()
+    );
 }
 
 #[tokio::test]
@@ -239,25 +308,43 @@ async fn health_is_open_and_reflection_is_not() {
     let (read, line) = key(&[Role::Read], &["a"]);
     let file = folder.file("keys", &line);
     let cluster = Cluster::start_with(|config| config.access.api_keys = Some(file)).await;
-    let with = |header: Option<&str>| As { cluster: &cluster, ca: None, header: header.map(str::to_owned) };
-    HealthClient::new(with(None).link()).check(HealthCheckRequest::default()).await.unwrap();
-    let watch = HealthClient::new(with(None).link()).watch(HealthCheckRequest::default()).await;
+    let with = |header: Option<&str>| As {
+        cluster: &cluster,
+        ca: None,
+        header: header.map(str::to_owned),
+    };
+    HealthClient::new(with(None).link())
+        .check(HealthCheckRequest::default())
+        .await
+        .unwrap();
+    let watch = HealthClient::new(with(None).link())
+        .watch(HealthCheckRequest::default())
+        .await;
     assert_eq!(watch.unwrap_err().code(), Code::Unauthenticated);
     let ask = |header| {
         let mut client = ServerReflectionClient::new(with(header).link());
         async move {
-            client.server_reflection_info(tokio_stream::iter([ServerReflectionRequest::default()])).await.map(drop)
+            client
+                .server_reflection_info(tokio_stream::iter([ServerReflectionRequest::default()]))
+                .await
+                .map(drop)
         }
     };
     assert_eq!(ask(None).await.unwrap_err().code(), Code::Unauthenticated);
     ask(Some(&read)).await.unwrap();
     // Methods without a row in the table. The error must not grow with the request.
     let long = format!("/{}", "{".repeat(12 << 10));
-    for (header, path) in [(Some(read.as_str()), "/omma.internal.v1.RaftService/Vote"), (None, &long)] {
+    for (header, path) in [
+        (Some(read.as_str()), "/omma.internal.v1.RaftService/Vote"),
+        (None, &long),
+    ] {
         let mut grpc = tonic::client::Grpc::new(with(header).link());
         grpc.ready().await.unwrap();
         let codec = tonic_prost::ProstCodec::<(), ()>::default();
-        let refusal = grpc.unary(Request::new(()), path.parse().unwrap(), codec).await.unwrap_err();
+        let refusal = grpc
+            .unary(Request::new(()), path.parse().unwrap(), codec)
+            .await
+            .unwrap_err();
         assert_eq!(refusal.code(), Code::PermissionDenied, "{refusal:?}");
         assert!(refusal.message().len() + refusal.details().len() < 500, "{refusal:?}");
     }
@@ -287,24 +374,51 @@ async fn keys_and_certificates_change_without_a_restart() {
     .await;
     let status = |ca: Option<PathBuf>, header: &str| {
         let (cluster, header) = (&cluster, header.to_owned());
-        async move { As { cluster, ca: ca.as_deref(), header: Some(header) }.call("GetClusterStatus", "").await }
+        async move {
+            As {
+                cluster,
+                ca: ca.as_deref(),
+                header: Some(header),
+            }
+            .call("GetClusterStatus", "")
+            .await
+        }
     };
     status(Some(ca_file.clone()), &old).await.unwrap();
     let plain = status(None, &old).await.unwrap_err();
-    assert_eq!(reason_of(&plain), None, "plaintext to a TLS port got an answer: {plain:?}");
+    assert_eq!(
+        reason_of(&plain),
+        None,
+        "plaintext to a TLS port got an answer: {plain:?}"
+    );
     let stranger = status(Some(other_file.clone()), &old).await.unwrap_err();
-    assert_eq!(reason_of(&stranger), None, "a server that the client does not believe got a request: {stranger:?}");
+    assert_eq!(
+        reason_of(&stranger),
+        None,
+        "a server that the client does not believe got a request: {stranger:?}"
+    );
 
     folder.file("keys", &format!("{old_line}\n{new_line}"));
-    soon("the new key is known", async || status(Some(ca_file.clone()), &new).await.is_ok()).await;
+    soon("the new key is known", async || {
+        status(Some(ca_file.clone()), &new).await.is_ok()
+    })
+    .await;
     status(Some(ca_file.clone()), &old).await.unwrap();
     folder.file("keys", "rubbish");
     tokio::time::sleep(Duration::from_secs(3)).await;
-    status(Some(ca_file.clone()), &old).await.expect("a bad file leaves the keys as they were");
+    status(Some(ca_file.clone()), &old)
+        .await
+        .expect("a bad file leaves the keys as they were");
     folder.file("keys", &new_line);
-    soon("the old key is gone", async || status(Some(ca_file.clone()), &old).await.is_err()).await;
+    soon("the old key is gone", async || {
+        status(Some(ca_file.clone()), &old).await.is_err()
+    })
+    .await;
 
     folder.public(&other);
-    soon("the new certificate is shown", async || status(Some(other_file.clone()), &new).await.is_ok()).await;
+    soon("the new certificate is shown", async || {
+        status(Some(other_file.clone()), &new).await.is_ok()
+    })
+    .await;
     assert!(status(Some(ca_file), &new).await.is_err());
 }

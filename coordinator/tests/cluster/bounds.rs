@@ -22,12 +22,23 @@ use crate::support::Cluster;
 /// A client with another address.
 fn other_client(cluster: &Cluster) -> Clients {
     let address = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
-    Clients::over(Endpoint::from_shared(cluster.address.clone()).unwrap().local_address(Some(address)).connect_lazy())
+    Clients::over(
+        Endpoint::from_shared(cluster.address.clone())
+            .unwrap()
+            .local_address(Some(address))
+            .connect_lazy(),
+    )
 }
 
 fn ingest(sequence: u64, id: &str) -> pb::IngestImagesRequest {
     let image = Some(vector(id, [1.0; 4]));
-    pb::IngestImagesRequest { collection: "c".into(), sequence, image, request_id: String::new(), ..Default::default() }
+    pb::IngestImagesRequest {
+        collection: "c".into(),
+        sequence,
+        image,
+        request_id: String::new(),
+        ..Default::default()
+    }
 }
 
 pub(crate) async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
@@ -51,9 +62,15 @@ async fn a_message_of_millions_of_parts_is_refused() {
     let part = [0x12, 0].repeat(10 << 20);
     for path in ["/omma.v1.SearchService/BatchSearch", "/omma.v1.ImageService/PutImages"] {
         let refusal = send(&clients.channel, path, part.clone()).await;
-        assert_eq!((refusal.code(), reason_of(&refusal)), (Code::InvalidArgument, Some(Reason::MessageTooLarge)));
+        assert_eq!(
+            (refusal.code(), reason_of(&refusal)),
+            (Code::InvalidArgument, Some(Reason::MessageTooLarge))
+        );
         assert_eq!(metadata_of(&refusal, "limit_name").as_deref(), Some("message fields"));
-        assert_eq!(metadata_of(&refusal, "limit").as_deref(), Some(MAX_FIELDS.to_string().as_str()));
+        assert_eq!(
+            metadata_of(&refusal, "limit").as_deref(),
+            Some(MAX_FIELDS.to_string().as_str())
+        );
     }
     // Also in a stream: attributes of an image.
     let mut image = vec![0x1A];
@@ -62,10 +79,17 @@ async fn a_message_of_millions_of_parts_is_refused() {
     let mut grpc = tonic::client::Grpc::new(clients.channel.clone());
     grpc.ready().await.unwrap();
     let path = tonic::codegen::http::uri::PathAndQuery::from_static("/omma.v1.ImageService/IngestImages");
-    let mut answers: Streaming<usize> = grpc.streaming(Request::new(stream), path, Raw).await.unwrap().into_inner();
+    let mut answers: Streaming<usize> = grpc
+        .streaming(Request::new(stream), path, Raw)
+        .await
+        .unwrap()
+        .into_inner();
     let refusal = answers.message().await.unwrap_err();
     assert_eq!(reason_of(&refusal), Some(Reason::MessageTooLarge), "{refusal:?}");
-    assert!(clients.find(direction([1.0; 4]), |_| {}).await.is_ok(), "the connection goes on");
+    assert!(
+        clients.find(direction([1.0; 4]), |_| {}).await.is_ok(),
+        "the connection goes on"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -76,18 +100,28 @@ async fn requests_use_memory_until_they_end_and_one_client_cannot_use_all() {
     *cluster.control(1).delay.lock() = Duration::from_secs(1);
     let put = |mut clients: Clients, n: usize| {
         let content = Some(Content::Picture(Bytes::from(vec![200; 300 << 10])));
-        let image = pb::NewImage { id: cluster.id_in(1, n), content, ..Default::default() };
+        let image = pb::NewImage {
+            id: cluster.id_in(1, n),
+            content,
+            ..Default::default()
+        };
         async move { clients.put(vec![image]).await }
     };
     let greedy = (0..12).map(|n| put(Clients::over(clients.channel.clone()), n));
     let greedy = tokio::spawn(futures::future::join_all(greedy.collect::<Vec<_>>()));
-    until("puts are served", async || cluster.control(1).puts.load(Ordering::SeqCst) >= 3).await;
+    until("puts are served", async || {
+        cluster.control(1).puts.load(Ordering::SeqCst) >= 3
+    })
+    .await;
     put(other_client(&cluster), 20).await.unwrap();
     let (taken, refused): (Vec<_>, Vec<_>) = greedy.await.unwrap().into_iter().partition(Result::is_ok);
     assert!((3..=5).contains(&taken.len()), "{} of 12 at once", taken.len());
     for refusal in refused.into_iter().filter_map(Result::err) {
         assert_eq!(reason_of(&refusal), Some(Reason::Overloaded), "{refusal:?}");
-        assert_eq!(metadata_of(&refusal, "limit_name").as_deref(), Some("request-memory-mib"));
+        assert_eq!(
+            metadata_of(&refusal, "limit_name").as_deref(),
+            Some("request-memory-mib")
+        );
         assert!(tonic_types::StatusExt::get_details_retry_info(&refusal).is_some());
     }
     *cluster.control(1).delay.lock() = Duration::ZERO;
@@ -104,13 +138,21 @@ async fn a_stream_reads_one_image_at_a_time_while_memory_is_short() {
     clients.create("c").await;
     *cluster.control(1).delay.lock() = Duration::from_millis(20);
     let requests: Vec<_> = (0..20).map(|n| ingest(n, &cluster.id_in(1, n as usize))).collect();
-    let mut answers = clients.images.ingest_images(tokio_stream::iter(requests)).await.unwrap().into_inner();
+    let mut answers = clients
+        .images
+        .ingest_images(tokio_stream::iter(requests))
+        .await
+        .unwrap()
+        .into_inner();
     let mut count = 0;
     while let Some(answer) = answers.message().await.unwrap() {
         assert!(answer.result.unwrap().error.is_none());
         count += 1;
     }
-    assert_eq!((count, cluster.control(1).most_in_flight.load(Ordering::SeqCst)), (20, 1));
+    assert_eq!(
+        (count, cluster.control(1).most_in_flight.load(Ordering::SeqCst)),
+        (20, 1)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,7 +165,9 @@ async fn a_stream_whose_answers_are_not_read_ends() {
     let mut clients = Clients::of(&cluster);
     clients.create("c").await;
     // Answers have a few hundred bytes, so that the window is soon full.
-    let narrow = Endpoint::from_shared(cluster.address.clone()).unwrap().initial_stream_window_size(1 << 10);
+    let narrow = Endpoint::from_shared(cluster.address.clone())
+        .unwrap()
+        .initial_stream_window_size(1 << 10);
     let mut unread = Clients::over(narrow.connect_lazy());
     let (to, requests) = mpsc::channel(64);
     let sending = tokio::spawn(async move {
@@ -133,11 +177,23 @@ async fn a_stream_whose_answers_are_not_read_ends() {
             }
         }
     });
-    let mut answers = unread.images.ingest_images(ReceiverStream::new(requests)).await.unwrap().into_inner();
+    let mut answers = unread
+        .images
+        .ingest_images(ReceiverStream::new(requests))
+        .await
+        .unwrap()
+        .into_inner();
     let refusal = clients.find(direction([1.0; 4]), |_| {}).await.unwrap_err();
-    assert_eq!(reason_of(&refusal), Some(Reason::Overloaded), "the stream has the only place");
+    assert_eq!(
+        reason_of(&refusal),
+        Some(Reason::Overloaded),
+        "the stream has the only place"
+    );
     let mut searches = Clients::of(&cluster);
-    until("its place is free", async || searches.find(direction([1.0; 4]), |_| {}).await.is_ok()).await;
+    until("its place is free", async || {
+        searches.find(direction([1.0; 4]), |_| {}).await.is_ok()
+    })
+    .await;
     let error = loop {
         match answers.message().await {
             Ok(answer) => assert!(answer.is_some(), "it ended well"),
@@ -145,7 +201,10 @@ async fn a_stream_whose_answers_are_not_read_ends() {
         }
     };
     assert_eq!(reason_of(&error), Some(Reason::DeadlineExceeded), "{error:?}");
-    assert_eq!(metadata_of(&error, "limit_name").as_deref(), Some("idle-stream-seconds"));
+    assert_eq!(
+        metadata_of(&error, "limit_name").as_deref(),
+        Some("idle-stream-seconds")
+    );
     sending.abort();
 }
 
@@ -162,13 +221,28 @@ async fn streams_of_one_client_cannot_use_all_permits() {
             Err(refusal) => break refusal,
         }
     };
-    assert_eq!((open.len(), reason_of(&refusal)), (5, Some(Reason::Overloaded)), "until fewer are left than it has");
+    assert_eq!(
+        (open.len(), reason_of(&refusal)),
+        (5, Some(Reason::Overloaded)),
+        "until fewer are left than it has"
+    );
     let mut other = other_client(&cluster);
     other.find(direction([1.0; 4]), |_| {}).await.unwrap();
     let (_requests, silent) = mpsc::channel(1);
-    open.push((_requests, other.images.ingest_images(ReceiverStream::new(silent)).await.unwrap().into_inner()));
+    open.push((
+        _requests,
+        other
+            .images
+            .ingest_images(ReceiverStream::new(silent))
+            .await
+            .unwrap()
+            .into_inner(),
+    ));
     drop(open);
-    until("their places are free", async || clients.find(direction([1.0; 4]), |_| {}).await.is_ok()).await;
+    until("their places are free", async || {
+        clients.find(direction([1.0; 4]), |_| {}).await.is_ok()
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -178,22 +252,36 @@ async fn unread_answers_use_their_clients_memory() {
     clients.create("c").await;
     let mut image = vector("a", [1.0; 4]);
     let text = pb::attribute_value::Kind::StringValue("x".repeat(1800));
-    image.attributes.insert("text".into(), pb::AttributeValue { kind: Some(text) });
+    image
+        .attributes
+        .insert("text".into(), pb::AttributeValue { kind: Some(text) });
     clients.put(vec![image]).await.unwrap();
     // Nearly half of the memory, and far more than the window.
     let ids = vec!["a".to_owned(); 1000];
-    let request = pb::BatchGetImagesRequest { collection: "c".into(), ids, ..Default::default() }.encode_to_vec();
-    let narrow = Endpoint::from_shared(cluster.address.clone()).unwrap().initial_stream_window_size(1 << 10);
+    let request = pb::BatchGetImagesRequest {
+        collection: "c".into(),
+        ids,
+        ..Default::default()
+    }
+    .encode_to_vec();
+    let narrow = Endpoint::from_shared(cluster.address.clone())
+        .unwrap()
+        .initial_stream_window_size(1 << 10);
     let mut grpc = tonic::client::Grpc::new(narrow.connect_lazy());
     let mut get = async || {
         grpc.ready().await.unwrap();
         let path = tonic::codegen::http::uri::PathAndQuery::from_static("/omma.v1.ImageService/BatchGetImages");
-        grpc.server_streaming(Request::new(request.clone()), path, Raw).await.map(tonic::Response::into_inner)
+        grpc.server_streaming(Request::new(request.clone()), path, Raw)
+            .await
+            .map(tonic::Response::into_inner)
     };
     let mut unread = get().await.unwrap();
     let refusal = get().await.unwrap_err();
     assert_eq!(reason_of(&refusal), Some(Reason::Overloaded), "{refusal:?}");
-    assert_eq!(metadata_of(&refusal, "limit_name").as_deref(), Some("request-memory-mib"));
+    assert_eq!(
+        metadata_of(&refusal, "limit_name").as_deref(),
+        Some("request-memory-mib")
+    );
     other_client(&cluster).find(direction([1.0; 4]), |_| {}).await.unwrap();
     assert!(unread.message().await.unwrap().is_some_and(|bytes| bytes > 1_800_000));
     until("it was sent", async || get().await.is_ok()).await;

@@ -38,12 +38,25 @@ impl Clients {
     }
 
     pub async fn create(&mut self, name: &str) -> pb::Collection {
-        let request = pb::CreateCollectionRequest { collection: name.into(), ..Default::default() };
-        self.collections.create_collection(request).await.unwrap().into_inner().collection.unwrap()
+        let request = pb::CreateCollectionRequest {
+            collection: name.into(),
+            ..Default::default()
+        };
+        self.collections
+            .create_collection(request)
+            .await
+            .unwrap()
+            .into_inner()
+            .collection
+            .unwrap()
     }
 
     pub async fn put(&mut self, images: Vec<pb::NewImage>) -> Result<pb::PutImagesResponse, Status> {
-        let request = pb::PutImagesRequest { collection: "c".into(), images, ..Default::default() };
+        let request = pb::PutImagesRequest {
+            collection: "c".into(),
+            images,
+            ..Default::default()
+        };
         Ok(self.images.put_images(request).await?.into_inner())
     }
 
@@ -52,8 +65,16 @@ impl Clients {
         target: Target,
         change: impl FnOnce(&mut pb::SearchRequest),
     ) -> Result<pb::SearchResponse, Status> {
-        let query = pb::Query { target: Some(target), k: 3, ..Default::default() };
-        let mut request = pb::SearchRequest { collection: "c".into(), query: Some(query), ..Default::default() };
+        let query = pb::Query {
+            target: Some(target),
+            k: 3,
+            ..Default::default()
+        };
+        let mut request = pb::SearchRequest {
+            collection: "c".into(),
+            query: Some(query),
+            ..Default::default()
+        };
         change(&mut request);
         Ok(self.search.search(request).await?.into_inner())
     }
@@ -67,16 +88,28 @@ pub async fn ready() -> (Cluster, Clients) {
 }
 
 pub fn vector(id: &str, values: [f32; 4]) -> pb::NewImage {
-    let content = Some(Content::Embedding(pb::Embedding { values: values.to_vec() }));
-    pb::NewImage { id: id.into(), content, ..Default::default() }
+    let content = Some(Content::Embedding(pb::Embedding {
+        values: values.to_vec(),
+    }));
+    pb::NewImage {
+        id: id.into(),
+        content,
+        ..Default::default()
+    }
 }
 
 pub fn picture(id: &str, bytes: &'static [u8]) -> pb::NewImage {
-    pb::NewImage { id: id.into(), content: Some(Content::Picture(Bytes::from_static(bytes))), ..Default::default() }
+    pb::NewImage {
+        id: id.into(),
+        content: Some(Content::Picture(Bytes::from_static(bytes))),
+        ..Default::default()
+    }
 }
 
 pub fn direction(values: [f32; 4]) -> Target {
-    Target::Embedding(pb::Embedding { values: values.to_vec() })
+    Target::Embedding(pb::Embedding {
+        values: values.to_vec(),
+    })
 }
 
 pub fn ids(response: &pb::SearchResponse) -> Vec<&str> {

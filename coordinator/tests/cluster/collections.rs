@@ -16,18 +16,41 @@ async fn collections_come_and_go() {
         request_id: id.into(),
         ..Default::default()
     };
-    let first = clients.collections.create_collection(create("d", "r1")).await.unwrap().into_inner();
-    assert_eq!(first.collection.as_ref().unwrap().vector_space.as_ref().unwrap().id, "omma-enc-test-whole");
-    let again = clients.collections.create_collection(create("d", "r1")).await.unwrap().into_inner();
+    let first = clients
+        .collections
+        .create_collection(create("d", "r1"))
+        .await
+        .unwrap()
+        .into_inner();
+    assert_eq!(
+        first.collection.as_ref().unwrap().vector_space.as_ref().unwrap().id,
+        "omma-enc-test-whole"
+    );
+    let again = clients
+        .collections
+        .create_collection(create("d", "r1"))
+        .await
+        .unwrap()
+        .into_inner();
     assert_eq!(first, again);
-    let error = clients.collections.create_collection(create("d", "r2")).await.unwrap_err();
-    assert_eq!((error.code(), reason_of(&error)), (Code::AlreadyExists, Some(Reason::CollectionExists)));
+    let error = clients
+        .collections
+        .create_collection(create("d", "r2"))
+        .await
+        .unwrap_err();
+    assert_eq!(
+        (error.code(), reason_of(&error)),
+        (Code::AlreadyExists, Some(Reason::CollectionExists))
+    );
     clients.create("e").await;
 
     let mut names = vec![];
     let mut page_token = String::new();
     loop {
-        let list = pb::ListCollectionsRequest { page_size: 2, page_token };
+        let list = pb::ListCollectionsRequest {
+            page_size: 2,
+            page_token,
+        };
         let page = clients.collections.list_collections(list).await.unwrap().into_inner();
         names.extend(page.collections.into_iter().map(|c| c.name));
         page_token = page.next_page_token;
@@ -38,7 +61,10 @@ async fn collections_come_and_go() {
     assert_eq!(names, ["c", "d", "e"]);
 
     clients.put(vec![vector("a", [1.0; 4])]).await.unwrap();
-    let delete = |name: &str| pb::DeleteCollectionRequest { collection: name.into(), ..Default::default() };
+    let delete = |name: &str| pb::DeleteCollectionRequest {
+        collection: name.into(),
+        ..Default::default()
+    };
     clients.collections.delete_collection(delete("c")).await.unwrap();
     assert_eq!(cluster.state.lock().dropped.len(), 3);
     let error = clients.put(vec![vector("a", [1.0; 4])]).await.unwrap_err();
@@ -52,35 +78,88 @@ async fn an_alias_stands_for_its_collection() {
     let (_cluster, mut clients) = ready().await;
     clients.create("d").await;
     let mut set = async |collection: &str| {
-        let request = pb::SetAliasRequest { alias: "live".into(), collection: collection.into(), ..Default::default() };
-        clients.collections.set_alias(request).await.map(|answer| answer.into_inner().previous_collection)
+        let request = pb::SetAliasRequest {
+            alias: "live".into(),
+            collection: collection.into(),
+            ..Default::default()
+        };
+        clients
+            .collections
+            .set_alias(request)
+            .await
+            .map(|answer| answer.into_inner().previous_collection)
     };
     assert_eq!(set("c").await.unwrap(), "");
-    assert_eq!(reason_of(&set("live").await.unwrap_err()), Some(Reason::InvalidArgument));
+    assert_eq!(
+        reason_of(&set("live").await.unwrap_err()),
+        Some(Reason::InvalidArgument)
+    );
     let images = vec![vector("a", [1.0; 4])];
-    let put = pb::PutImagesRequest { collection: "live".into(), images, ..Default::default() };
+    let put = pb::PutImagesRequest {
+        collection: "live".into(),
+        images,
+        ..Default::default()
+    };
     clients.images.put_images(put).await.unwrap();
-    let found = clients.find(direction([1.0; 4]), |r| r.collection = "live".into()).await.unwrap();
+    let found = clients
+        .find(direction([1.0; 4]), |r| r.collection = "live".into())
+        .await
+        .unwrap();
     assert_eq!(ids(&found), ["a"]);
-    let get = pb::GetCollectionRequest { collection: "live".into() };
-    assert_eq!(clients.collections.get_collection(get).await.unwrap().into_inner().collection.unwrap().name, "c");
+    let get = pb::GetCollectionRequest {
+        collection: "live".into(),
+    };
+    assert_eq!(
+        clients
+            .collections
+            .get_collection(get)
+            .await
+            .unwrap()
+            .into_inner()
+            .collection
+            .unwrap()
+            .name,
+        "c"
+    );
 
-    let delete = pb::DeleteCollectionRequest { collection: "c".into(), ..Default::default() };
+    let delete = pb::DeleteCollectionRequest {
+        collection: "c".into(),
+        ..Default::default()
+    };
     let error = clients.collections.delete_collection(delete.clone()).await.unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::CollectionInUse));
     assert!(error.message().contains("\"live\""), "{error:?}");
-    let switch = pb::SetAliasRequest { alias: "live".into(), collection: "d".into(), ..Default::default() };
-    let before = clients.collections.set_alias(switch).await.unwrap().into_inner().previous_collection;
+    let switch = pb::SetAliasRequest {
+        alias: "live".into(),
+        collection: "d".into(),
+        ..Default::default()
+    };
+    let before = clients
+        .collections
+        .set_alias(switch)
+        .await
+        .unwrap()
+        .into_inner()
+        .previous_collection;
     assert_eq!(before, "c");
-    let found = clients.find(direction([1.0; 4]), |r| r.collection = "live".into()).await.unwrap();
+    let found = clients
+        .find(direction([1.0; 4]), |r| r.collection = "live".into())
+        .await
+        .unwrap();
     assert!(found.hits.is_empty());
     clients.collections.delete_collection(delete).await.unwrap();
     clients
         .collections
-        .delete_alias(pb::DeleteAliasRequest { alias: "live".into(), ..Default::default() })
+        .delete_alias(pb::DeleteAliasRequest {
+            alias: "live".into(),
+            ..Default::default()
+        })
         .await
         .unwrap();
-    let error = clients.find(direction([1.0; 4]), |r| r.collection = "live".into()).await.unwrap_err();
+    let error = clients
+        .find(direction([1.0; 4]), |r| r.collection = "live".into())
+        .await
+        .unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::CollectionNotFound));
 }
 
@@ -95,7 +174,10 @@ async fn a_deletion_that_was_broken_off_is_ended_by_the_next_call() {
     }
     clients
         .collections
-        .delete_collection(pb::DeleteCollectionRequest { collection: "c".into(), ..Default::default() })
+        .delete_collection(pb::DeleteCollectionRequest {
+            collection: "c".into(),
+            ..Default::default()
+        })
         .await
         .unwrap();
     assert!(cluster.state.lock().metadata.collections.is_empty());
@@ -107,7 +189,10 @@ async fn a_group_that_comes_while_a_collection_is_deleted_drops_it_too() {
     cluster.state.lock().grows_on_drop = true;
     clients
         .collections
-        .delete_collection(pb::DeleteCollectionRequest { collection: "c".into(), ..Default::default() })
+        .delete_collection(pb::DeleteCollectionRequest {
+            collection: "c".into(),
+            ..Default::default()
+        })
         .await
         .unwrap();
     let state = cluster.state.lock();
@@ -133,7 +218,16 @@ async fn collections_of_other_coordinators_are_found_at_once() {
     }
     clients.put(vec![vector("a", [1.0; 4])]).await.unwrap();
     assert_eq!(ids(&clients.find(direction([1.0; 4]), |_| {}).await.unwrap()), ["a"]);
-    clients.find(direction([1.0; 4]), |r| r.collection = "other".into()).await.unwrap();
-    let uids: BTreeSet<u64> = cluster.state.lock().records.values().flat_map(|r| r.keys().map(|k| k.0)).collect();
+    clients
+        .find(direction([1.0; 4]), |r| r.collection = "other".into())
+        .await
+        .unwrap();
+    let uids: BTreeSet<u64> = cluster
+        .state
+        .lock()
+        .records
+        .values()
+        .flat_map(|r| r.keys().map(|k| k.0))
+        .collect();
     assert_eq!(uids, BTreeSet::from([77]));
 }

@@ -26,17 +26,26 @@ async fn from(cluster: &Cluster, source: &'static str) -> Channel {
         Ok::<_, std::io::Error>(hyper_util::rt::TokioIo::new(socket.connect(address).await?))
     };
     let endpoint = Endpoint::from_shared(cluster.address.clone()).unwrap();
-    endpoint.connect_with_connector(tower::service_fn(connect)).await.unwrap()
+    endpoint
+        .connect_with_connector(tower::service_fn(connect))
+        .await
+        .unwrap()
 }
 
 /// An open stream without messages.
 async fn busy(channel: Channel) -> Result<Streaming<pb::IngestImagesResponse>, Status> {
     let silent = tokio_stream::pending::<pb::IngestImagesRequest>();
-    Ok(ImageServiceClient::new(channel).ingest_images(silent).await?.into_inner())
+    Ok(ImageServiceClient::new(channel)
+        .ingest_images(silent)
+        .await?
+        .into_inner())
 }
 
 async fn status(channel: Channel) -> Result<(), Status> {
-    ClusterServiceClient::new(channel).get_cluster_status(pb::GetClusterStatusRequest {}).await.map(drop)
+    ClusterServiceClient::new(channel)
+        .get_cluster_status(pb::GetClusterStatusRequest {})
+        .await
+        .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -49,7 +58,9 @@ async fn one_address_cannot_take_all_connections() {
         held.push(busy(from(&cluster, "127.0.0.2:0").await).await);
     }
     status(polite).await.expect("it is left alone");
-    status(from(&cluster, "127.0.0.4:0").await).await.expect("there is room for another address");
+    status(from(&cluster, "127.0.0.4:0").await)
+        .await
+        .expect("there is room for another address");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -68,7 +79,11 @@ async fn streams_end_with_an_old_connection_and_continue_on_a_new_one() {
         assert_eq!(reason_of(&ended), Some(Reason::ShuttingDown), "{ended:?}");
     }
     // The second stream had its own connection with a full lifetime, which varies by at most a tenth.
-    assert!(begun.elapsed() >= Duration::from_millis(2 * (900 + 1000)), "{:?}", begun.elapsed());
+    assert!(
+        begun.elapsed() >= Duration::from_millis(2 * (900 + 1000)),
+        "{:?}",
+        begun.elapsed()
+    );
 }
 
 /// Reflection repeats the request, which must be small.
@@ -77,10 +92,20 @@ async fn large_messages_to_reflection_are_refused() {
     let cluster = Cluster::start().await;
     let reflect = async |host: usize| {
         let asked = MessageRequest::ListServices(String::new());
-        let request = ServerReflectionRequest { host: "h".repeat(host), message_request: Some(asked) };
+        let request = ServerReflectionRequest {
+            host: "h".repeat(host),
+            message_request: Some(asked),
+        };
         let requests = tokio_stream::iter([request]).chain(tokio_stream::pending());
         let mut client = ServerReflectionClient::new(from(&cluster, "127.0.0.2:0").await);
-        client.server_reflection_info(requests).await.unwrap().into_inner().message().await.unwrap()
+        client
+            .server_reflection_info(requests)
+            .await
+            .unwrap()
+            .into_inner()
+            .message()
+            .await
+            .unwrap()
     };
     assert!(reflect(2 << 10).await.is_none() && reflect(100).await.is_some());
 }
@@ -89,7 +114,10 @@ async fn large_messages_to_reflection_are_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unread_answer_holds_no_permit() {
     let cluster = Cluster::start_with(|config| config.limits.max_requests = 1).await;
-    let closed = Endpoint::from_shared(cluster.address.clone()).unwrap().initial_stream_window_size(0).connect_lazy();
+    let closed = Endpoint::from_shared(cluster.address.clone())
+        .unwrap()
+        .initial_stream_window_size(0)
+        .connect_lazy();
     let other_client = from(&cluster, "127.0.0.3:0").await;
     until("its place is free while it waits", async || {
         let unread = tokio::spawn(status(closed.clone()));

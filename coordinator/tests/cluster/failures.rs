@@ -89,16 +89,24 @@ async fn a_write_without_a_leader_ends_at_the_deadline_with_a_typed_error() {
     let (dead, alive) = (cluster.id_in(2, 0), cluster.id_in(1, 0));
     cluster.state.lock().dead_groups.push(2);
     let put = |images| {
-        let mut request = Request::new(pb::PutImagesRequest { collection: "c".into(), images, ..Default::default() });
+        let mut request = Request::new(pb::PutImagesRequest {
+            collection: "c".into(),
+            images,
+            ..Default::default()
+        });
         request.set_timeout(Duration::from_millis(1500));
         request
     };
     let alone = || put(vec![vector(&dead, [1.0; 4])]);
-    let error = answered(async || clients.images.put_images(alone()).await).await.unwrap_err();
+    let error = answered(async || clients.images.put_images(alone()).await)
+        .await
+        .unwrap_err();
     assert!(matches!(reason_of(&error), Some(Reason::GroupUnavailable)), "{error:?}");
     // With a working group in the same put, each image has its own outcome.
     let both = || put(vec![vector(&dead, [1.0; 4]), vector(&alive, [1.0; 4])]);
-    let put = answered(async || clients.images.put_images(both()).await).await.unwrap();
+    let put = answered(async || clients.images.put_images(both()).await)
+        .await
+        .unwrap();
     assert_eq!(put.results[0].error.as_ref().unwrap().code, Code::Unavailable as i32);
     assert!(put.results[1].error.is_none());
 }
@@ -107,7 +115,10 @@ async fn a_write_without_a_leader_ends_at_the_deadline_with_a_typed_error() {
 async fn a_deletion_is_refused_only_if_nothing_was_deleted() {
     let (cluster, mut clients) = ready().await;
     let ids = vec![cluster.id_in(1, 0), cluster.id_in(2, 0)];
-    clients.put(ids.iter().map(|id| vector(id, [1.0; 4])).collect()).await.unwrap();
+    clients
+        .put(ids.iter().map(|id| vector(id, [1.0; 4])).collect())
+        .await
+        .unwrap();
     let delete = || {
         let request = pb::DeleteImagesRequest {
             collection: "c".into(),
@@ -128,12 +139,19 @@ async fn a_deletion_is_refused_only_if_nothing_was_deleted() {
     }
     // Group 2 does not answer in time, and may still delete.
     *cluster.control(2).delay.lock() = Duration::from_secs(20);
-    let error = answered(async || clients.images.delete_images(delete()).await).await.unwrap_err();
+    let error = answered(async || clients.images.delete_images(delete()).await)
+        .await
+        .unwrap_err();
     let reason = reason_of(&error);
-    assert!(matches!(reason, Some(Reason::OutcomeUnknown | Reason::DeadlineExceeded)), "{error:?}");
+    assert!(
+        matches!(reason, Some(Reason::OutcomeUnknown | Reason::DeadlineExceeded)),
+        "{error:?}"
+    );
     // Group 2 deletes.
     *cluster.control(2).delay.lock() = Duration::ZERO;
-    let error = answered(async || clients.images.delete_images(delete()).await).await.unwrap_err();
+    let error = answered(async || clients.images.delete_images(delete()).await)
+        .await
+        .unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::OutcomeUnknown), "{error:?}");
     assert!(cluster.state.lock().records[&2].is_empty());
     // Group 1 is back: the same request deletes the rest.
@@ -160,10 +178,21 @@ async fn a_partial_answer_needs_allow_partial() {
         let begun = Instant::now();
         let found = clients.find(direction([1.0; 4]), allow).await.unwrap();
         let any = consistency == pb::Consistency::Any;
-        assert!(!any || begun.elapsed() < Duration::from_secs(1), "nobody is there to wait for: {:?}", begun.elapsed());
+        assert!(
+            !any || begun.elapsed() < Duration::from_secs(1),
+            "nobody is there to wait for: {:?}",
+            begun.elapsed()
+        );
         assert_eq!(ids(&found), [alive.as_str()]);
         let coverage = found.coverage.unwrap();
-        assert_eq!((coverage.groups_asked, coverage.groups_answered, coverage.failures[0].group_id), (3, 2, 2));
+        assert_eq!(
+            (
+                coverage.groups_asked,
+                coverage.groups_answered,
+                coverage.failures[0].group_id
+            ),
+            (3, 2, 2)
+        );
     }
     cluster.state.lock().dead_groups.extend([1, 3]);
     let allow = |r: &mut pb::SearchRequest| {
@@ -171,7 +200,11 @@ async fn a_partial_answer_needs_allow_partial() {
         r.allow_partial = true;
     };
     let error = clients.find(direction([1.0; 4]), allow).await.unwrap_err();
-    assert_eq!(reason_of(&error), Some(Reason::PartialAnswer), "nothing at all is no answer");
+    assert_eq!(
+        reason_of(&error),
+        Some(Reason::PartialAnswer),
+        "nothing at all is no answer"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -218,10 +251,16 @@ async fn pictures_are_encoded_by_any_working_node() {
     cluster.control(2).down.store(true, Ordering::SeqCst);
     let any = |r: &mut pb::SearchRequest| r.consistency = pb::Consistency::Any as i32;
     for _ in 0..5 {
-        clients.find(Target::Picture(Bytes::from_static(&[1, 2, 3, 4])), any).await.unwrap();
+        clients
+            .find(Target::Picture(Bytes::from_static(&[1, 2, 3, 4])), any)
+            .await
+            .unwrap();
     }
     assert_eq!(cluster.control(3).encodes.load(Ordering::SeqCst), 5);
-    let error = clients.find(Target::Picture(Bytes::from_static(b"x")), any).await.unwrap_err();
+    let error = clients
+        .find(Target::Picture(Bytes::from_static(b"x")), any)
+        .await
+        .unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::InvalidPicture));
 }
 
@@ -231,11 +270,19 @@ async fn a_search_by_picture_outlasts_connections_that_fail_several_times() {
     let set_down = |down| (1..=3).for_each(|node| cluster.control(node).down.store(down, Ordering::SeqCst));
     set_down(true);
     let recover = async {
-        until("a node was asked three times", async || cluster.control(1).encodes.load(Ordering::SeqCst) >= 3).await;
+        until("a node was asked three times", async || {
+            cluster.control(1).encodes.load(Ordering::SeqCst) >= 3
+        })
+        .await;
         set_down(false);
     };
     let any = |r: &mut pb::SearchRequest| r.consistency = pb::Consistency::Any as i32;
-    tokio::join!(clients.find(Target::Picture(Bytes::from_static(&[1, 2, 3, 4])), any), recover).0.unwrap();
+    tokio::join!(
+        clients.find(Target::Picture(Bytes::from_static(&[1, 2, 3, 4])), any),
+        recover
+    )
+    .0
+    .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -245,7 +292,10 @@ async fn a_search_by_picture_does_not_wait_for_a_frozen_node() {
     *cluster.control(1).delay.lock() = Duration::from_secs(60);
     let any = |r: &mut pb::SearchRequest| r.consistency = pb::Consistency::Any as i32;
     until("the frozen node was asked to encode", async || {
-        clients.find(Target::Picture(Bytes::from_static(&[1, 2, 3, 4])), any).await.unwrap();
+        clients
+            .find(Target::Picture(Bytes::from_static(&[1, 2, 3, 4])), any)
+            .await
+            .unwrap();
         cluster.control(1).encodes.load(Ordering::SeqCst) > 0
     })
     .await;
@@ -257,12 +307,21 @@ async fn a_missed_deadline_has_its_own_reason() {
     *cluster.control(1).delay.lock() = Duration::from_secs(20);
     let images = vec![vector(&cluster.id_in(1, 0), [1.0; 4])];
     let put = || {
-        let message = pb::PutImagesRequest { collection: "c".into(), images: images.clone(), ..Default::default() };
+        let message = pb::PutImagesRequest {
+            collection: "c".into(),
+            images: images.clone(),
+            ..Default::default()
+        };
         let mut request = Request::new(message);
         request.set_timeout(Duration::from_secs(2));
         request
     };
     // It comes in time: after the deadline, the error would be tonic's.
-    let error = answered(async || clients.images.put_images(put()).await).await.unwrap_err();
-    assert_eq!((error.code(), reason_of(&error)), (Code::DeadlineExceeded, Some(Reason::DeadlineExceeded)));
+    let error = answered(async || clients.images.put_images(put()).await)
+        .await
+        .unwrap_err();
+    assert_eq!(
+        (error.code(), reason_of(&error)),
+        (Code::DeadlineExceeded, Some(Reason::DeadlineExceeded))
+    );
 }

@@ -15,12 +15,24 @@ use crate::support::Cluster;
 async fn the_status_lists_all_nodes_and_groups() {
     let (cluster, mut clients) = ready().await;
     cluster.control(3).down.store(true, Ordering::SeqCst);
-    let status = clients.cluster.get_cluster_status(pb::GetClusterStatusRequest {}).await.unwrap().into_inner();
+    let status = clients
+        .cluster
+        .get_cluster_status(pb::GetClusterStatusRequest {})
+        .await
+        .unwrap()
+        .into_inner();
     assert_eq!(status.cluster_id, "cluster");
-    assert_eq!(status.nodes.iter().map(|n| n.reachable).collect::<Vec<_>>(), [true, true, false]);
+    assert_eq!(
+        status.nodes.iter().map(|n| n.reachable).collect::<Vec<_>>(),
+        [true, true, false]
+    );
     assert!(status.nodes.iter().all(|n| !n.address.is_empty() && n.zone == "z"));
     assert_eq!(
-        status.groups.iter().map(|g| (g.group_id, g.leader_node_id)).collect::<Vec<_>>(),
+        status
+            .groups
+            .iter()
+            .map(|g| (g.group_id, g.leader_node_id))
+            .collect::<Vec<_>>(),
         [(0, 1), (1, 1), (2, 2), (3, 3)]
     );
     assert!(status.groups.iter().all(|g| g.agreement == pb::Agreement::Equal as i32));
@@ -41,7 +53,9 @@ async fn health_waits_for_the_cluster_and_reflection_names_the_public_services()
     let clients = Clients::of(&cluster);
     let mut health = HealthClient::new(clients.channel.clone());
     for service in ["", "omma.v1.SearchService", "omma.v1.ImageService"] {
-        let request = HealthCheckRequest { service: service.into() };
+        let request = HealthCheckRequest {
+            service: service.into(),
+        };
         let begun = Instant::now();
         while health.check(request.clone()).await.unwrap().into_inner().status != ServingStatus::Serving as i32 {
             assert!(begun.elapsed() < Duration::from_secs(10));
@@ -53,13 +67,20 @@ async fn health_waits_for_the_cluster_and_reflection_names_the_public_services()
         message_request: Some(MessageRequest::ListServices(String::new())),
     };
     let mut reflection = ServerReflectionClient::new(clients.channel.clone());
-    let mut answers = reflection.server_reflection_info(tokio_stream::iter([list])).await.unwrap().into_inner();
+    let mut answers = reflection
+        .server_reflection_info(tokio_stream::iter([list]))
+        .await
+        .unwrap()
+        .into_inner();
     let Some(MessageResponse::ListServicesResponse(list)) = answers.message().await.unwrap().unwrap().message_response
     else {
         panic!("no list")
     };
     let names: BTreeSet<_> = list.service.into_iter().map(|s| s.name).collect();
-    assert!(names.contains("omma.v1.SearchService") && names.contains("grpc.health.v1.Health"), "{names:?}");
+    assert!(
+        names.contains("omma.v1.SearchService") && names.contains("grpc.health.v1.Health"),
+        "{names:?}"
+    );
     assert!(!names.iter().any(|n| n.contains("internal")), "{names:?}");
 
     cluster.trigger.take().unwrap().fire();
@@ -73,10 +94,21 @@ async fn without_a_cluster_requests_fail_as_cluster_forming() {
     let cluster = Cluster::start_with(|config| config.shard_nodes = vec!["127.0.0.1:1".into()]).await;
     let mut clients = Clients::of(&cluster);
     let error = clients.put(vec![vector("a", [1.0; 4])]).await.unwrap_err();
-    assert_eq!((error.code(), reason_of(&error)), (Code::Unavailable, Some(Reason::ClusterForming)));
+    assert_eq!(
+        (error.code(), reason_of(&error)),
+        (Code::Unavailable, Some(Reason::ClusterForming))
+    );
     let mut health = tonic_health::pb::health_client::HealthClient::new(clients.channel.clone());
-    let status = health.check(tonic_health::pb::HealthCheckRequest::default()).await.unwrap().into_inner().status;
-    assert_eq!(status, tonic_health::pb::health_check_response::ServingStatus::NotServing as i32);
+    let status = health
+        .check(tonic_health::pb::HealthCheckRequest::default())
+        .await
+        .unwrap()
+        .into_inner()
+        .status;
+    assert_eq!(
+        status,
+        tonic_health::pb::health_check_response::ServingStatus::NotServing as i32
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

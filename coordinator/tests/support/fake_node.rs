@@ -53,7 +53,10 @@ impl FakeNode {
         }
         let address = state.metadata.nodes[leader as usize - 1].address.clone();
         let error = ApiError::new(Reason::NotLeader, "another leads");
-        Err(error.with("leader_node_id", leader).with("leader_address", address).into())
+        Err(error
+            .with("leader_node_id", leader)
+            .with("leader_address", address)
+            .into())
     }
 
     pub fn admit(
@@ -81,7 +84,10 @@ impl FakeNode {
         state.request_ids.push((group, request.request_id.clone()));
         let key = (group, request.request_id.clone());
         if let Some(results) = state.answers.get(&key) {
-            return node::PutImagesResponse { results: results.clone(), applied_index: state.applied[&group] };
+            return node::PutImagesResponse {
+                results: results.clone(),
+                applied_index: state.applied[&group],
+            };
         }
         let mut results = vec![];
         for image in &request.images {
@@ -91,15 +97,28 @@ impl FakeNode {
             };
             let records = state.records.entry(group).or_default();
             let result = match embedding {
-                None => pb::PutResult { error: Some(bad_picture().to_rpc_status()), ..Default::default() },
+                None => pb::PutResult {
+                    error: Some(bad_picture().to_rpc_status()),
+                    ..Default::default()
+                },
                 Some(v) => {
                     let key = (header.collection_uid, image.id.clone());
                     let old = records.insert(key, (v, image.attributes.clone()));
-                    let effect = if old.is_some() { pb::PutEffect::Replaced } else { pb::PutEffect::Created };
-                    pb::PutResult { effect: effect as i32, ..Default::default() }
+                    let effect = if old.is_some() {
+                        pb::PutEffect::Replaced
+                    } else {
+                        pb::PutEffect::Created
+                    };
+                    pb::PutResult {
+                        effect: effect as i32,
+                        ..Default::default()
+                    }
                 }
             };
-            results.push(pb::PutResult { id: image.id.clone(), ..result });
+            results.push(pb::PutResult {
+                id: image.id.clone(),
+                ..result
+            });
         }
         let applied = state.applied.entry(group).or_default();
         *applied += 1;

@@ -26,11 +26,14 @@ impl MetadataService for FakeNode {
             self.lead(0)?;
         }
         let state = self.state.lock();
-        let leaders = state.leaders.iter().map(|(&group_id, &(leader_node_id, term))| node::LeaderHint {
-            group_id,
-            leader_node_id,
-            term,
-        });
+        let leaders = state
+            .leaders
+            .iter()
+            .map(|(&group_id, &(leader_node_id, term))| node::LeaderHint {
+                group_id,
+                leader_node_id,
+                term,
+            });
         let other = !request.known_cluster_id.is_empty() && request.known_cluster_id != state.metadata.cluster_id;
         let news = other || state.metadata.version > request.known_version;
         let metadata = news.then(|| state.metadata.clone());
@@ -52,14 +55,23 @@ impl MetadataService for FakeNode {
         let State { metadata, done, .. } = &mut *state;
         let node::MetadataCommand { command, request } = request.into_inner().command.unwrap();
         let request = request.map(|request| (request.caller, request.request_id));
-        let earlier = request.as_ref().and_then(|request| done.get(request)).cloned().map(Outcome::Done);
+        let earlier = request
+            .as_ref()
+            .and_then(|request| done.get(request))
+            .cloned()
+            .map(Outcome::Done);
         let outcome = earlier.unwrap_or_else(|| apply(metadata, command.unwrap()));
         if let (Some(request), Outcome::Done(collection)) = (request, &outcome) {
             done.insert(request, collection.clone());
         }
         metadata.version += 1;
         let version = metadata.version;
-        let outcome = node::MetadataOutcome { outcome: Some(outcome), version, first_command: None, job_id: 0 };
+        let outcome = node::MetadataOutcome {
+            outcome: Some(outcome),
+            version,
+            first_command: None,
+            job_id: 0,
+        };
         Ok(Response::new(node::ProposeMetadataResponse { outcome: Some(outcome) }))
     }
 
@@ -78,7 +90,10 @@ fn refusal(reason: node::MetadataRefusal) -> Outcome {
 
 /// Position of a collection in the metadata.
 fn position(metadata: &node::Metadata, name: &str) -> Option<usize> {
-    metadata.collections.iter().position(|c| c.collection.as_ref().unwrap().name == name)
+    metadata
+        .collections
+        .iter()
+        .position(|c| c.collection.as_ref().unwrap().name == name)
 }
 
 /// Applies a command like a metadata group, as far as the tests need it.
@@ -100,7 +115,10 @@ fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
             None => refusal(node::MetadataRefusal::CollectionNotFound),
             Some(i) => {
                 metadata.aliases.retain(|alias| alias.name != s.name);
-                metadata.aliases.push(pb::Alias { name: s.name, collection: s.collection });
+                metadata.aliases.push(pb::Alias {
+                    name: s.name,
+                    collection: s.collection,
+                });
                 Outcome::Done(metadata.collections[i].collection.clone().unwrap())
             }
         },
@@ -119,7 +137,9 @@ fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
             refusal(node::MetadataRefusal::StaleEpoch)
         }
         Command::RemoveCollection(r) => {
-            metadata.collections.retain(|c| c.collection.as_ref().unwrap().uid != r.collection_uid);
+            metadata
+                .collections
+                .retain(|c| c.collection.as_ref().unwrap().uid != r.collection_uid);
             Outcome::Done(pb::Collection::default())
         }
         Command::RememberRequest(_) => Outcome::Done(pb::Collection::default()),

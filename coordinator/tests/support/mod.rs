@@ -93,7 +93,9 @@ pub struct Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         self.coordinator.abort();
-        std::mem::take(&mut *self.nodes.lock()).into_values().for_each(Runtime::shutdown_background);
+        std::mem::take(&mut *self.nodes.lock())
+            .into_values()
+            .for_each(Runtime::shutdown_background);
     }
 }
 
@@ -107,12 +109,20 @@ impl Cluster {
         let state = Arc::new(Mutex::new(State::default()));
         let (mut controls, mut nodes, mut addresses) = (vec![], BTreeMap::new(), vec![]);
         for id in 1..=NODES {
-            let fake_node = FakeNode { id, state: Arc::clone(&state), control: Arc::default() };
+            let fake_node = FakeNode {
+                id,
+                state: Arc::clone(&state),
+                control: Arc::default(),
+            };
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
             listener.set_nonblocking(true).unwrap();
             addresses.push(listener.local_addr().unwrap());
             controls.push(Arc::clone(&fake_node.control));
-            let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+            let runtime = Builder::new_multi_thread()
+                .worker_threads(1)
+                .enable_all()
+                .build()
+                .unwrap();
             runtime.spawn(serve(fake_node, listener));
             nodes.insert(id, runtime);
         }
@@ -123,7 +133,14 @@ impl Cluster {
         let mut args = Flags::parse_from(["", "--shard-nodes", &format!("{},{}", addresses[0], addresses[1])]).args;
         configure(&mut args);
         let coordinator = tokio::spawn(run(listener, None, args, shutdown));
-        Self { state, controls, address, trigger: Some(trigger), coordinator, nodes: Mutex::new(nodes) }
+        Self {
+            state,
+            controls,
+            address,
+            trigger: Some(trigger),
+            coordinator,
+            nodes: Mutex::new(nodes),
+        }
     }
 
     /// The faults of node `id`.
@@ -155,7 +172,10 @@ impl Cluster {
 
     /// An image id whose slot is in `group`.
     pub fn id_in(&self, group: u32, n: usize) -> String {
-        (0..).map(|i| format!("image-{n}-{i}")).find(|id| group_of(id) == group).unwrap()
+        (0..)
+            .map(|i| format!("image-{n}-{i}"))
+            .find(|id| group_of(id) == group)
+            .unwrap()
     }
 }
 
@@ -166,7 +186,10 @@ pub fn group_of(id: &str) -> u32 {
 fn form(state: &mut State, addresses: &[SocketAddr]) {
     let groups = (0..GROUPS).map(|g| node::Group {
         group_id: g + 1,
-        slots: vec![node::SlotRange { first: g * 1366, last: ((g + 1) * 1366 - 1).min(4095) }],
+        slots: vec![node::SlotRange {
+            first: g * 1366,
+            last: ((g + 1) * 1366 - 1).min(4095),
+        }],
         replicas: (1..=NODES).collect(),
         ..Default::default()
     });
@@ -176,19 +199,33 @@ fn form(state: &mut State, addresses: &[SocketAddr]) {
         epoch: 1,
         nodes: (1..)
             .zip(addresses)
-            .map(|(node_id, a)| node::Node { node_id, address: a.to_string(), zone: "z".into(), ..Default::default() })
+            .map(|(node_id, a)| node::Node {
+                node_id,
+                address: a.to_string(),
+                zone: "z".into(),
+                ..Default::default()
+            })
             .collect(),
         groups: groups.collect(),
         next_collection_uid: 1,
-        encoder_space: Some(pb::VectorSpace { id: "omma-enc-test".into(), dimension: DIMENSION }),
+        encoder_space: Some(pb::VectorSpace {
+            id: "omma-enc-test".into(),
+            dimension: DIMENSION,
+        }),
         models: vec![pb::Model {
             name: "test".into(),
-            vector_space: Some(pb::VectorSpace { id: "omma-enc-test".into(), dimension: DIMENSION }),
+            vector_space: Some(pb::VectorSpace {
+                id: "omma-enc-test".into(),
+                dimension: DIMENSION,
+            }),
             files: Vec::new(),
         }],
         ..Default::default()
     };
-    state.leaders = (1..=GROUPS).map(|g| (g, (u64::from(g), 1))).chain([(0, (1, 1))]).collect();
+    state.leaders = (1..=GROUPS)
+        .map(|g| (g, (u64::from(g), 1)))
+        .chain([(0, (1, 1))])
+        .collect();
 }
 
 async fn serve(fake_node: FakeNode, listener: std::net::TcpListener) {

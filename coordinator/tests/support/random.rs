@@ -22,7 +22,9 @@ pub(crate) fn message(rng: &mut StdRng) -> Vec<u8> {
                 // An existing name, text, or a nested message.
                 let inner = match rng.random_range(0..4) {
                     0 => b"c".to_vec(),
-                    1 => (0..rng.random_range(0..40)).map(|_| rng.random_range(32..127u8)).collect(),
+                    1 => (0..rng.random_range(0..40))
+                        .map(|_| rng.random_range(32..127u8))
+                        .collect(),
                     _ => message(rng),
                 };
                 prost::encoding::encode_varint(inner.len() as u64, &mut bytes);

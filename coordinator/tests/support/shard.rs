@@ -21,7 +21,10 @@ use super::{FIELD, GROUPS, NODES};
 /// The values of a record in the `wanted` fields.
 fn values_of(wanted: &[u32], embedding: &[f32], attributes: &Attributes) -> Values {
     let attributes = values::of_attributes(attributes.clone(), Default::default());
-    let all = [(FIELD, Embeddings::from(embedding.to_vec()).to_value()), (ATTRIBUTES, attributes)];
+    let all = [
+        (FIELD, Embeddings::from(embedding.to_vec()).to_value()),
+        (ATTRIBUTES, attributes),
+    ];
     all.into_iter().filter(|(field, _)| wanted.contains(field)).collect()
 }
 
@@ -55,12 +58,19 @@ impl ShardService for FakeNode {
         let header = self.admit(request.header.as_ref(), true)?;
         let mut state = self.state.lock();
         let records = state.records.entry(header.group_id).or_default();
-        let gone = request.ids.iter().filter(|id| records.remove(&(header.collection_uid, (*id).clone())).is_some());
+        let gone = request
+            .ids
+            .iter()
+            .filter(|id| records.remove(&(header.collection_uid, (*id).clone())).is_some());
         let deleted_count = gone.count() as u32;
         let applied = state.applied.entry(header.group_id).or_default();
         *applied += 1;
         let collection_uid = header.collection_uid;
-        Ok(Response::new(node::DeleteImagesResponse { deleted_count, applied_index: *applied, collection_uid }))
+        Ok(Response::new(node::DeleteImagesResponse {
+            deleted_count,
+            applied_index: *applied,
+            collection_uid,
+        }))
     }
 
     async fn get_images(
@@ -76,9 +86,15 @@ impl ShardService for FakeNode {
         let images = request.ids.iter().filter_map(|id| {
             let (embedding, attributes) = records.get(&(header.collection_uid, id.clone()))?;
             let values = values_of(&request.field_ids, embedding, attributes);
-            Some(node::GroupImage { id: id.clone(), values, ..Default::default() })
+            Some(node::GroupImage {
+                id: id.clone(),
+                values,
+                ..Default::default()
+            })
         });
-        Ok(Response::new(node::GetImagesResponse { images: images.collect() }))
+        Ok(Response::new(node::GetImagesResponse {
+            images: images.collect(),
+        }))
     }
 
     async fn search_group(
@@ -98,11 +114,19 @@ impl ShardService for FakeNode {
             return Err(ApiError::new(Reason::SlotsMoved, "by a newer map").into());
         }
         let records = state.records.entry(header.group_id).or_default();
-        let search = |node::GroupQuery { retrievers, limit, excluded_ids, .. }: &node::GroupQuery| {
-            let Some(Kind::Knn(knn)) = &retrievers[0].kind else { panic!("{retrievers:?}") };
+        let search = |node::GroupQuery {
+                          retrievers,
+                          limit,
+                          excluded_ids,
+                          ..
+                      }: &node::GroupQuery| {
+            let Some(Kind::Knn(knn)) = &retrievers[0].kind else {
+                panic!("{retrievers:?}")
+            };
             let query = vector::from_bytes(&knn.embedding).unwrap();
-            let of_collection =
-                records.iter().filter(|((uid, id), _)| *uid == header.collection_uid && !excluded_ids.contains(id));
+            let of_collection = records
+                .iter()
+                .filter(|((uid, id), _)| *uid == header.collection_uid && !excluded_ids.contains(id));
             let mut hits: Vec<_> = of_collection
                 .map(|((_, id), (v, attributes))| node::GroupHit {
                     id: id.clone(),
@@ -113,10 +137,17 @@ impl ShardService for FakeNode {
                 .collect();
             hits.sort_by(|a, b| b.score.total_cmp(&a.score).then(a.id.cmp(&b.id)));
             hits.truncate(*limit as usize);
-            node::GroupHits { hits, own_hits: Vec::new() }
+            node::GroupHits {
+                hits,
+                own_hits: Vec::new(),
+            }
         };
         let hits = request.queries.iter().map(search).collect();
-        Ok(Response::new(node::SearchGroupResponse { hits, applied_index, ..Default::default() }))
+        Ok(Response::new(node::SearchGroupResponse {
+            hits,
+            applied_index,
+            ..Default::default()
+        }))
     }
 
     /// As an older node does, so that the coordinator asks for each group.
@@ -262,12 +293,20 @@ impl ShardService for FakeNode {
         if std::mem::take(&mut state.grows_on_drop) {
             let group_id = GROUPS + 1;
             let replicas = (1..=NODES).collect();
-            state.metadata.groups.push(node::Group { group_id, replicas, ..Default::default() });
+            state.metadata.groups.push(node::Group {
+                group_id,
+                replicas,
+                ..Default::default()
+            });
             state.metadata.epoch += 1;
             state.metadata.version += 1;
             state.leaders.insert(group_id, (1, 1));
         }
-        state.records.entry(header.group_id).or_default().retain(|(uid, _), _| *uid != header.collection_uid);
+        state
+            .records
+            .entry(header.group_id)
+            .or_default()
+            .retain(|(uid, _), _| *uid != header.collection_uid);
         Ok(Response::new(node::DropCollectionResponse {}))
     }
 
@@ -309,27 +348,42 @@ impl ShardService for FakeNode {
             group_id,
             term: state.leaders[&group_id].1,
             leader_node_id: state.leaders[&group_id].0,
-            status: Some(pb::ReplicaStatus { applied_index: 3, digest: vec![7; 32], ..Default::default() }),
+            status: Some(pb::ReplicaStatus {
+                applied_index: 3,
+                digest: vec![7; 32],
+                ..Default::default()
+            }),
             slot_move: None,
         });
         let mut counts: BTreeMap<(u32, u64), u64> = BTreeMap::new();
         for (group, records) in &state.records {
-            records.keys().for_each(|(uid, _)| *counts.entry((*group, *uid)).or_default() += 1);
+            records
+                .keys()
+                .for_each(|(uid, _)| *counts.entry((*group, *uid)).or_default() += 1);
         }
-        let collections = counts.into_iter().map(|((group_id, collection_uid), image_count)| node::CollectionCount {
-            field_counts: [(FIELD, image_count)].into(),
-            group_id,
-            collection_uid,
-            image_count,
-            digest: vec![1; 16].into(),
-            thumbnail_bytes: 0,
-            memory_bytes: 0,
-            recalls: Default::default(),
-        });
-        let encoder = pb::EncoderStatus { vector_space: state.metadata.encoder_space.clone(), ..Default::default() };
+        let collections = counts
+            .into_iter()
+            .map(|((group_id, collection_uid), image_count)| node::CollectionCount {
+                field_counts: [(FIELD, image_count)].into(),
+                group_id,
+                collection_uid,
+                image_count,
+                digest: vec![1; 16].into(),
+                thumbnail_bytes: 0,
+                memory_bytes: 0,
+                recalls: Default::default(),
+            });
+        let encoder = pb::EncoderStatus {
+            vector_space: state.metadata.encoder_space.clone(),
+            ..Default::default()
+        };
         Ok(Response::new(node::GetNodeStatusResponse {
             encoder_nodes: Vec::new(),
-            node: Some(pb::NodeStatus { node_id: self.id, encoder: Some(encoder), ..Default::default() }),
+            node: Some(pb::NodeStatus {
+                node_id: self.id,
+                encoder: Some(encoder),
+                ..Default::default()
+            }),
             replicas: replicas.collect(),
             collections: collections.collect(),
         }))

@@ -33,7 +33,11 @@ struct Server {
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let folder = PathBuf::from(std::env::args_os().nth(1).context("usage: omma-test-object-store FOLDER")?);
+    let folder = PathBuf::from(
+        std::env::args_os()
+            .nth(1)
+            .context("usage: omma-test-object-store FOLDER")?,
+    );
     std::thread::spawn(|| {
         let _ = std::io::stdin().read_to_end(&mut Vec::new());
         std::process::exit(0);
@@ -41,8 +45,16 @@ async fn main() -> Result<()> {
     let store = s3s_fs::FileSystem::new(&folder).map_err(|e| anyhow!("{e:?}"))?;
     let mut builder = S3ServiceBuilder::new(store);
     builder.set_auth(SimpleAuth::from_single("test-access", "test-secret"));
-    let server = Server { service: builder.build(), folder: folder.clone(), requests: Arc::default() };
-    let tls = if folder.join("server.pem").exists() { Some(acceptor(&folder)?) } else { None };
+    let server = Server {
+        service: builder.build(),
+        folder: folder.clone(),
+        requests: Arc::default(),
+    };
+    let tls = if folder.join("server.pem").exists() {
+        Some(acceptor(&folder)?)
+    } else {
+        None
+    };
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     // Renamed, so that nobody reads half of it.
     std::fs::write(folder.join("address.new"), listener.local_addr()?.to_string())?;
@@ -66,7 +78,10 @@ async fn main() -> Result<()> {
 fn acceptor(folder: &Path) -> Result<TlsAcceptor> {
     let chain = CertificateDer::pem_file_iter(folder.join("server.pem"))?.collect::<Result<Vec<_>, _>>()?;
     let key = PrivateKeyDer::from_pem_file(folder.join("server.key"))?;
-    #[allow(deprecated, reason = "Omma uses ring too, and a test on loopback needs no post-quantum key exchange")]
+    #[allow(
+        deprecated,
+        reason = "Omma uses ring too, and a test on loopback needs no post-quantum key exchange"
+    )]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
@@ -87,14 +102,18 @@ impl Server {
             }
         });
         // Clients go away as they like.
-        let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), answer).await;
+        let _ = hyper::server::conn::http1::Builder::new()
+            .serve_connection(TokioIo::new(stream), answer)
+            .await;
     }
 
     /// Whether the request that has just come is answered.
     fn answers(&self) -> bool {
         let came = self.requests.fetch_add(1, Ordering::SeqCst) + 1;
         let _ = std::fs::write(self.folder.join("requests"), came.to_string());
-        let answered = std::fs::read_to_string(self.folder.join("answered")).ok().and_then(|n| n.parse().ok());
+        let answered = std::fs::read_to_string(self.folder.join("answered"))
+            .ok()
+            .and_then(|n| n.parse().ok());
         came <= answered.unwrap_or(usize::MAX)
     }
 }

@@ -23,9 +23,19 @@ impl Client {
     /// # Errors
     /// If that is refused.
     pub async fn add_model(&self, collection: &str, model: &str, background: bool) -> Result<u64> {
-        let field = Some(Field { model: model.to_owned(), background, ..Field::default() });
-        let request = AddFieldRequest { collection: collection.to_owned(), field, request_id: request_id() };
-        let answer = retrying("AddField", PATIENCE, || async { self.collections().add_field(request.clone()).await });
+        let field = Some(Field {
+            model: model.to_owned(),
+            background,
+            ..Field::default()
+        });
+        let request = AddFieldRequest {
+            collection: collection.to_owned(),
+            field,
+            request_id: request_id(),
+        };
+        let answer = retrying("AddField", PATIENCE, || async {
+            self.collections().add_field(request.clone()).await
+        });
         Ok(answer.await?.into_inner().job_id)
     }
 
@@ -34,10 +44,16 @@ impl Client {
     /// # Errors
     /// If that is refused.
     pub async fn drop_field(&self, collection: &str, field: &str) -> Result<()> {
-        let request = DropFieldRequest { collection: collection.into(), field: field.into(), request_id: request_id() };
-        retrying("DropField", PATIENCE, || async { self.collections().drop_field(request.clone()).await })
-            .await
-            .map(drop)
+        let request = DropFieldRequest {
+            collection: collection.into(),
+            field: field.into(),
+            request_id: request_id(),
+        };
+        retrying("DropField", PATIENCE, || async {
+            self.collections().drop_field(request.clone()).await
+        })
+        .await
+        .map(drop)
     }
 
     /// Waits until a job no longer runs.
@@ -47,12 +63,17 @@ impl Client {
     pub async fn wait_for_job(&self, job_id: u64, patience: Duration) -> Result<Job> {
         let deadline = Instant::now() + patience;
         loop {
-            let answer = retrying("GetJob", patience, || async { self.jobs().get_job(GetJobRequest { job_id }).await });
+            let answer = retrying("GetJob", patience, || async {
+                self.jobs().get_job(GetJobRequest { job_id }).await
+            });
             let job = answer.await?.into_inner().job.unwrap_or_default();
             if job.state() != JobState::Running {
                 return Ok(job);
             }
-            ensure!(Instant::now() < deadline, "the job still runs after {patience:?}: {job:?}");
+            ensure!(
+                Instant::now() < deadline,
+                "the job still runs after {patience:?}: {job:?}"
+            );
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
@@ -63,11 +84,17 @@ impl Client {
     /// If a page cannot be read.
     pub async fn all_images(&self, collection: &str) -> Result<Vec<Image>> {
         let collection = collection.to_owned();
-        let mut request =
-            ListImagesRequest { collection, include_embeddings: true, page_size: 1000, ..Default::default() };
+        let mut request = ListImagesRequest {
+            collection,
+            include_embeddings: true,
+            page_size: 1000,
+            ..Default::default()
+        };
         let mut images = Vec::new();
         loop {
-            let page = retrying("ListImages", PATIENCE, || async { self.images().list_images(request.clone()).await });
+            let page = retrying("ListImages", PATIENCE, || async {
+                self.images().list_images(request.clone()).await
+            });
             let page = page.await?.into_inner();
             images.extend(page.images);
             if page.next_page_token.is_empty() {

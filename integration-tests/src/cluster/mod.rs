@@ -63,15 +63,22 @@ struct Coordinator {
 
 impl Cluster {
     fn processes(&self) -> impl Iterator<Item = &Process> {
-        self.shards.iter().map(|s| &s.process).chain(self.coordinators.iter().map(|c| &c.process))
+        self.shards
+            .iter()
+            .map(|s| &s.process)
+            .chain(self.coordinators.iter().map(|c| &c.process))
     }
 
     fn shard(&self, node: usize) -> Result<&Shard> {
-        self.shards.get(node).with_context(|| format!("there is no shard node {node}"))
+        self.shards
+            .get(node)
+            .with_context(|| format!("there is no shard node {node}"))
     }
 
     fn coordinator(&self, i: usize) -> Result<&Coordinator> {
-        self.coordinators.get(i).with_context(|| format!("there is no coordinator {i}"))
+        self.coordinators
+            .get(i)
+            .with_context(|| format!("there is no coordinator {i}"))
     }
 
     /// Address of coordinator `i` (host:port).
@@ -93,13 +100,21 @@ impl Cluster {
     /// Admin ports of the shard nodes, then of the coordinators.
     pub fn admin_ports(&self) -> Vec<&str> {
         let coordinators = self.coordinators.iter().map(|c| c.admin.as_str());
-        self.shards.iter().map(|s| s.admin.as_str()).chain(coordinators).collect()
+        self.shards
+            .iter()
+            .map(|s| s.admin.as_str())
+            .chain(coordinators)
+            .collect()
     }
 
     /// The expected number of nodes, groups and replicas.
     pub fn shape(&self) -> Shape {
         let o = &self.options;
-        Shape { nodes: o.shard_nodes, groups: o.groups, replication: o.replication }
+        Shape {
+            nodes: o.shard_nodes,
+            groups: o.groups,
+            replication: o.replication,
+        }
     }
 
     /// The proxies between the processes, which can inject network faults.
@@ -107,7 +122,9 @@ impl Cluster {
     /// # Errors
     /// If the cluster was not started with `proxied`.
     pub fn network(&self) -> Result<&Network> {
-        self.network.as_ref().context("the cluster was started without a network that can be harmed")
+        self.network
+            .as_ref()
+            .context("the cluster was started without a network that can be harmed")
     }
 
     /// Number of coordinators.
@@ -202,7 +219,12 @@ impl Cluster {
     /// If the status has no node with this id.
     pub fn node_by_id(&self, status: &GetClusterStatusResponse, node_id: u64) -> Result<usize> {
         let node = status.nodes.iter().find(|n| n.node_id == node_id);
-        let address = &node.with_context(|| format!("no node {node_id:x} in the status"))?.address;
-        self.shards.iter().position(|s| s.address == *address).with_context(|| format!("{address} is not ours"))
+        let address = &node
+            .with_context(|| format!("no node {node_id:x} in the status"))?
+            .address;
+        self.shards
+            .iter()
+            .position(|s| s.address == *address)
+            .with_context(|| format!("{address} is not ours"))
     }
 }

@@ -48,7 +48,12 @@ impl ClusterOptions {
 
     /// A cluster with one node.
     pub fn single(name: &str) -> Self {
-        Self { shard_nodes: 1, groups: 1, replication: 1, ..Self::named(name) }
+        Self {
+            shard_nodes: 1,
+            groups: 1,
+            replication: 1,
+            ..Self::named(name)
+        }
     }
 
     /// Adds flags for `omma-shard`.

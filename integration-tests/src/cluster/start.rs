@@ -79,7 +79,9 @@ impl Cluster {
             std::fs::remove_dir_all(&logs)?;
         }
         std::fs::create_dir_all(&logs)?;
-        let run = target.join("cluster-data").join(format!("{}-{}", options.name, std::process::id()));
+        let run = target
+            .join("cluster-data")
+            .join(format!("{}-{}", options.name, std::process::id()));
         std::fs::create_dir_all(&run)?;
         let watchdog = Watchdog::over(&run)?;
         let secured = options.secured.then(|| Secured::new(&run)).transpose()?;
@@ -89,7 +91,13 @@ impl Cluster {
         let mut network = options.proxied.then(|| Network::new(&run));
         let tls = secured.iter().flat_map(|s| s.peer_flags("shard")).collect();
         let (runtime, peers_of_first_boot) = (runtime.to_owned(), peers.clone());
-        let paths = ClusterPaths { run: run.clone(), logs: logs.clone(), runtime, peers: peers_of_first_boot, tls };
+        let paths = ClusterPaths {
+            run: run.clone(),
+            logs: logs.clone(),
+            runtime,
+            peers: peers_of_first_boot,
+            tls,
+        };
         let mut shards = Vec::new();
         for (i, address) in addresses.iter().enumerate() {
             shards.push(shard(&options, &paths, network.as_mut(), i, address)?);
@@ -97,15 +105,35 @@ impl Cluster {
         let mut coordinators = Vec::new();
         for (i, address) in self::addresses(options.coordinators)?.into_iter().enumerate() {
             let admin = new_address()?;
-            let mut arguments = flags(&[("--listen", &address), ("--admin-listen", &admin), ("--shard-nodes", &peers)]);
+            let mut arguments = flags(&[
+                ("--listen", &address),
+                ("--admin-listen", &admin),
+                ("--shard-nodes", &peers),
+            ]);
             arguments.extend(options.coordinator_flags.iter().cloned());
-            arguments.extend(secured.iter().flat_map(|s| [s.peer_flags("coordinator"), s.public_flags()].concat()));
+            arguments.extend(
+                secured
+                    .iter()
+                    .flat_map(|s| [s.peer_flags("coordinator"), s.public_flags()].concat()),
+            );
             let name = Party::Coordinator(i).to_string();
             let log = logs.join(format!("{name}.log"));
             let process = Process::new(name, binary("omma-coordinator")?, arguments, log, &run);
-            coordinators.push(Coordinator { process, address, admin });
+            coordinators.push(Coordinator {
+                process,
+                address,
+                admin,
+            });
         }
-        let cluster = Self { options, shards, coordinators, network, paths, secured, _watchdog: watchdog };
+        let cluster = Self {
+            options,
+            shards,
+            coordinators,
+            network,
+            paths,
+            secured,
+            _watchdog: watchdog,
+        };
         for process in cluster.processes() {
             process.start()?;
         }
@@ -130,12 +158,28 @@ impl Cluster {
     /// # Errors
     /// If the node cannot be started.
     pub fn start_encoder(&self, i: usize, gpu: &str) -> Result<Process> {
-        let (ClusterPaths { run, logs, runtime, peers, .. }, name) = (&self.paths, Party::Encoder(i).to_string());
+        let (
+            ClusterPaths {
+                run,
+                logs,
+                runtime,
+                peers,
+                ..
+            },
+            name,
+        ) = (&self.paths, Party::Encoder(i).to_string());
         let (data, runtime) = (run.join(&name).display().to_string(), runtime.display().to_string());
-        let own = flags(&[("--peers", peers), ("--name", &name), ("--data", &data), ("--onnxruntime", &runtime)]);
+        let own = flags(&[
+            ("--peers", peers),
+            ("--name", &name),
+            ("--data", &data),
+            ("--onnxruntime", &runtime),
+        ]);
         let tls = self.secured.iter().flat_map(|secured| secured.peer_flags("encoder"));
-        let (arguments, log) =
-            (std::iter::once("encoder".into()).chain(own).chain(tls), logs.join(format!("{name}.log")));
+        let (arguments, log) = (
+            std::iter::once("encoder".into()).chain(own).chain(tls),
+            logs.join(format!("{name}.log")),
+        );
         let process = Process::new(name, binary("omma-shard")?, arguments.collect(), log, run);
         let process = process.environment(&[("OMMA_SIMULATED_GPU".to_owned(), gpu.to_owned())]);
         process.start().map(|()| process)
@@ -171,11 +215,20 @@ fn shard(
     ]);
     arguments.extend(options.shard_flags.iter().chain(&paths.tls).cloned());
     // Not a flag, so that a test can override it.
-    let environment = [&[("OMMA_DEVICE".to_owned(), "cpu".to_owned())], &options.environment[..]].concat();
+    let environment = [
+        &[("OMMA_DEVICE".to_owned(), "cpu".to_owned())],
+        &options.environment[..],
+    ]
+    .concat();
     let name = Party::Shard(i).to_string();
     let log = paths.logs.join(format!("{name}.log"));
     let process = Process::new(name, binary(&options.shard_binary)?, arguments, log, &paths.run);
-    Ok(Shard { process: process.environment(&environment), address: address.to_owned(), admin, data })
+    Ok(Shard {
+        process: process.environment(&environment),
+        address: address.to_owned(),
+        admin,
+        data,
+    })
 }
 
 fn addresses(n: usize) -> Result<Vec<String>> {
@@ -187,5 +240,8 @@ fn new_address() -> Result<String> {
 }
 
 fn flags(pairs: &[(&str, &str)]) -> Vec<String> {
-    pairs.iter().flat_map(|&(flag, value)| [flag.to_owned(), value.to_owned()]).collect()
+    pairs
+        .iter()
+        .flat_map(|&(flag, value)| [flag.to_owned(), value.to_owned()])
+        .collect()
 }

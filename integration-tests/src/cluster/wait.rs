@@ -71,7 +71,10 @@ impl Cluster {
         patience: Duration,
         check: impl AsyncFn(&Self, GetClusterStatusResponse) -> Result<T>,
     ) -> Result<T> {
-        self.wait(what, patience, async |cluster: &Self| check(cluster, cluster.status().await?).await).await
+        self.wait(what, patience, async |cluster: &Self| {
+            check(cluster, cluster.status().await?).await
+        })
+        .await
     }
 
     /// Calls `check` until it passes.
@@ -87,7 +90,11 @@ impl Cluster {
                 Err(why) => why,
             };
             if let Some((process, status)) = self.processes().find_map(|p| Some((p, p.ended()?))) {
-                bail!("{} ended by itself ({status}) while waiting until {what}{}", process.name(), self.log_tails());
+                bail!(
+                    "{} ended by itself ({status}) while waiting until {what}{}",
+                    process.name(),
+                    self.log_tails()
+                );
             }
             if begin.elapsed() > patience {
                 bail!("not {what} after {patience:?}: {why:#}{}", self.log_tails());
@@ -97,6 +104,8 @@ impl Cluster {
     }
 
     fn log_tails(&self) -> String {
-        self.processes().map(|p| format!("\n--- {}\n{}", p.name(), p.log_tail(LOG_TAIL))).collect()
+        self.processes()
+            .map(|p| format!("\n--- {}\n{}", p.name(), p.log_tail(LOG_TAIL)))
+            .collect()
     }
 }

@@ -69,7 +69,10 @@ pub struct Tally {
 
 impl Default for History {
     fn default() -> Self {
-        Self { begin: Instant::now(), by_image: Mutex::default() }
+        Self {
+            begin: Instant::now(),
+            by_image: Mutex::default(),
+        }
     }
 }
 
@@ -87,7 +90,12 @@ impl History {
 
     /// Ids of all images with operations.
     pub fn images(&self) -> Vec<String> {
-        self.by_image.lock().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
+        self.by_image
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .keys()
+            .cloned()
+            .collect()
     }
 
     /// Operations on `image`, ordered by their start.
@@ -101,7 +109,10 @@ impl History {
     /// Number of operations by outcome.
     pub fn tally(&self) -> Tally {
         let by_image = self.by_image.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut tally = Tally { images: by_image.len(), ..Tally::default() };
+        let mut tally = Tally {
+            images: by_image.len(),
+            ..Tally::default()
+        };
         for operation in by_image.values().flatten() {
             match operation.outcome {
                 Outcome::Done { .. } => tally.done += 1,
@@ -136,7 +147,13 @@ impl History {
 impl std::fmt::Display for Operation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let millis = |micros: u64| micros as f64 / 1000.0;
-        write!(f, "{:>10.1} ms  client {:<3} {:<22}", millis(self.start), self.client, format!("{:?}", self.call))?;
+        write!(
+            f,
+            "{:>10.1} ms  client {:<3} {:<22}",
+            millis(self.start),
+            self.client,
+            format!("{:?}", self.call)
+        )?;
         match self.outcome {
             Outcome::Done { end, answer } => write!(f, " -> {answer:?} at {:.1} ms", millis(end)),
             other => write!(f, " -> {other:?}"),

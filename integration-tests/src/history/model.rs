@@ -75,7 +75,11 @@ pub fn step(state: State, call: Call) -> (State, Answer) {
             };
             (Some(value), Answer::Put(effect))
         }
-        Call::Update { is_second, mark, condition } => match state {
+        Call::Update {
+            is_second,
+            mark,
+            condition,
+        } => match state {
             Some(old) if condition.is_none_or(|value| value == unmarked(old)) => {
                 step(state, Call::Put(marked(old, is_second, mark)))
             }

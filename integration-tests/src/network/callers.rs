@@ -20,8 +20,12 @@ pub(super) fn caller(run_folder: &Path, port: u16, our_port: u16) -> Option<Part
 
 fn owns(pid: u32, inode: u64) -> bool {
     let wanted = format!("socket:[{inode}]");
-    let Ok(files) = std::fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
-    files.flatten().any(|file| std::fs::read_link(file.path()).is_ok_and(|to| to.as_os_str() == wanted.as_str()))
+    let Ok(files) = std::fs::read_dir(format!("/proc/{pid}/fd")) else {
+        return false;
+    };
+    files
+        .flatten()
+        .any(|file| std::fs::read_link(file.path()).is_ok_and(|to| to.as_os_str() == wanted.as_str()))
 }
 
 #[cfg(test)]

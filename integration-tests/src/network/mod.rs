@@ -86,7 +86,11 @@ struct Shared {
 impl Shared {
     fn with<T>(&self, from: Party, to: Party, work: impl FnOnce(&watch::Sender<Link>) -> T) -> T {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
-        work(links.entry((from, to)).or_insert_with(|| watch::Sender::new(Link::Open)))
+        work(
+            links
+                .entry((from, to))
+                .or_insert_with(|| watch::Sender::new(Link::Open)),
+        )
     }
 
     fn watch(&self, from: Party, to: Party) -> watch::Receiver<Link> {
@@ -97,8 +101,14 @@ impl Shared {
 impl Network {
     /// A network without proxies. `run_folder` has the pid files of the cluster's processes.
     pub fn new(run_folder: &Path) -> Self {
-        let shared = Shared { run_folder: run_folder.to_owned(), links: Mutex::default() };
-        Self { shared: Arc::new(shared), proxies: JoinSet::new() }
+        let shared = Shared {
+            run_folder: run_folder.to_owned(),
+            links: Mutex::default(),
+        };
+        Self {
+            shared: Arc::new(shared),
+            proxies: JoinSet::new(),
+        }
     }
 
     /// Opens a proxy at `address` for `callee`, which listens at `upstream`.
@@ -110,7 +120,8 @@ impl Network {
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
         let upstream: SocketAddr = upstream.parse()?;
-        self.proxies.spawn(serve(self.shared.clone(), callee, listener, upstream));
+        self.proxies
+            .spawn(serve(self.shared.clone(), callee, listener, upstream));
         Ok(())
     }
 
@@ -144,7 +155,9 @@ async fn serve(shared: Arc<Shared>, callee: Party, listener: TcpListener, upstre
 
 /// Serves one connection. Closes it if the caller does not belong to the cluster or has gone.
 async fn connection(shared: Arc<Shared>, callee: Party, stream: TcpStream, upstream: SocketAddr) {
-    let (Ok(peer), Ok(here)) = (stream.peer_addr(), stream.local_addr()) else { return };
+    let (Ok(peer), Ok(here)) = (stream.peer_addr(), stream.local_addr()) else {
+        return;
+    };
     let folder = shared.run_folder.clone();
     let found = tokio::task::spawn_blocking(move || callers::caller(&folder, peer.port(), here.port())).await;
     let Ok(Some(caller)) = found else { return };
@@ -155,11 +168,16 @@ async fn connection(shared: Arc<Shared>, callee: Party, stream: TcpStream, upstr
             return;
         }
     }
-    let Ok(onward) = TcpStream::connect(upstream).await else { return };
+    let Ok(onward) = TcpStream::connect(upstream).await else {
+        return;
+    };
     let (_, _) = (stream.set_nodelay(true), onward.set_nodelay(true));
     let (from_caller, to_caller) = stream.into_split();
     let (from_callee, to_callee) = onward.into_split();
-    tokio::join!(pump::pump(from_caller, to_callee, there), pump::pump(from_callee, to_caller, back));
+    tokio::join!(
+        pump::pump(from_caller, to_callee, there),
+        pump::pump(from_callee, to_caller, back)
+    );
 }
 
 #[cfg(test)]

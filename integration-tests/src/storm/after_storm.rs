@@ -53,7 +53,15 @@ pub async fn read_all(client: &Client, collection: &str, seen: &Records) -> Resu
         for id in ids {
             let answer = Answer::Got(present.get(id).copied());
             let outcome = Outcome::Done { end, answer };
-            seen.history.add(id, Operation { client: usize::MAX, call: Call::Get, start, outcome });
+            seen.history.add(
+                id,
+                Operation {
+                    client: usize::MAX,
+                    call: Call::Get,
+                    start,
+                    outcome,
+                },
+            );
         }
     }
     Ok(present)
@@ -69,9 +77,16 @@ pub async fn any_replica_agrees(
     seen: &Records,
     present: &BTreeMap<String, u64>,
 ) -> Result<()> {
-    let gone: Vec<_> = seen.last_put().into_iter().filter(|(id, _)| !present.contains_key(id)).collect();
+    let gone: Vec<_> = seen
+        .last_put()
+        .into_iter()
+        .filter(|(id, _)| !present.contains_key(id))
+        .collect();
     let sample = |n: usize| n.div_ceil(SAMPLE).max(1);
-    let there = present.iter().map(|(id, value)| (id.clone(), *value)).step_by(sample(present.len()));
+    let there = present
+        .iter()
+        .map(|(id, value)| (id.clone(), *value))
+        .step_by(sample(present.len()));
     let all = there.chain(gone.iter().cloned().step_by(sample(gone.len())));
     for (id, value) in all {
         let request = search(seen, value, Consistency::Any, Vec::new());
@@ -82,7 +97,10 @@ pub async fn any_replica_agrees(
         let found = hits(seen, value, answer.await?.get_ref());
         let expected = present.get(&id).copied().map(unmarked);
         let hit = found.iter().find(|(hit, _)| *hit == id).map(|(_, value)| *value);
-        ensure!(hit == expected, "{collection}: a search at level ANY hits {id} with {hit:?}, it is {expected:?}");
+        ensure!(
+            hit == expected,
+            "{collection}: a search at level ANY hits {id} with {hit:?}, it is {expected:?}"
+        );
         let named = titled(client, collection, value).await?;
         ensure!(
             named.contains(&id) == expected.is_some(),
@@ -111,7 +129,13 @@ async fn titled(client: &Client, collection: &str, value: u64) -> Result<Vec<Str
             }
         }
     });
-    Ok(answer.await?.hits.into_iter().filter(|hit| hit.score == 1.0).map(|hit| hit.id).collect())
+    Ok(answer
+        .await?
+        .hits
+        .into_iter()
+        .filter(|hit| hit.score == 1.0)
+        .map(|hit| hit.id)
+        .collect())
 }
 
 /// Images that a storm does not change, and queries with known nearest neighbours.
@@ -136,11 +160,20 @@ impl Recall {
     pub async fn prepare(client: &Client, collection: &str, seed: u64) -> Result<Self> {
         let vector = |i: usize| unit_vector(&mut generator(seed, BASE + i as u64), values::DIMENSION);
         let base: Vec<Vec<f32>> = (0..Self::IMAGES).map(vector).collect();
-        let images: Vec<_> = base.iter().enumerate().map(|(i, v)| vector_image(&name(i), v.clone())).collect();
+        let images: Vec<_> = base
+            .iter()
+            .enumerate()
+            .map(|(i, v)| vector_image(&name(i), v.clone()))
+            .collect();
         for batch in images.chunks(250) {
             client.store(collection, batch.to_vec(), PATIENCE).await?;
         }
-        Ok(Self { client: client.clone(), collection: collection.to_owned(), seed, base })
+        Ok(Self {
+            client: client.clone(),
+            collection: collection.to_owned(),
+            seed,
+            base,
+        })
     }
 
     /// Recall@10 of all queries, compared with an exact search over these images and the `others`, which also exist.
@@ -149,10 +182,20 @@ impl Recall {
     /// # Errors
     /// If a search fails, or the graphs stay behind.
     pub async fn measure(&self, cluster: &Cluster, others: &BTreeMap<String, u64>) -> Result<f64> {
-        cluster.wait_until("indexed", PATIENCE, async |_: &Cluster, status| all_indexed(&status)).await?;
-        let mut all: Vec<(String, Vec<f32>)> =
-            self.base.iter().enumerate().map(|(i, vector)| (name(i), vector.clone())).collect();
-        all.extend(others.iter().map(|(id, value)| (id.clone(), values::vector(self.seed, *value))));
+        cluster
+            .wait_until("indexed", PATIENCE, async |_: &Cluster, status| all_indexed(&status))
+            .await?;
+        let mut all: Vec<(String, Vec<f32>)> = self
+            .base
+            .iter()
+            .enumerate()
+            .map(|(i, vector)| (name(i), vector.clone()))
+            .collect();
+        all.extend(
+            others
+                .iter()
+                .map(|(id, value)| (id.clone(), values::vector(self.seed, *value))),
+        );
         let all = &all;
         let found = futures::stream::iter(0..Self::QUERIES)
             .map(|query| async move {
@@ -170,7 +213,11 @@ impl Recall {
     async fn search(&self, query: Vec<f32>) -> Result<Vec<String>> {
         let request = SearchRequest {
             collection: self.collection.clone(),
-            query: Some(Query { target: Some(by_vector(&query)), k: K, ..Default::default() }),
+            query: Some(Query {
+                target: Some(by_vector(&query)),
+                k: K,
+                ..Default::default()
+            }),
             ..Default::default()
         };
         let answer = retrying("Search", PATIENCE, || {
@@ -183,7 +230,12 @@ impl Recall {
 }
 
 fn all_indexed(status: &GetClusterStatusResponse) -> Result<()> {
-    let waiting: u64 = status.groups.iter().flat_map(|group| &group.replicas).map(|r| r.unindexed_count).sum();
+    let waiting: u64 = status
+        .groups
+        .iter()
+        .flat_map(|group| &group.replicas)
+        .map(|r| r.unindexed_count)
+        .sum();
     ensure!(waiting == 0, "{waiting} images wait for a graph");
     Ok(())
 }

@@ -70,7 +70,11 @@ where
             return RequestOutcome::Unexplained(status);
         }
         if begin.elapsed() > PATIENCE {
-            return if unknown { RequestOutcome::Unknown } else { RequestOutcome::Refused };
+            return if unknown {
+                RequestOutcome::Unknown
+            } else {
+                RequestOutcome::Refused
+            };
         }
         sleep(Duration::from_millis(rng.random_range(10..80))).await;
     }
@@ -86,7 +90,12 @@ pub(super) fn request<M>(message: M) -> Request<M> {
 /// The answer to a request with one image. The error of the image becomes that of the call.
 pub(super) fn of_one(answer: Response<PutImagesResponse>) -> Result<PutImagesResponse, Status> {
     let answer = answer.into_inner();
-    match answer.results.first().and_then(|r| r.error.as_ref()).filter(|e| e.code != 0) {
+    match answer
+        .results
+        .first()
+        .and_then(|r| r.error.as_ref())
+        .filter(|e| e.code != 0)
+    {
         None => Ok(answer),
         Some(error) => Err(status_of(error)),
     }
@@ -98,7 +107,11 @@ pub(super) async fn update_one(
     update: UpdateAttributesRequest,
 ) -> Result<UpdateAttributesResponse, Status> {
     let answer = client.images().update_attributes(request(update)).await?.into_inner();
-    let error = answer.results.first().and_then(|result| result.error.as_ref()).map(status_of);
+    let error = answer
+        .results
+        .first()
+        .and_then(|result| result.error.as_ref())
+        .map(status_of);
     let is_answer = |error: &Status| matches!(reason_of(error), Some(Reason::ImageNotFound | Reason::ConditionNotMet));
     error.filter(|error| !is_answer(error)).map_or(Ok(answer), Err)
 }

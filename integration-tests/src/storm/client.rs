@@ -47,7 +47,13 @@ enum Written {
 /// Works until the end of the storm.
 pub(super) async fn work(number: usize, coordinators: Vec<Client>, seen: Arc<Records>) {
     let rng = generator(seen.seed, 1 + number as u64);
-    let mut client = Worker { number, coordinators, rng, values: 0, seen };
+    let mut client = Worker {
+        number,
+        coordinators,
+        rng,
+        values: 0,
+        seen,
+    };
     let mut own = 0;
     while !client.seen.stopped() {
         if client.rng.random_bool(0.15) {
@@ -64,10 +70,22 @@ pub(super) async fn work(number: usize, coordinators: Vec<Client>, seen: Arc<Rec
 /// Keeps reading the image of the latest acknowledged write through one coordinator, until the end of the storm.
 /// The other clients would notice few stale reads: when a leader is cut off, they soon all wait for their writes.
 pub(super) async fn read_after_writes(number: usize, coordinator: Client, seen: Arc<Records>) {
-    let (rng, mut written) = (generator(seen.seed, 1 + number as u64), seen.last_acknowledged.subscribe());
-    let mut client = Worker { number, coordinators: vec![coordinator], rng, values: 0, seen };
+    let (rng, mut written) = (
+        generator(seen.seed, 1 + number as u64),
+        seen.last_acknowledged.subscribe(),
+    );
+    let mut client = Worker {
+        number,
+        coordinators: vec![coordinator],
+        rng,
+        values: 0,
+        seen,
+    };
     while !client.seen.stopped() {
-        if tokio::time::timeout(Duration::from_millis(PAUSE), written.changed()).await.is_ok() {
+        if tokio::time::timeout(Duration::from_millis(PAUSE), written.changed())
+            .await
+            .is_ok()
+        {
             let id = written.borrow_and_update().clone();
             client.get(&id).await;
         }
@@ -89,7 +107,11 @@ fn put_answer(answer: &PutImagesResponse) -> Option<Answer> {
 
 fn update_answer(answer: &UpdateAttributesResponse) -> Option<Answer> {
     let result = answer.results.first()?;
-    if result.error.is_some() { Some(Answer::NotUpdated) } else { effect(result.effect()).map(Answer::Put) }
+    if result.error.is_some() {
+        Some(Answer::NotUpdated)
+    } else {
+        effect(result.effect()).map(Answer::Put)
+    }
 }
 
 fn delete_answer(answer: &DeleteImagesResponse) -> Option<Answer> {
@@ -103,7 +125,15 @@ impl Worker {
     }
 
     fn record(&self, id: &str, call: Call, start: u64, outcome: Outcome) {
-        self.seen.history.add(id, Operation { client: self.number, call, start, outcome });
+        self.seen.history.add(
+            id,
+            Operation {
+                client: self.number,
+                call,
+                start,
+                outcome,
+            },
+        );
     }
 
     /// One operation on an image that other clients change, too.
@@ -166,13 +196,19 @@ impl Worker {
             let message = message.clone();
             async move { client.images().put_images(request(message)).await.and_then(of_one) }
         };
-        let written = self.write(id, Call::Put(value), call, put_answer, |a| a.session_token).await;
+        let written = self
+            .write(id, Call::Put(value), call, put_answer, |a| a.session_token)
+            .await;
         (value, written)
     }
 
     async fn update(&mut self, id: &str) {
         let (is_second, mark) = (self.rng.random(), self.rng.random_range(0..8));
-        let condition = self.rng.random_bool(0.4).then(|| self.seen.last_put().get(id).copied()).flatten();
+        let condition = self
+            .rng
+            .random_bool(0.4)
+            .then(|| self.seen.last_put().get(id).copied())
+            .flatten();
         let message = UpdateAttributesRequest {
             collection: self.seen.collection.clone(),
             updates: vec![values::update(id, is_second, mark, condition)],
@@ -180,7 +216,18 @@ impl Worker {
             ..Default::default()
         };
         let call = move |client| update_one(client, message.clone());
-        self.write(id, Call::Update { is_second, mark, condition }, call, update_answer, |a| a.session_token).await;
+        self.write(
+            id,
+            Call::Update {
+                is_second,
+                mark,
+                condition,
+            },
+            call,
+            update_answer,
+            |a| a.session_token,
+        )
+        .await;
     }
 
     async fn delete(&mut self, id: &str) -> Written {
@@ -192,9 +239,16 @@ impl Worker {
         };
         let call = move |client: Client| {
             let message = message.clone();
-            async move { client.images().delete_images(request(message)).await.map(Response::into_inner) }
+            async move {
+                client
+                    .images()
+                    .delete_images(request(message))
+                    .await
+                    .map(Response::into_inner)
+            }
         };
-        self.write(id, Call::Delete, call, delete_answer, |a| a.session_token).await
+        self.write(id, Call::Delete, call, delete_answer, |a| a.session_token)
+            .await
     }
 
     /// Writes, and sometimes repeats the request, which must get the same answer and have no effect.
@@ -229,10 +283,19 @@ impl Worker {
             }
         };
         let Some(answer) = answer_of(&answered) else {
-            self.seen.violated(format!("{what:?} of {id} was acknowledged without saying what it did"));
+            self.seen
+                .violated(format!("{what:?} of {id} was acknowledged without saying what it did"));
             return Written::Unknown;
         };
-        self.record(id, what, start, Outcome::Done { end: self.seen.history.now(), answer });
+        self.record(
+            id,
+            what,
+            start,
+            Outcome::Done {
+                end: self.seen.history.now(),
+                answer,
+            },
+        );
         self.seen.acknowledged.fetch_add(1, Ordering::Relaxed);
         self.seen.last_acknowledged.send_replace(id.to_owned());
         if self.rng.random_bool(REPEAT) {
@@ -242,7 +305,9 @@ impl Worker {
                 self.seen.repeats.fetch_add(1, Ordering::Relaxed);
                 if answer_of(&again) != Some(answer) {
                     let again = answer_of(&again);
-                    self.seen.violated(format!("{what:?} of {id}: {answer:?} at first, {again:?} when sent again"));
+                    self.seen.violated(format!(
+                        "{what:?} of {id}: {answer:?} at first, {again:?} when sent again"
+                    ));
                 }
             }
         }
@@ -299,7 +364,10 @@ impl Worker {
         let start = self.seen.history.now();
         let read = self.read(id, Consistency::Linearizable, &[]).await;
         let outcome = match self.state(id, read) {
-            Some(state) => Outcome::Done { end: self.seen.history.now(), answer: Answer::Got(state) },
+            Some(state) => Outcome::Done {
+                end: self.seen.history.now(),
+                answer: Answer::Got(state),
+            },
             None => Outcome::Failed,
         };
         self.record(id, Call::Get, start, outcome);
@@ -310,7 +378,13 @@ impl Worker {
         let message = search(&self.seen, value, Consistency::Linearizable, Vec::new());
         let call = move |client: Client| {
             let message = message.clone();
-            async move { client.searches().search(request(message)).await.map(Response::into_inner) }
+            async move {
+                client
+                    .searches()
+                    .search(request(message))
+                    .await
+                    .map(Response::into_inner)
+            }
         };
         let start = self.seen.history.now();
         let answer = match retry(&self.coordinators, &mut self.rng, call).await {
@@ -321,12 +395,18 @@ impl Worker {
             RequestOutcome::Unexplained(status) => return self.seen.violated(format!("searching: {status:?}")),
         };
         let end = self.seen.history.now();
-        let done = |found| Outcome::Done { end, answer: Answer::Found(found) };
+        let done = |found| Outcome::Done {
+            end,
+            answer: Answer::Found(found),
+        };
         let found = hits(&self.seen, value, &answer);
         if !found.iter().any(|(hit, of)| hit == id && *of == value) {
             self.record(id, Call::Find(value), start, done(false));
         }
-        for (hit, of) in found.iter().filter(|(hit, _)| hit.starts_with("hot-") || hit.starts_with("own-")) {
+        for (hit, of) in found
+            .iter()
+            .filter(|(hit, _)| hit.starts_with("hot-") || hit.starts_with("own-"))
+        {
             self.record(hit, Call::Find(*of), start, done(true));
         }
     }
@@ -339,7 +419,9 @@ impl Worker {
         self.seen.sessions.fetch_add(1, Ordering::Relaxed);
         // Without a token, any value that was ever stored is valid.
         if !tokens.is_empty() && !expected.contains(&state) {
-            self.seen.violated(format!("a session read of {id} saw {state:?}, but its own writes left {expected:?}"));
+            self.seen.violated(format!(
+                "a session read of {id} saw {state:?}, but its own writes left {expected:?}"
+            ));
         }
     }
 }

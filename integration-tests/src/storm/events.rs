@@ -48,29 +48,43 @@ pub async fn run(options: ClusterOptions, storm: &StormOptions) -> Result<(usize
     let cluster = Cluster::start(options).await?;
     let checked = async {
         let world = World::prepare(&cluster, storm.seed).await?;
-        let faults = async { inject::run_faults(&cluster, &events).await.and_then(|_| inject::end_all(&cluster)) };
+        let faults = async {
+            inject::run_faults(&cluster, &events)
+                .await
+                .and_then(|_| inject::end_all(&cluster))
+        };
         let work = async {
             let changes = async {
                 tokio::try_join!(faults, world.move_slots(&cluster, storm.lasts))?;
                 cluster
-                    .wait_until("two groups are gone", PATIENCE, async |cluster, status| has_shrunk(cluster, &status))
+                    .wait_until("two groups are gone", PATIENCE, async |cluster, status| {
+                        has_shrunk(cluster, &status)
+                    })
                     .await?;
                 world.stop_writing.store(true, Ordering::Relaxed);
                 Ok(())
             };
             let ((), writes) = tokio::try_join!(changes, try_join_all((0..storm.clients).map(|n| world.write(n))))?;
-            cluster.wait_until("the replicas agree", PATIENCE, async |_, status| agree(&status)).await?;
+            cluster
+                .wait_until("the replicas agree", PATIENCE, async |_, status| agree(&status))
+                .await?;
             world.stop_reading.store(true, Ordering::Relaxed);
             Ok(Vec::from_iter(writes.into_iter().flatten()))
         };
         let (writes, followed) = tokio::try_join!(work, try_join_all((0..WANTED.len()).map(|n| world.follow(n))))?;
         for (number, followed) in followed.iter().enumerate() {
-            world.check(number, &writes, followed).context("a reader that followed")?;
-            world.check(number, &writes, &world.read_on(number, String::new()).await?).context("a late reader")?;
+            world
+                .check(number, &writes, followed)
+                .context("a reader that followed")?;
+            world
+                .check(number, &writes, &world.read_on(number, String::new()).await?)
+                .context("a late reader")?;
         }
         anyhow::Ok((writes.len(), followed.iter().map(Vec::len).sum()))
     };
-    checked.await.with_context(|| format!("{SEED_VARIABLE}={}, faults:{told}\n", storm.seed))
+    checked
+        .await
+        .with_context(|| format!("{SEED_VARIABLE}={}, faults:{told}\n", storm.seed))
 }
 
 fn has_shrunk(cluster: &Cluster, status: &GetClusterStatusResponse) -> Result<()> {
@@ -80,7 +94,11 @@ fn has_shrunk(cluster: &Cluster, status: &GetClusterStatusResponse) -> Result<()
 }
 
 fn agree(status: &GetClusterStatusResponse) -> Result<()> {
-    ensure!(status.groups.iter().all(|group| group.agreement() == Agreement::Equal), "{:?}", status.groups);
+    ensure!(
+        status.groups.iter().all(|group| group.agreement() == Agreement::Equal),
+        "{:?}",
+        status.groups
+    );
     Ok(())
 }
 
@@ -94,7 +112,9 @@ struct World {
 
 impl World {
     async fn prepare(cluster: &Cluster, seed: u64) -> Result<Self> {
-        let clients = (0..cluster.coordinators()).map(|i| cluster.client_of(i)).collect::<Result<Vec<_>>>()?;
+        let clients = (0..cluster.coordinators())
+            .map(|i| cluster.client_of(i))
+            .collect::<Result<Vec<_>>>()?;
         clients[0].create(COLLECTION, Some(DIMENSION as u32)).await?;
         let mut rng = generator(seed, u64::MAX);
         let queries = Vec::from_iter(WANTED.map(|_| unit_vector(&mut rng, DIMENSION)));
@@ -111,7 +131,13 @@ impl World {
             let send = || async { clients[0].subscriptions().create_subscription(create.clone()).await };
             retrying("CreateSubscription", PATIENCE, send).await?;
         }
-        Ok(Self { seed, clients, queries, stop_writing: false.into(), stop_reading: false.into() })
+        Ok(Self {
+            seed,
+            clients,
+            queries,
+            stop_writing: false.into(),
+            stop_reading: false.into(),
+        })
     }
 
     /// Gives each of its ids two embeddings and then a mark, and sends some requests again after their answers.
@@ -120,9 +146,14 @@ impl World {
         for number in (0..).take_while(|_| !self.stop_writing.load(Ordering::Relaxed)) {
             let (id, embedding) = (format!("{writer}-{}", number / 2), unit_vector(&mut rng, DIMENSION));
             let (mut image, is_marked) = (vector_image(&id, embedding.clone()), rng.random_bool(0.5));
-            image.attributes.extend(is_marked.then(|| (MARK.to_owned(), omma_client::attributes::integer(1))));
-            let put =
-                &PutImagesRequest { collection: COLLECTION.into(), images: vec![image], request_id: request_id() };
+            image
+                .attributes
+                .extend(is_marked.then(|| (MARK.to_owned(), omma_client::attributes::integer(1))));
+            let put = &PutImagesRequest {
+                collection: COLLECTION.into(),
+                images: vec![image],
+                request_id: request_id(),
+            };
             let send =
                 |client: Client| async move { client.images().put_images(request(put.clone())).await.and_then(of_one) };
             let is_acknowledged = match retry(&self.clients, &mut rng, send).await {
@@ -134,7 +165,12 @@ impl World {
             if is_acknowledged && rng.random_bool(0.2) {
                 retry(&self.clients, &mut rng, send).await;
             }
-            writes.push(Write { id, embedding, is_marked, is_acknowledged });
+            writes.push(Write {
+                id,
+                embedding,
+                is_marked,
+                is_acknowledged,
+            });
             // A put of unknown outcome could still give the image another embedding.
             if let [.., first, last] = &writes[..]
                 && first.id == last.id
@@ -151,7 +187,10 @@ impl World {
 
     /// Updates the image of a put.
     async fn mark(&self, put: &Write, rng: &mut StdRng) -> Result<Option<Write>> {
-        let updates = vec![omma_client::attribute_update(&put.id, [(MARK, omma_client::attributes::integer(2))])];
+        let updates = vec![omma_client::attribute_update(
+            &put.id,
+            [(MARK, omma_client::attributes::integer(2))],
+        )];
         let update = UpdateAttributesRequest {
             collection: COLLECTION.into(),
             updates,
@@ -164,16 +203,26 @@ impl World {
             RequestOutcome::Refused => return Ok(None),
             RequestOutcome::Unexplained(status) => bail!("an update has failed: {status:?}"),
         };
-        Ok(Some(Write { id: put.id.clone(), embedding: put.embedding.clone(), is_marked: true, is_acknowledged }))
+        Ok(Some(Write {
+            id: put.id.clone(),
+            embedding: put.embedding.clone(),
+            is_marked: true,
+            is_acknowledged,
+        }))
     }
 
     async fn move_slots(&self, cluster: &Cluster, lasts: Duration) -> Result<()> {
         let (client, groups) = (&self.clients[0], cluster.shape().groups);
         for count in [groups + 1, groups - 1] {
             sleep(lasts / 4).await;
-            let set = SetGroupCountRequest { group_count: count as u32, request_id: request_id() };
-            retrying("SetGroupCount", PATIENCE, || async { client.cluster().set_group_count(set.clone()).await })
-                .await?;
+            let set = SetGroupCountRequest {
+                group_count: count as u32,
+                request_id: request_id(),
+            };
+            retrying("SetGroupCount", PATIENCE, || async {
+                client.cluster().set_group_count(set.clone()).await
+            })
+            .await?;
         }
         Ok(())
     }
@@ -181,11 +230,23 @@ impl World {
     /// Reads a stream, and after each failure another one from the next coordinator. Drops the rest of some messages.
     async fn follow(&self, number: usize) -> Result<Vec<Event>> {
         let (mut events, mut cursor) = (Vec::new(), String::new());
-        for client in self.clients.iter().cycle().take_while(|_| !self.stop_reading.load(Ordering::Relaxed)) {
+        for client in self
+            .clients
+            .iter()
+            .cycle()
+            .take_while(|_| !self.stop_reading.load(Ordering::Relaxed))
+        {
             sleep(Duration::from_millis(50)).await;
             let (collection, subscription) = (COLLECTION.into(), format!("s{number}"));
-            let follow = FollowEventsRequest { collection, subscription, cursor: cursor.clone(), ..Default::default() };
-            let Ok(mut stream) = client.subscriptions().follow_events(follow).await else { continue };
+            let follow = FollowEventsRequest {
+                collection,
+                subscription,
+                cursor: cursor.clone(),
+                ..Default::default()
+            };
+            let Ok(mut stream) = client.subscriptions().follow_events(follow).await else {
+                continue;
+            };
             while let Ok(Ok(Some(page))) = timeout(Duration::from_secs(2), stream.get_mut().message()).await {
                 ensure!(!page.missed, "no event is old enough to be missed");
                 if let [first, _, _] = &page.events[..] {
@@ -204,7 +265,12 @@ impl World {
     /// All events after `cursor`.
     async fn read_on(&self, number: usize, cursor: String) -> Result<Vec<Event>> {
         let (collection, subscription, mut events) = (COLLECTION.into(), format!("s{number}"), Vec::new());
-        let mut list = ListEventsRequest { collection, subscription, cursor, ..Default::default() };
+        let mut list = ListEventsRequest {
+            collection,
+            subscription,
+            cursor,
+            ..Default::default()
+        };
         loop {
             let send = || async { self.clients[0].subscriptions().list_events(list.clone()).await };
             let page = retrying("ListEvents", PATIENCE, send).await?.into_inner();
@@ -220,18 +286,31 @@ impl World {
         const ROUNDING: f32 = 1e-5;
         let (least, only_marked) = WANTED[number];
         let mut scores = BTreeMap::<&str, Vec<f32>>::new();
-        events.iter().for_each(|event| scores.entry(&event.image_id).or_default().push(event.score));
+        events
+            .iter()
+            .for_each(|event| scores.entry(&event.image_id).or_default().push(event.score));
         for write in writes.iter().filter(|write| write.is_marked || !only_marked) {
             let score = values::dot(&write.embedding, &self.queries[number]);
             let own = scores.entry(&write.id).or_default();
-            let found =
-                own.iter().position(|own| (own - score).abs() < ROUNDING).map(|at| own.remove(at)).into_iter().count();
+            let found = own
+                .iter()
+                .position(|own| (own - score).abs() < ROUNDING)
+                .map(|at| own.remove(at))
+                .into_iter()
+                .count();
             let expected: RangeInclusive<usize> =
                 usize::from(write.is_acknowledged && score > least + ROUNDING)..=usize::from(score > least - ROUNDING);
-            ensure!(expected.contains(&found), "s{number} has {found} events of {} with the score {score}", write.id);
+            ensure!(
+                expected.contains(&found),
+                "s{number} has {found} events of {} with the score {score}",
+                write.id
+            );
         }
         scores.retain(|_, left| !left.is_empty());
-        ensure!(scores.is_empty(), "s{number} has events twice, or of no write: {scores:?}");
+        ensure!(
+            scores.is_empty(),
+            "s{number} has events twice, or of no write: {scores:?}"
+        );
         ensure!(events.len() > 10, "s{number} has only {} events", events.len());
         Ok(())
     }

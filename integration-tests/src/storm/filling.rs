@@ -52,7 +52,13 @@ pub async fn run(options: ClusterOptions, storm: &StormOptions) -> Result<(usize
             tokio::time::sleep(Duration::from_millis(2500)).await;
             Ok(())
         };
-        let of_encoder = encoder_faults::run(&cluster, &encoder, storm.seed, storm.lasts.as_secs() as usize / 4, pause);
+        let of_encoder = encoder_faults::run(
+            &cluster,
+            &encoder,
+            storm.seed,
+            storm.lasts.as_secs() as usize / 4,
+            pause,
+        );
         let faults = async {
             tokio::try_join!(inject::run_faults(&cluster, &events), of_encoder)?;
             world.has_ended.store(true, Ordering::Relaxed);
@@ -62,10 +68,17 @@ pub async fn run(options: ClusterOptions, storm: &StormOptions) -> Result<(usize
         let ((), written, fills, ()) =
             tokio::try_join!(faults, writers, world.fill(), world.delete_and_move(&cluster, storm))?;
         let writes = written.iter().map(|(_, writes)| writes).sum();
-        world.check(&cluster, &written.into_iter().flat_map(|(expected, _)| expected).collect()).await?;
+        world
+            .check(
+                &cluster,
+                &written.into_iter().flat_map(|(expected, _)| expected).collect(),
+            )
+            .await?;
         anyhow::Ok((fills, writes))
     };
-    checked.await.with_context(|| format!("{SEED_VARIABLE}={}, faults:{told}\n", storm.seed))
+    checked
+        .await
+        .with_context(|| format!("{SEED_VARIABLE}={}, faults:{told}\n", storm.seed))
 }
 
 struct World {
@@ -81,21 +94,42 @@ struct World {
 impl World {
     async fn prepare(cluster: &Cluster, storm: &StormOptions) -> Result<Self> {
         let (seed, images) = (storm.seed, IMAGES_PER_SECOND * storm.lasts.as_secs() as usize);
-        let clients = (0..cluster.coordinators()).map(|i| cluster.client_of(i)).collect::<Result<Vec<_>>>()?;
+        let clients = (0..cluster.coordinators())
+            .map(|i| cluster.client_of(i))
+            .collect::<Result<Vec<_>>>()?;
         let (omma, client) = (Omma::connect(cluster.address()?).await?, &clients[0]);
         for name in &MODELS[1..] {
             models::load(&omma, name, &models::tiny(name)).await?;
         }
         let pictures = (0..PICTURES as u64).map(|n| pictures::jpeg(&pictures::draw(n, 64, 48), 80));
         let pictures = pictures.collect::<Result<Vec<_>>>()?;
-        let regions = Field { source: "regions".into(), background: true, ..Field::default() };
-        let mut fields = MODELS.map(|model| Field { model: model.to_owned(), ..Field::default() }).to_vec();
-        fields.push(Field { background: false, ..regions.clone() });
+        let regions = Field {
+            source: "regions".into(),
+            background: true,
+            ..Field::default()
+        };
+        let mut fields = MODELS
+            .map(|model| Field {
+                model: model.to_owned(),
+                ..Field::default()
+            })
+            .to_vec();
+        fields.push(Field {
+            background: false,
+            ..regions.clone()
+        });
         client
             .collections()
-            .create_collection(CreateCollectionRequest { collection: REFERENCE.into(), fields, ..Default::default() })
+            .create_collection(CreateCollectionRequest {
+                collection: REFERENCE.into(),
+                fields,
+                ..Default::default()
+            })
             .await?;
-        let references = pictures.iter().enumerate().map(|(n, picture)| picture_image(&n.to_string(), picture.clone()));
+        let references = pictures
+            .iter()
+            .enumerate()
+            .map(|(n, picture)| picture_image(&n.to_string(), picture.clone()));
         client.store(REFERENCE, references.collect(), PATIENCE).await?;
         client.create(COLLECTION, None).await?;
         let image = |n: usize| {
@@ -110,21 +144,36 @@ impl World {
         }
         omma.add_field(COLLECTION, regions).await?;
         client.add_model(COLLECTION, MODELS[2], true).await?;
-        Ok(Self { seed, images, clients, pictures, has_ended: AtomicBool::new(false) })
+        Ok(Self {
+            seed,
+            images,
+            clients,
+            pictures,
+            has_ended: AtomicBool::new(false),
+        })
     }
 
     /// Changes every `writers`-th image, until the storm ends. Each gets a new picture, and soon another one or its deletion: a
     /// job may be busy with the first one then. Returns what is stored, and the number of writes.
     async fn write(&self, writer: usize, writers: usize) -> Result<(Expected, usize)> {
-        let (client, mut rng) = (&self.clients[writer % self.clients.len()], generator(self.seed, writer as u64));
-        let own = (writer..self.images).step_by(writers).map(|n| (format!("i{n}"), n % PICTURES));
+        let (client, mut rng) = (
+            &self.clients[writer % self.clients.len()],
+            generator(self.seed, writer as u64),
+        );
+        let own = (writer..self.images)
+            .step_by(writers)
+            .map(|n| (format!("i{n}"), n % PICTURES));
         let (mut expected, mut writes): (Expected, _) = (own.clone().collect(), 0);
         for (id, _) in own.cycle().take_while(|_| !self.has_ended.load(Ordering::Relaxed)) {
             for deletes in [false, rng.random_bool(0.2)] {
                 if deletes {
                     let (collection, ids) = (COLLECTION.into(), vec![id.clone()]);
-                    let request =
-                        DeleteImagesRequest { collection, ids, request_id: request_id(), ..Default::default() };
+                    let request = DeleteImagesRequest {
+                        collection,
+                        ids,
+                        request_id: request_id(),
+                        ..Default::default()
+                    };
                     retrying("DeleteImages", PATIENCE, || async {
                         client.images().delete_images(request.clone()).await
                     })
@@ -133,7 +182,11 @@ impl World {
                 } else {
                     let picture = rng.random_range(0..PICTURES);
                     client
-                        .store(COLLECTION, vec![picture_image(&id, self.pictures[picture].clone())], PATIENCE)
+                        .store(
+                            COLLECTION,
+                            vec![picture_image(&id, self.pictures[picture].clone())],
+                            PATIENCE,
+                        )
                         .await?;
                     expected.insert(id.clone(), picture);
                 }
@@ -148,11 +201,19 @@ impl World {
     async fn fill(&self) -> Result<usize> {
         let (client, model, mut fills) = (&self.clients[0], MODELS[1], 0);
         loop {
-            let job = client.wait_for_job(client.add_model(COLLECTION, model, false).await?, 2 * PATIENCE).await?;
+            let job = client
+                .wait_for_job(client.add_model(COLLECTION, model, false).await?, 2 * PATIENCE)
+                .await?;
             ensure!(job.state() == JobState::Done, "{job:?}");
-            let lacking =
-                client.all_images(COLLECTION).await?.into_iter().find(|image| !image.embeddings.contains_key(model));
-            ensure!(lacking.is_none(), "the job is done, but an image lacks its vector: {lacking:?}");
+            let lacking = client
+                .all_images(COLLECTION)
+                .await?
+                .into_iter()
+                .find(|image| !image.embeddings.contains_key(model));
+            ensure!(
+                lacking.is_none(),
+                "the job is done, but an image lacks its vector: {lacking:?}"
+            );
             fills += 1;
             if self.has_ended.load(Ordering::Relaxed) {
                 return Ok(fills);
@@ -165,20 +226,39 @@ impl World {
     async fn delete_and_move(&self, cluster: &Cluster, storm: &StormOptions) -> Result<()> {
         let client = &self.clients[0];
         let set_groups = async |count: usize| {
-            let request = SetGroupCountRequest { group_count: count as u32, request_id: request_id() };
-            retrying("SetGroupCount", PATIENCE, || async { client.cluster().set_group_count(request.clone()).await })
-                .await
+            let request = SetGroupCountRequest {
+                group_count: count as u32,
+                request_id: request_id(),
+            };
+            retrying("SetGroupCount", PATIENCE, || async {
+                client.cluster().set_group_count(request.clone()).await
+            })
+            .await
         };
         set_groups(cluster.shape().groups + 1).await?;
-        tokio::time::sleep(storm.lasts.mul_f64(generator(self.seed, u64::MAX).random_range(0.0..0.4))).await;
+        tokio::time::sleep(
+            storm
+                .lasts
+                .mul_f64(generator(self.seed, u64::MAX).random_range(0.0..0.4)),
+        )
+        .await;
         let (collection, filter) = (COLLECTION.into(), Some(omma_common::filter::exists("doomed")));
-        let request =
-            DeleteMatchingImagesRequest { collection, filter, request_id: request_id(), ..Default::default() };
+        let request = DeleteMatchingImagesRequest {
+            collection,
+            filter,
+            request_id: request_id(),
+            ..Default::default()
+        };
         let delete = retrying("DeleteMatchingImages", PATIENCE, || async {
             client.images().delete_matching_images(request.clone()).await
         });
-        let job = client.wait_for_job(delete.await?.into_inner().job.unwrap_or_default().job_id, PATIENCE).await?;
-        ensure!(job.state() == JobState::Done && job.done_count <= DOOMED as u64, "{job:?}");
+        let job = client
+            .wait_for_job(delete.await?.into_inner().job.unwrap_or_default().job_id, PATIENCE)
+            .await?;
+        ensure!(
+            job.state() == JobState::Done && job.done_count <= DOOMED as u64,
+            "{job:?}"
+        );
         tokio::time::sleep(storm.lasts / 4).await;
         set_groups(cluster.shape().groups).await.map(drop)
     }
@@ -186,33 +266,70 @@ impl World {
     async fn check(&self, cluster: &Cluster, expected: &Expected) -> Result<()> {
         let client = &self.clients[0];
         let is_at_rest = async |_: &Cluster, status: GetClusterStatusResponse| {
-            let moves = client.cluster().list_moves(ListMovesRequest::default()).await?.into_inner();
+            let moves = client
+                .cluster()
+                .list_moves(ListMovesRequest::default())
+                .await?
+                .into_inner();
             ensure!(
                 moves.slot_moves.is_empty() && status.groups.len() == cluster.shape().groups + 1,
                 "slots still move"
             );
-            let found =
-                client.collections().get_collection(GetCollectionRequest { collection: COLLECTION.into() }).await?;
+            let found = client
+                .collections()
+                .get_collection(GetCollectionRequest {
+                    collection: COLLECTION.into(),
+                })
+                .await?;
             let found = found.into_inner().collection.unwrap_or_default();
-            ensure!(found.fields.iter().all(|vector| vector.image_count == found.image_count), "{found:?}");
+            ensure!(
+                found
+                    .fields
+                    .iter()
+                    .all(|vector| vector.image_count == found.image_count),
+                "{found:?}"
+            );
             Ok(())
         };
-        cluster.wait_until("all images have all vectors", PATIENCE, is_at_rest).await?;
+        cluster
+            .wait_until("all images have all vectors", PATIENCE, is_at_rest)
+            .await?;
         cluster.wait_converged(PATIENCE).await?;
-        let references: BTreeMap<_, _> =
-            client.all_images(REFERENCE).await?.into_iter().map(|image| (image.id.clone(), image)).collect();
+        let references: BTreeMap<_, _> = client
+            .all_images(REFERENCE)
+            .await?
+            .into_iter()
+            .map(|image| (image.id.clone(), image))
+            .collect();
         let images = client.all_images(COLLECTION).await?;
         for image in &images {
-            let picture = expected.get(&image.id).with_context(|| format!("the deleted image {} is back", image.id))?;
+            let picture = expected
+                .get(&image.id)
+                .with_context(|| format!("the deleted image {} is back", image.id))?;
             let reference = &references[&picture.to_string()];
-            ensure!(image.content_digest == reference.content_digest, "{} does not have its last picture", image.id);
+            ensure!(
+                image.content_digest == reference.content_digest,
+                "{} does not have its last picture",
+                image.id
+            );
             for model in MODELS {
                 let [own, right] = [image, reference].map(|of| of.embeddings.get(model));
-                let cosine = own.zip(right).map_or(0.0, |(own, right)| values::dot(&own.values, &right.values));
-                ensure!(cosine > 0.9999, "{} has a stale vector of {model}: the cosine is {cosine}", image.id);
+                let cosine = own
+                    .zip(right)
+                    .map_or(0.0, |(own, right)| values::dot(&own.values, &right.values));
+                ensure!(
+                    cosine > 0.9999,
+                    "{} has a stale vector of {model}: the cosine is {cosine}",
+                    image.id
+                );
             }
         }
-        ensure!(images.len() == expected.len(), "{} images of {} are left", images.len(), expected.len());
+        ensure!(
+            images.len() == expected.len(),
+            "{} images of {} are left",
+            images.len(),
+            expected.len()
+        );
         let (references, stored) = (regions(cluster, REFERENCE).await?, regions(cluster, COLLECTION).await?);
         for (id, picture) in expected {
             let (own, right) = (stored.get(id).context("no regions")?, &references[&picture.to_string()]);
@@ -225,17 +342,32 @@ impl World {
 
 /// The numbers of each image's regions, which only a backup shows.
 async fn regions(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Vec<f32>>> {
-    let (mut backups, mut all) =
-        (backup_service_client::BackupServiceClient::new(cluster.client()?.link()), BTreeMap::new());
-    let begun = backups.begin_backup(BeginBackupRequest { collection: name.into(), ..Default::default() }).await?;
+    let (mut backups, mut all) = (
+        backup_service_client::BackupServiceClient::new(cluster.client()?.link()),
+        BTreeMap::new(),
+    );
+    let begun = backups
+        .begin_backup(BeginBackupRequest {
+            collection: name.into(),
+            ..Default::default()
+        })
+        .await?;
     for GroupBackup { backup_token, .. } in begun.into_inner().group_backups {
-        let mut next = Some(ReadBackupRequest { collection: name.into(), backup_token, page_token: String::new() });
+        let mut next = Some(ReadBackupRequest {
+            collection: name.into(),
+            backup_token,
+            page_token: String::new(),
+        });
         while let Some(request) = next {
-            let ReadBackupResponse { images, next_page_token: page_token } =
-                backups.read_backup(request.clone()).await?.into_inner();
+            let ReadBackupResponse {
+                images,
+                next_page_token: page_token,
+            } = backups.read_backup(request.clone()).await?.into_inner();
             for image in images {
                 let found = image.values.iter().find(|value| value.field.ends_with("-regions"));
-                let parts = Embeddings::from_value(&found.context("no regions")?.value)?.parts.into_iter();
+                let parts = Embeddings::from_value(&found.context("no regions")?.value)?
+                    .parts
+                    .into_iter();
                 let numbers =
                     parts.flat_map(|(at, numbers)| [at.left, at.top, at.width, at.height].into_iter().chain(numbers));
                 all.insert(image.id, numbers.collect());

@@ -117,7 +117,10 @@ fn start(cluster: &Cluster, fault: Fault) -> Result<()> {
 
 fn end_fault(cluster: &Cluster, fault: Fault) -> Result<()> {
     let network = cluster.network()?;
-    links(cluster, fault).0.into_iter().for_each(|(from, to)| network.set(from, to, Link::Open));
+    links(cluster, fault)
+        .0
+        .into_iter()
+        .for_each(|(from, to)| network.set(from, to, Link::Open));
     match fault {
         Fault::Stop(v) => {
             let node = number(v, cluster);

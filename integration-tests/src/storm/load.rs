@@ -102,11 +102,17 @@ impl Records {
     }
 
     pub(super) fn violated(&self, what: String) {
-        self.violations.lock().unwrap_or_else(PoisonError::into_inner).push(what);
+        self.violations
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(what);
     }
 
     pub(super) fn put(&self, id: &str, value: u64) {
-        self.last_put.lock().unwrap_or_else(PoisonError::into_inner).insert(id.to_owned(), value);
+        self.last_put
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(id.to_owned(), value);
     }
 
     /// Violations of promises that the history does not cover.
@@ -168,7 +174,10 @@ impl Load {
         let (target, begin) = (count() + more, Instant::now());
         while count() < target {
             let missing = target - count();
-            ensure!(begin.elapsed() < patience, "{missing} of {more} writes not acknowledged within {patience:?}");
+            ensure!(
+                begin.elapsed() < patience,
+                "{missing} of {more} writes not acknowledged within {patience:?}"
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Ok(())
@@ -192,7 +201,11 @@ pub(super) fn search(seen: &Records, value: u64, consistency: Consistency, token
     let target = Some(by_vector(&values::vector(seen.seed, value)));
     SearchRequest {
         collection: seen.collection.clone(),
-        query: Some(Query { target, k: 3, ..Default::default() }),
+        query: Some(Query {
+            target,
+            k: 3,
+            ..Default::default()
+        }),
         consistency: consistency.into(),
         session_tokens: tokens,
         include_attributes: true,
@@ -205,7 +218,9 @@ pub(super) fn hits(seen: &Records, sought: u64, answer: &SearchResponse) -> Vec<
     let query = values::vector(seen.seed, sought);
     let mut found = Vec::new();
     for hit in &answer.hits {
-        let Some(value) = values::of_attributes(&hit.attributes) else { continue };
+        let Some(value) = values::of_attributes(&hit.attributes) else {
+            continue;
+        };
         let expected = values::dot(&query, &values::vector(seen.seed, value));
         if (expected - hit.score).abs() > 1e-3 {
             seen.violated(format!("{hit:?} should have score {expected}"));
@@ -240,16 +255,35 @@ async fn search_any(coordinators: Vec<Client>, seen: Arc<Records>) {
 
 /// Searches continuously by picture. The encoder of any node may embed it.
 async fn search_pictures(coordinators: Vec<Client>, collection: String, seen: Arc<Records>) {
-    let Ok(picture) = png(&draw(seen.seed, 64, 48)) else { return seen.violated("no picture to search by".to_owned()) };
+    let Ok(picture) = png(&draw(seen.seed, 64, 48)) else {
+        return seen.violated("no picture to search by".to_owned());
+    };
     for client in coordinators.iter().cycle() {
         if seen.stopped() {
             return;
         }
-        let query = Query { target: Some(Target::Picture(picture.clone())), k: 3, ..Default::default() };
+        let query = Query {
+            target: Some(Target::Picture(picture.clone())),
+            k: 3,
+            ..Default::default()
+        };
         let (collection, consistency) = (collection.clone(), Consistency::Any.into());
-        let request = SearchRequest { collection, query: Some(query), consistency, ..Default::default() };
-        let answer = timeout(LONGEST_SEARCH, client.searches().search(super::attempts::request(request))).await;
-        let counted = if matches!(answer, Ok(Ok(_))) { &seen.pictures } else { &seen.pictures_failed };
+        let request = SearchRequest {
+            collection,
+            query: Some(query),
+            consistency,
+            ..Default::default()
+        };
+        let answer = timeout(
+            LONGEST_SEARCH,
+            client.searches().search(super::attempts::request(request)),
+        )
+        .await;
+        let counted = if matches!(answer, Ok(Ok(_))) {
+            &seen.pictures
+        } else {
+            &seen.pictures_failed
+        };
         counted.fetch_add(1, Ordering::Relaxed);
         tokio::time::sleep(Duration::from_millis(200)).await;
     }

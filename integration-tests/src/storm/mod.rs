@@ -70,8 +70,19 @@ pub struct Report {
 /// The cluster for storms: three nodes and two coordinators, connected by proxies. It keeps little log, so that replicas need snapshots
 /// after a fault, and searches the graphs of small collections, too, so that their recall is measured.
 pub fn cluster_options(name: &str) -> ClusterOptions {
-    let options = ClusterOptions { proxied: true, coordinators: 2, ..ClusterOptions::named(name) };
-    options.shard_flags(&["--snapshot-every", "300", "--keep-logs", "100", "--exact-search-below", "0"])
+    let options = ClusterOptions {
+        proxied: true,
+        coordinators: 2,
+        ..ClusterOptions::named(name)
+    };
+    options.shard_flags(&[
+        "--snapshot-every",
+        "300",
+        "--keep-logs",
+        "100",
+        "--exact-search-below",
+        "0",
+    ])
 }
 
 /// Starts a cluster, injects the faults of a storm, and checks everything.
@@ -88,7 +99,9 @@ pub async fn run(cluster: ClusterOptions, storm: &StormOptions) -> Result<Report
 }
 
 async fn storm_and_check(cluster: &Cluster, storm: &StormOptions, events: &[Event]) -> Result<Report> {
-    let clients = (0..cluster.coordinators()).map(|i| cluster.client_of(i)).collect::<Result<Vec<_>>>()?;
+    let clients = (0..cluster.coordinators())
+        .map(|i| cluster.client_of(i))
+        .collect::<Result<Vec<_>>>()?;
     clients[0].create(COLLECTION, Some(values::DIMENSION as u32)).await?;
     let target = UpdateCollectionRequest {
         collection: COLLECTION.into(),
@@ -101,14 +114,23 @@ async fn storm_and_check(cluster: &Cluster, storm: &StormOptions, events: &[Even
 
     clients[0].create(PICTURES, None).await?;
     let pictures = Some(PICTURES.to_owned());
-    let options = LoadOptions { collection: COLLECTION.to_owned(), seed: storm.seed, clients: storm.clients, pictures };
+    let options = LoadOptions {
+        collection: COLLECTION.to_owned(),
+        seed: storm.seed,
+        clients: storm.clients,
+        pictures,
+    };
     let load = Load::begin(&clients, &options);
     let faults = inject::run_faults(cluster, events).await?;
     let begin = Instant::now();
     inject::end_all(cluster)?;
-    load.wait_for(100, CONVERGENCE_TIMEOUT).await.context("after the storm")?;
+    load.wait_for(100, CONVERGENCE_TIMEOUT)
+        .await
+        .context("after the storm")?;
     let seen = load.finish().await?;
-    let status = cluster.wait_converged(CONVERGENCE_TIMEOUT.saturating_sub(begin.elapsed())).await?;
+    let status = cluster
+        .wait_converged(CONVERGENCE_TIMEOUT.saturating_sub(begin.elapsed()))
+        .await?;
     let converged = begin.elapsed();
 
     let present = after_storm::read_all(&clients[0], COLLECTION, &seen).await?;
@@ -127,5 +149,12 @@ async fn storm_and_check(cluster: &Cluster, storm: &StormOptions, events: &[Even
         bail!("recall@10 was {before:.4} before and is {after_storm:.4}");
     }
     let (tally, counts) = (seen.history.tally(), seen.counts());
-    Ok(Report { faults, kills: cluster.kills(), tally, counts, converged, recall: (before, after_storm) })
+    Ok(Report {
+        faults,
+        kills: cluster.kills(),
+        tally,
+        counts,
+        converged,
+        recall: (before, after_storm),
+    })
 }

@@ -77,7 +77,13 @@ pub struct Event {
 
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:>6.2} s for {:.2} s: {:?}", self.at.as_secs_f64(), self.lasts.as_secs_f64(), self.fault)
+        write!(
+            f,
+            "{:>6.2} s for {:.2} s: {:?}",
+            self.at.as_secs_f64(),
+            self.lasts.as_secs_f64(),
+            self.fault
+        )
     }
 }
 
@@ -88,7 +94,11 @@ pub fn draw(seed: u64, nodes: usize, groups: usize, length: Duration) -> Vec<Eve
     let mut at = Duration::from_secs_f64(rng.random_range(0.3..1.0));
     while at < length {
         let lasts = Duration::from_secs_f64(rng.random_range(0.3..LONGEST_FAULT)).min(length);
-        events.push(Event { at, lasts, fault: fault(&mut rng, nodes, groups) });
+        events.push(Event {
+            at,
+            lasts,
+            fault: fault(&mut rng, nodes, groups),
+        });
         let gap = Duration::from_secs_f64(rng.random_range(0.2..1.5));
         at += gap;
         if !rng.random_bool(OVERLAP) {
@@ -107,7 +117,11 @@ pub fn draw_kills(seed: u64, nodes: usize, groups: usize, length: Duration) -> V
         let lasts = Duration::from_secs_f64(rng.random_range(0.01..0.5));
         let node = rng.random_range(0..nodes);
         let victim = victim(&mut rng, node, groups);
-        let fault = if rng.random_bool(0.1) { Fault::KillAll } else { Fault::Kill(victim) };
+        let fault = if rng.random_bool(0.1) {
+            Fault::KillAll
+        } else {
+            Fault::Kill(victim)
+        };
         events.push(Event { at, lasts, fault });
         at += lasts + Duration::from_secs_f64(rng.random_range(0.05..2.5));
     }

@@ -62,11 +62,18 @@ pub fn of_attributes<'a>(attributes: impl IntoIterator<Item = (&'a String, &'a A
 /// If the attributes and the embedding have different values.
 pub fn of_image(seed: u64, image: &Image) -> Result<u64, String> {
     let value = of_attributes(&image.attributes).ok_or_else(|| format!("{image:?} has no value"))?;
-    let stored = image.embeddings.values().next().map(|e| e.values.as_slice()).unwrap_or_default();
-    let [first, second] = MARKS.map(|name| match image.attributes.get(name).and_then(|mark| mark.kind.as_ref()) {
-        Some(Kind::IntegerValue(mark)) => *mark as u8,
-        _ => 0,
-    });
+    let stored = image
+        .embeddings
+        .values()
+        .next()
+        .map(|e| e.values.as_slice())
+        .unwrap_or_default();
+    let [first, second] = MARKS.map(
+        |name| match image.attributes.get(name).and_then(|mark| mark.kind.as_ref()) {
+            Some(Kind::IntegerValue(mark)) => *mark as u8,
+            _ => 0,
+        },
+    );
     match dot(&vector(seed, value), stored) >= SAME {
         true => Ok(marked(marked(value, false, first), true, second)),
         false => Err(format!("{image:?} has another value's embedding")),

@@ -4,23 +4,36 @@
 /// draws itself twice.
 pub fn pdf(contents: &[&str]) -> Vec<u8> {
     let stream = |entries: &str, content: &str| {
-        format!("<< {entries} /Length {} >>\nstream\n{content}\nendstream", content.len())
+        format!(
+            "<< {entries} /Length {} >>\nstream\n{content}\nendstream",
+            content.len()
+        )
     };
     let resources = "/Resources << /Font << /F 3 0 R >> /XObject << /Loop 5 0 R >> >>";
     let kids = String::from_iter((0..contents.len()).map(|page| format!("{} 0 R ", 6 + 2 * page)));
     let mut objects = vec![
         "<< /Type /Catalog /Pages 2 0 R >>".to_owned(),
-        format!("<< /Type /Pages /Kids [{kids}] /Count {} /MediaBox [0 0 200 100] {resources} >>", contents.len()),
+        format!(
+            "<< /Type /Pages /Kids [{kids}] /Count {} /MediaBox [0 0 200 100] {resources} >>",
+            contents.len()
+        ),
         "<< /Type /Font /Subtype /Type1 /BaseFont /Helvetica >>".to_owned(),
         "<< /Title (Bills) >>".to_owned(),
-        stream(&format!("/Subtype /Form /BBox [0 0 200 100] {resources}"), "0 0 9 9 re f /Loop Do /Loop Do"),
+        stream(
+            &format!("/Subtype /Form /BBox [0 0 200 100] {resources}"),
+            "0 0 9 9 re f /Loop Do /Loop Do",
+        ),
     ];
     for (page, content) in contents.iter().enumerate() {
-        objects
-            .extend([format!("<< /Type /Page /Parent 2 0 R /Contents {} 0 R >>", 7 + 2 * page), stream("", content)]);
+        objects.extend([
+            format!("<< /Type /Page /Parent 2 0 R /Contents {} 0 R >>", 7 + 2 * page),
+            stream("", content),
+        ]);
     }
-    let (mut file, mut table) =
-        ("%PDF-1.4\n".to_owned(), format!("xref\n0 {}\n0000000000 65535 f \n", objects.len() + 1));
+    let (mut file, mut table) = (
+        "%PDF-1.4\n".to_owned(),
+        format!("xref\n0 {}\n0000000000 65535 f \n", objects.len() + 1),
+    );
     for (number, object) in (1..).zip(&objects) {
         table += &format!("{:010} 00000 n \n", file.len());
         file += &format!("{number} 0 obj\n{object}\nendobj\n");

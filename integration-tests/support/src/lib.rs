@@ -27,13 +27,18 @@ pub fn skip(need: &str) {
 #[track_caller]
 fn skip_part(need: &str, part: &str) {
     let status = skip_command(need, part).status();
-    assert!(status.as_ref().is_ok_and(|status| status.success()), "this test needs {need}: {status:?}");
+    assert!(
+        status.as_ref().is_ok_and(|status| status.success()),
+        "this test needs {need}: {status:?}"
+    );
 }
 
 fn skip_command(need: &str, part: &str) -> Command {
     let mut command = Command::new(repository().join("scripts/skip"));
     // The test runner names each thread after its test.
-    command.arg(need).arg(format!("{}{part}", std::thread::current().name().unwrap_or("a test")));
+    command
+        .arg(need)
+        .arg(format!("{}{part}", std::thread::current().name().unwrap_or("a test")));
     command
 }
 
@@ -43,7 +48,10 @@ fn skip_command(need: &str, part: &str) -> Command {
 pub fn shared_data(relative: &str) -> Option<PathBuf> {
     let found = match std::env::var_os("OMMA_TEST_DATA") {
         Some(folder) => Some(PathBuf::from(folder).join(relative)).filter(|p| p.exists()),
-        None => repository().ancestors().map(|a| a.join("shared/data").join(relative)).find(|p| p.exists()),
+        None => repository()
+            .ancestors()
+            .map(|a| a.join("shared/data").join(relative))
+            .find(|p| p.exists()),
     };
     if found.is_none() {
         skip_part("test-data", &format!(", which reads shared/data/{relative},"));
@@ -58,8 +66,12 @@ mod tests {
     /// Whether the test would pass, and what the user is told.
     fn skipped(need: &str, ci: &str, allowed: &str) -> (bool, String) {
         let mut command = skip_command(need, "");
-        let output = command.envs([("CI", ci), ("OMMA_ALLOWED_SKIPS", allowed), ("OMMA_TEST_NOTES", "")]).output();
-        output.map(|output| (output.status.success(), String::from_utf8(output.stderr).unwrap())).unwrap()
+        let output = command
+            .envs([("CI", ci), ("OMMA_ALLOWED_SKIPS", allowed), ("OMMA_TEST_NOTES", "")])
+            .output();
+        output
+            .map(|output| (output.status.success(), String::from_utf8(output.stderr).unwrap()))
+            .unwrap()
     }
 
     #[test]
@@ -70,7 +82,12 @@ mod tests {
 
     #[test]
     fn under_ci_a_skip_fails_unless_its_name_is_allowed() {
-        for (allowed, passes) in [("", false), ("nginx", false), ("hubs no-hub", false), ("nginx hub", true)] {
+        for (allowed, passes) in [
+            ("", false),
+            ("nginx", false),
+            ("hubs no-hub", false),
+            ("nginx hub", true),
+        ] {
             assert_eq!(skipped("hub", "true", allowed).0, passes, "{allowed}");
         }
     }

@@ -23,12 +23,18 @@ async fn script() -> Result<Option<String>> {
         std::fs::create_dir_all(&folder)?;
         let fetch =
             format!("npm pack --silent axe-core@{VERSION} && tar -xzf axe-core-{VERSION}.tgz package/axe.min.js");
-        let fetched = Command::new("sh").args(["-c", &fetch]).current_dir(&folder).output().await?;
+        let fetched = Command::new("sh")
+            .args(["-c", &fetch])
+            .current_dir(&folder)
+            .output()
+            .await?;
         if !fetched.status.success() {
             return Ok(None);
         }
     }
-    std::fs::read_to_string(&file).map(Some).with_context(|| file.display().to_string())
+    std::fs::read_to_string(&file)
+        .map(Some)
+        .with_context(|| file.display().to_string())
 }
 
 /// Fails if axe-core finds a serious problem in the current view of the page, with light or dark colours.

@@ -35,9 +35,14 @@ async fn every_acknowledged_image_is_at_rank_one_of_a_search_that_starts_then() 
     }
     let mut checks = 0;
     while let Some(writer) = writers.join_next().await {
-        checks += writer.context("a writer panicked")?.with_context(|| format!("seed {seed}"))?;
+        checks += writer
+            .context("a writer panicked")?
+            .with_context(|| format!("seed {seed}"))?;
     }
-    note!("{checks} searches, each found its image at rank 1, in {:.1?}", begin.elapsed());
+    note!(
+        "{checks} searches, each found its image at rank 1, in {:.1?}",
+        begin.elapsed()
+    );
     let expected = WRITERS * PER_WRITER as u64;
     ensure!(checks >= expected, "{checks} checks");
     cluster.wait_converged(STALL).await?;
@@ -51,7 +56,11 @@ async fn stream_and_search(client: Client, seed: u64, writer: u64) -> Result<u64
     let vectors: Vec<_> = (0..PER_WRITER).map(|_| unit_vector(&mut rng, DIMENSION)).collect();
     let (sender, receiver) = mpsc::channel(WINDOW);
     let sending = tokio::spawn(send(sender, writer, vectors.clone()));
-    let mut answers = client.images().ingest_images(ReceiverStream::new(receiver)).await?.into_inner();
+    let mut answers = client
+        .images()
+        .ingest_images(ReceiverStream::new(receiver))
+        .await?
+        .into_inner();
     let (mut checks, mut acknowledged) = (0, Vec::new());
     while let Some(answer) = timeout(STALL, answers.next()).await.context("the stream stalled")? {
         let answer = answer?;
@@ -68,7 +77,11 @@ async fn stream_and_search(client: Client, seed: u64, writer: u64) -> Result<u64
         }
     }
     sending.await?;
-    ensure!(acknowledged.len() == PER_WRITER, "{} of {PER_WRITER} answered", acknowledged.len());
+    ensure!(
+        acknowledged.len() == PER_WRITER,
+        "{} of {PER_WRITER} answered",
+        acknowledged.len()
+    );
     Ok(checks)
 }
 
@@ -89,7 +102,10 @@ async fn send(sender: mpsc::Sender<IngestImagesRequest>, writer: u64, vectors: V
 
 async fn must_be_first(client: &Client, writer: u64, i: usize, vectors: &[Vec<f32>]) -> Result<()> {
     let found = client.search(COLLECTION, by_vector(&vectors[i]), 1).await?;
-    ensure!(ids(&found) == [format!("w{writer}-{i}").as_str()], "w{writer}-{i} is acknowledged, but found: {found:?}");
+    ensure!(
+        ids(&found) == [format!("w{writer}-{i}").as_str()],
+        "w{writer}-{i} is acknowledged, but found: {found:?}"
+    );
     ensure!(found.hits[0].score > 0.995, "{found:?}");
     Ok(())
 }

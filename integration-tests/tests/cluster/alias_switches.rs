@@ -26,7 +26,10 @@ async fn prepare(name: &str) -> Result<(Omma, [pb::Collection; 2])> {
 
 fn image(id: &str) -> pb::NewImage {
     let attributes = [("old".to_owned(), omma_client::attributes::strings(["yes"]))].into();
-    pb::NewImage { attributes, ..image_from_embedding(id, vec![1.0, 0.0]) }
+    pb::NewImage {
+        attributes,
+        ..image_from_embedding(id, vec![1.0, 0.0])
+    }
 }
 
 async fn ids(omma: &Omma, collection: &pb::Collection) -> Result<String> {
@@ -56,11 +59,19 @@ async fn a_stream_keeps_its_collection() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_keeps_its_collection_without_the_help_of_its_client() -> Result<()> {
     let (omma, [first, second]) = prepare("switch-bare").await?;
-    let request =
-        |id| pb::IngestImagesRequest { collection: "switch-bare".into(), image: Some(image(id)), ..Default::default() };
+    let request = |id| pb::IngestImagesRequest {
+        collection: "switch-bare".into(),
+        image: Some(image(id)),
+        ..Default::default()
+    };
     let (requests, source) = mpsc::channel(1);
     requests.send(request("c")).await?;
-    let mut answers = Cluster::shared().await?.client()?.images().ingest_images(ReceiverStream::new(source)).await?;
+    let mut answers = Cluster::shared()
+        .await?
+        .client()?
+        .images()
+        .ingest_images(ReceiverStream::new(source))
+        .await?;
     answers.get_mut().message().await?;
     omma.set_alias("switch-bare", &second.name).await?;
     requests.send(request("d")).await?;
@@ -82,7 +93,12 @@ async fn a_stream_that_is_sent_again_keeps_its_collection() -> Result<()> {
         };
         let requests = futures::stream::iter(ids.iter().map(request).collect::<Vec<_>>());
         let answers = client.ingest_images(requests).await?.into_inner();
-        anyhow::Ok(answers.map_ok(|answer| answer.collection_uid).try_collect::<Vec<_>>().await?)
+        anyhow::Ok(
+            answers
+                .map_ok(|answer| answer.collection_uid)
+                .try_collect::<Vec<_>>()
+                .await?,
+        )
     };
     send(&["c", "d"]).await?;
     omma.set_alias("switch-again", &second.name).await?;
@@ -96,7 +112,10 @@ async fn a_stream_that_is_sent_again_keeps_its_collection() -> Result<()> {
 async fn the_pages_of_a_list_keep_their_collection() -> Result<()> {
     let (omma, [_, second]) = prepare("switch-list").await?;
     omma.delete_images(&second.name, vec!["b".to_owned()]).await?;
-    let options = ListOptions { page_size: 1, ..ListOptions::default() };
+    let options = ListOptions {
+        page_size: 1,
+        ..ListOptions::default()
+    };
     let page = omma.list_images("switch-list", &options, "").await?;
     omma.set_alias("switch-list", &second.name).await?;
     let page = omma.list_images("switch-list", &options, &page.next_page_token).await?;
@@ -108,32 +127,71 @@ async fn the_pages_of_a_list_keep_their_collection() -> Result<()> {
 async fn later_calls_of_a_deletion_keep_its_collection() -> Result<()> {
     let (omma, [first, second]) = prepare("switch-delete").await?;
     let (mut client, collection) = (Cluster::shared().await?.client()?.images(), "switch-delete".to_owned());
-    let by_id = pb::DeleteImagesRequest { collection: collection.clone(), ids: vec!["a".into()], ..Default::default() };
+    let by_id = pb::DeleteImagesRequest {
+        collection: collection.clone(),
+        ids: vec!["a".into()],
+        ..Default::default()
+    };
     let collection_uid = client.delete_images(by_id).await?.get_ref().collection_uid;
     omma.set_alias(&collection, &second.name).await?;
     let filter = Some(exists("old"));
-    let by_filter = pb::DeleteMatchingImagesRequest { collection, collection_uid, filter, ..Default::default() };
+    let by_filter = pb::DeleteMatchingImagesRequest {
+        collection,
+        collection_uid,
+        filter,
+        ..Default::default()
+    };
     client.delete_matching_images(by_filter.clone()).await?;
     ensure!([ids(&omma, &first).await?, ids(&omma, &second).await?] == ["", "ab"]);
     omma.delete_collection(&first.name).await?;
-    let gone = client.delete_matching_images(by_filter).await.err().context("it went on in another collection")?;
-    ensure!(gone.code() == tonic::Code::NotFound && ids(&omma, &second).await? == "ab", "{gone}");
+    let gone = client
+        .delete_matching_images(by_filter)
+        .await
+        .err()
+        .context("it went on in another collection")?;
+    ensure!(
+        gone.code() == tonic::Code::NotFound && ids(&omma, &second).await? == "ab",
+        "{gone}"
+    );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_pages_of_a_comparison_keep_both_collections() -> Result<()> {
     let (omma, [first, second]) = prepare("switch-compare").await?;
-    omma.delete_images(&second.name, vec!["a".to_owned(), "b".to_owned()]).await?;
+    omma.delete_images(&second.name, vec!["a".to_owned(), "b".to_owned()])
+        .await?;
     let (collection, reference) = ("switch-compare".to_owned(), "switch-compare".to_owned());
-    let mut request = pb::CompareCollectionsRequest { collection, reference, page_size: 1, ..Default::default() };
+    let mut request = pb::CompareCollectionsRequest {
+        collection,
+        reference,
+        page_size: 1,
+        ..Default::default()
+    };
     let mut client = DuplicateServiceClient::new(Cluster::shared().await?.client()?.link());
-    request.page_token = client.compare_collections(request.clone()).await?.into_inner().next_page_token;
+    request.page_token = client
+        .compare_collections(request.clone())
+        .await?
+        .into_inner()
+        .next_page_token;
     omma.set_alias("switch-compare", &second.name).await?;
     let page = client.compare_collections(request.clone()).await?.into_inner();
-    ensure!(page.images.first().is_some_and(|image| image.id == "b" && image.duplicates[0].id == "a"), "{page:?}");
-    let other = client.compare_collections(pb::CompareCollectionsRequest { reference: first.name, ..request }).await;
-    ensure!(other.is_err_and(|refused| refused.code() == tonic::Code::InvalidArgument), "a token fits any reference");
+    ensure!(
+        page.images
+            .first()
+            .is_some_and(|image| image.id == "b" && image.duplicates[0].id == "a"),
+        "{page:?}"
+    );
+    let other = client
+        .compare_collections(pb::CompareCollectionsRequest {
+            reference: first.name,
+            ..request
+        })
+        .await;
+    ensure!(
+        other.is_err_and(|refused| refused.code() == tonic::Code::InvalidArgument),
+        "a token fits any reference"
+    );
     Ok(())
 }
 
@@ -144,7 +202,11 @@ async fn a_backup_keeps_its_collection() -> Result<()> {
     let (begun, mut count) = (omma.begin_backup("switch-backup", &[]).await?, 0);
     omma.set_alias("switch-backup", &second.name).await?;
     for snapshot in begun.group_backups {
-        count += omma.read_backup("switch-backup", &snapshot.backup_token, "").await?.images.len();
+        count += omma
+            .read_backup("switch-backup", &snapshot.backup_token, "")
+            .await?
+            .images
+            .len();
     }
     ensure!(count == 2, "{count} images");
     Ok(())

@@ -9,8 +9,11 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_coordinator_that_outlives_its_cluster_writes_into_no_other_collection() -> Result<()> {
-    let cluster =
-        Cluster::start(ClusterOptions { coordinators: 2, ..ClusterOptions::single("another_cluster") }).await?;
+    let cluster = Cluster::start(ClusterOptions {
+        coordinators: 2,
+        ..ClusterOptions::single("another_cluster")
+    })
+    .await?;
     let (old, new) = (cluster.client_of(0)?, cluster.client_of(1)?);
     // Each cluster numbers its collections from the same start.
     for name in ["a", "b"] {
@@ -29,11 +32,20 @@ async fn a_coordinator_that_outlives_its_cluster_writes_into_no_other_collection
     let mut refused = 0;
     while put().await.is_err() {
         refused += 1;
-        ensure!(new.get("b", "mine").await?.is_none(), "somebody else's collection has it");
+        ensure!(
+            new.get("b", "mine").await?.is_none(),
+            "somebody else's collection has it"
+        );
         ensure!(refused < 600, "the coordinator does not find the new cluster");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    ensure!(new.get("b", "mine").await?.is_none(), "somebody else's collection has it");
-    ensure!(new.get("a", "mine").await?.is_some(), "what was acknowledged is not there");
+    ensure!(
+        new.get("b", "mine").await?.is_none(),
+        "somebody else's collection has it"
+    );
+    ensure!(
+        new.get("a", "mine").await?.is_some(),
+        "what was acknowledged is not there"
+    );
     Ok(())
 }

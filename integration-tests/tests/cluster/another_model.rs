@@ -41,13 +41,19 @@ async fn start(name: &str) -> Result<(Cluster, tempfile::TempDir)> {
     std::fs::write(model.path().join("model.onnx"), GRAPH)?;
     std::fs::write(model.path().join("preprocessor_config.json"), PREPROCESSING)?;
     write_weights(model.path(), 1.0)?;
-    let options = ClusterOptions { groups: 1, ..ClusterOptions::named(name) };
+    let options = ClusterOptions {
+        groups: 1,
+        ..ClusterOptions::named(name)
+    };
     let cluster = Cluster::start(options.shard_flags(&["--model", &model.path().to_string_lossy()])).await?;
 
     write_weights(model.path(), 2.0)?;
     cluster.kill(0)?;
     cluster.restart(0)?;
-    ensure!(!becomes_ready(&cluster, 0).await?, "the first node of a rolling upgrade is ready");
+    ensure!(
+        !becomes_ready(&cluster, 0).await?,
+        "the first node of a rolling upgrade is ready"
+    );
     Ok((cluster, model))
 }
 
@@ -58,16 +64,24 @@ async fn a_leader_with_another_model_hands_over() -> Result<()> {
     client.create("pictures", None).await?;
     client.create("vectors", Some(2)).await?;
     // Else leadership would also return to the group's preferred node, which may be one of the others.
-    Omma::connect(format!("http://{}", cluster.address()?)).await?.pause_moves().await?;
+    Omma::connect(format!("http://{}", cluster.address()?))
+        .await?
+        .pause_moves()
+        .await?;
     // Of the two nodes that are left, only the first has this write, so only it can win the election.
     cluster.kill(2)?;
-    client.store("vectors", vec![vector_image("a", vec![1.0, 0.0])], PATIENCE).await?;
+    client
+        .store("vectors", vec![vector_image("a", vec![1.0, 0.0])], PATIENCE)
+        .await?;
     cluster.kill(1)?;
     write_weights(model.path(), 1.0)?;
     cluster.restart(2)?;
     let picture = picture_image("a", png(&draw(1, 64, 64))?);
     let store = async |_: &Cluster, _| client.store("pictures", vec![picture.clone()], PATIENCE).await;
-    cluster.wait_until("a picture is stored", PATIENCE, store).await.map(drop)
+    cluster
+        .wait_until("a picture is stored", PATIENCE, store)
+        .await
+        .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -82,7 +96,10 @@ async fn a_node_with_another_model_is_not_ready_and_says_why() -> Result<()> {
         cluster.kill_all()?;
         (0..cluster.nodes()).try_for_each(|node| cluster.restart(node))?;
         for node in 0..cluster.nodes() {
-            ensure!(becomes_ready(&cluster, node).await? == is_the_clusters, "node {node} with the weight {weight}");
+            ensure!(
+                becomes_ready(&cluster, node).await? == is_the_clusters,
+                "node {node} with the weight {weight}"
+            );
         }
     }
     Ok(())

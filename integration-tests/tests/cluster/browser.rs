@@ -55,7 +55,9 @@ impl Browser {
             _process: process,
             _profile: profile,
         };
-        let target = browser.call("Target.createTarget", json!({ "url": "about:blank" })).await?;
+        let target = browser
+            .call("Target.createTarget", json!({ "url": "about:blank" }))
+            .await?;
         let wanted = json!({ "targetId": target["targetId"], "flatten": true });
         let attached = browser.call("Target.attachToTarget", wanted).await?;
         browser.session = attached["sessionId"].as_str().context("no session")?.to_owned();
@@ -77,7 +79,9 @@ impl Browser {
         self.input.write_all(format!("{message}\0").as_bytes()).await?;
         loop {
             let mut bytes = Vec::new();
-            timeout(PATIENCE, self.output.read_until(0, &mut bytes)).await.context("Chromium is silent")??;
+            timeout(PATIENCE, self.output.read_until(0, &mut bytes))
+                .await
+                .context("Chromium is silent")??;
             let mut answer: Value = serde_json::from_slice(bytes.strip_suffix(&[0]).context("Chromium has ended")?)?;
             if answer["id"] != self.last_id {
                 self.note(&answer);
@@ -93,7 +97,9 @@ impl Browser {
     fn note(&mut self, event: &Value) {
         let parameters = &event["params"];
         let address = parameters["request"]["url"].as_str().unwrap_or_default();
-        let own = ["http://127.0.0.1:", "data:", "blob:"].iter().any(|start| address.starts_with(start));
+        let own = ["http://127.0.0.1:", "data:", "blob:"]
+            .iter()
+            .any(|start| address.starts_with(start));
         let is_problem = match event["method"].as_str() {
             Some("Runtime.exceptionThrown") => true,
             Some("Log.entryAdded") => parameters["entry"]["level"] == "error" && !lacks_original(&parameters["entry"]),
@@ -108,7 +114,8 @@ impl Browser {
     /// Sets the preferred colour scheme: "dark" or "light".
     pub(crate) async fn prefer(&mut self, colours: &str) -> Result<()> {
         let features = json!([{ "name": "prefers-color-scheme", "value": colours }]);
-        self.call("Emulation.setEmulatedMedia", json!({ "features": features })).await?;
+        self.call("Emulation.setEmulatedMedia", json!({ "features": features }))
+            .await?;
         Ok(())
     }
 
@@ -144,7 +151,10 @@ impl Browser {
             Ok(value) => Ok(value),
             Err(_) => {
                 let text = self.evaluate("document.body.innerText").await?;
-                bail!("{expression} never became true; problems: {:?}; the page says {text}", self.problems)
+                bail!(
+                    "{expression} never became true; problems: {:?}; the page says {text}",
+                    self.problems
+                )
             }
         }
     }

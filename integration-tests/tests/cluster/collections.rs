@@ -23,7 +23,10 @@ async fn collections_are_listed_by_pages_and_deleted_for_good() -> Result<()> {
     }
     let (mut listed, mut page_token, mut pages) = (Vec::new(), String::new(), 0);
     loop {
-        let request = ListCollectionsRequest { page_size: 3, page_token };
+        let request = ListCollectionsRequest {
+            page_size: 3,
+            page_token,
+        };
         let page = client.collections().list_collections(request).await?.into_inner();
         ensure!(page.collections.len() <= 3, "{page:?}");
         listed.extend(page.collections.into_iter().map(|c| c.name));
@@ -37,18 +40,34 @@ async fn collections_are_listed_by_pages_and_deleted_for_good() -> Result<()> {
     ensure!(names.iter().all(|n| listed.contains(n)), "{listed:?}");
 
     let name = names[0].clone();
-    client.store(&name, vec![vector_image("a", vec![1.0, 0.0])], PATIENCE).await?;
-    let old =
-        client.collections().get_collection(GetCollectionRequest { collection: name.clone() }).await?.into_inner();
+    client
+        .store(&name, vec![vector_image("a", vec![1.0, 0.0])], PATIENCE)
+        .await?;
+    let old = client
+        .collections()
+        .get_collection(GetCollectionRequest {
+            collection: name.clone(),
+        })
+        .await?
+        .into_inner();
     client
         .collections()
-        .delete_collection(DeleteCollectionRequest { collection: name.clone(), ..Default::default() })
+        .delete_collection(DeleteCollectionRequest {
+            collection: name.clone(),
+            ..Default::default()
+        })
         .await?;
     Refusal::of_call(client.put(&name, vec![vector_image("b", vec![1.0, 0.0])]).await)?
         .is(Reason::CollectionNotFound, "")?;
     let new = client.create(&name, Some(2)).await?;
-    ensure!(new.uid != old.collection.context("collection")?.uid, "the uid is used again");
-    ensure!(client.count(&name).await? == 0, "an image of the deleted collection is back");
+    ensure!(
+        new.uid != old.collection.context("collection")?.uid,
+        "the uid is used again"
+    );
+    ensure!(
+        client.count(&name).await? == 0,
+        "an image of the deleted collection is back"
+    );
     ensure!(client.get(&name, "a").await?.is_none());
     Ok(())
 }
@@ -57,7 +76,9 @@ async fn collections_are_listed_by_pages_and_deleted_for_good() -> Result<()> {
 async fn pictures_need_the_encoders_space() -> Result<()> {
     let client = client().await?;
     client.create("foreign-space", Some(1280)).await?;
-    let answer = client.put("foreign-space", vec![picture_image("a", png(&draw(1, 64, 64))?)]).await;
+    let answer = client
+        .put("foreign-space", vec![picture_image("a", png(&draw(1, 64, 64))?)])
+        .await;
     let refusal = match &answer {
         Ok(answer) => Refusal::of_part(answer.results[0].error.as_ref())?,
         Err(status) => Refusal::of(status)?,

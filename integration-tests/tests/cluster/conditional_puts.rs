@@ -15,13 +15,31 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The effect of a put, which is repeated until it has an outcome; `None` if its condition does not hold.
 async fn put(client: &Client, collection: &str, image: NewImage) -> Result<Option<PutEffect>> {
-    let request = PutImagesRequest { collection: collection.into(), images: vec![image], request_id: request_id() };
-    let send = || retrying("PutImages", PATIENCE, || async { client.images().put_images(request.clone()).await });
+    let request = PutImagesRequest {
+        collection: collection.into(),
+        images: vec![image],
+        request_id: request_id(),
+    };
+    let send = || {
+        retrying("PutImages", PATIENCE, || async {
+            client.images().put_images(request.clone()).await
+        })
+    };
     let result = send().await?.into_inner().results.remove(0);
     let again = send().await?.into_inner().results.remove(0);
-    ensure!((result.effect, result.error.is_some()) == (again.effect, again.error.is_some()), "{result:?} {again:?}");
-    let Some(error) = &result.error else { return Ok(Some(result.effect())) };
-    ensure!(error.get_details_error_info().is_some_and(|info| info.reason == "IMAGE_CHANGED"), "{error:?}");
+    ensure!(
+        (result.effect, result.error.is_some()) == (again.effect, again.error.is_some()),
+        "{result:?} {again:?}"
+    );
+    let Some(error) = &result.error else {
+        return Ok(Some(result.effect()));
+    };
+    ensure!(
+        error
+            .get_details_error_info()
+            .is_some_and(|info| info.reason == "IMAGE_CHANGED"),
+        "{error:?}"
+    );
     Ok(None)
 }
 
@@ -30,13 +48,22 @@ async fn increment(client: &Client) -> Result<()> {
     loop {
         let stored = retrying("GetImage", PATIENCE, || client.get("counted", "a")).await?;
         let if_absent = stored.is_none();
-        let Image { mut attributes, etag: if_match, .. } = stored.unwrap_or_default();
+        let Image {
+            mut attributes,
+            etag: if_match,
+            ..
+        } = stored.unwrap_or_default();
         let count = match attributes.get("n").and_then(|value| value.kind.as_ref()) {
             Some(Kind::IntegerValue(count)) => *count,
             _ => 0,
         };
         attributes.insert("n".to_owned(), integer(count + 1));
-        let image = NewImage { attributes, if_match, if_absent, ..vector_image("a", vec![1.0, 0.0]) };
+        let image = NewImage {
+            attributes,
+            if_match,
+            if_absent,
+            ..vector_image("a", vec![1.0, 0.0])
+        };
         if put(client, "counted", image).await?.is_some() {
             return Ok(());
         }
@@ -55,7 +82,10 @@ async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
             increment(client).await?;
             match (name, round) {
                 ("w", 2) => {
-                    let request = SetGroupCountRequest { group_count: 1, ..Default::default() };
+                    let request = SetGroupCountRequest {
+                        group_count: 1,
+                        ..Default::default()
+                    };
                     client.cluster().set_group_count(request).await?;
                 }
                 ("w", 6) => cluster.kill(0)?,
@@ -65,8 +95,13 @@ async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
         anyhow::Ok(())
     };
     try_join_all(names.map(write)).await?;
-    let stored = retrying("GetImage", PATIENCE, || client.get("counted", "a")).await?.context("it is gone")?;
-    ensure!(stored.attributes == [("n".to_owned(), integer(4 * ROUNDS))].into(), "{stored:?}");
+    let stored = retrying("GetImage", PATIENCE, || client.get("counted", "a"))
+        .await?
+        .context("it is gone")?;
+    ensure!(
+        stored.attributes == [("n".to_owned(), integer(4 * ROUNDS))].into(),
+        "{stored:?}"
+    );
     cluster.restart(0)?;
     let are_equal = async |_: &Cluster, status: GetClusterStatusResponse| {
         let is_equal =
@@ -99,19 +134,40 @@ async fn a_condition_is_about_what_a_read_returns() -> Result<()> {
     ensure!(put(image(1.0, "")).await?.is_none() && put(image(2.0, "")).await?.is_none());
     let first = etag().await?;
     ensure!(put(image(2.0, &first)).await? == Some(PutEffect::Replaced));
-    ensure!(put(image(3.0, &first)).await?.is_none(), "the etag covers an embedding that was put");
-
-    let past = AttributeValue { kind: Some(Kind::TimestampValue(Default::default())) };
     ensure!(
-        put(NewImage { attributes: [("until".into(), past)].into(), ..image(2.0, &etag().await?) }).await?.is_some()
+        put(image(3.0, &first)).await?.is_none(),
+        "the etag covers an embedding that was put"
     );
-    ensure!(put(image(4.0, "")).await?.is_some(), "an image that has expired is absent");
+
+    let past = AttributeValue {
+        kind: Some(Kind::TimestampValue(Default::default())),
+    };
+    ensure!(
+        put(NewImage {
+            attributes: [("until".into(), past)].into(),
+            ..image(2.0, &etag().await?)
+        })
+        .await?
+        .is_some()
+    );
+    ensure!(
+        put(image(4.0, "")).await?.is_some(),
+        "an image that has expired is absent"
+    );
     let last = etag().await?;
     for (etag, deleted) in [(&first, 0), (&last, 1)] {
         let (collection, if_match) = ("conditions".into(), [("a".into(), etag.clone())].into());
-        let request = DeleteImagesRequest { collection, ids: vec!["a".into()], if_match, ..Default::default() };
+        let request = DeleteImagesRequest {
+            collection,
+            ids: vec!["a".into()],
+            if_match,
+            ..Default::default()
+        };
         ensure!(client.images().delete_images(request).await?.get_ref().deleted_count == deleted);
     }
-    ensure!(put(image(4.0, &last)).await?.is_none(), "a deleted image does not come back");
+    ensure!(
+        put(image(4.0, &last)).await?.is_none(),
+        "a deleted image does not come back"
+    );
     Ok(())
 }

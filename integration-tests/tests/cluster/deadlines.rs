@@ -21,8 +21,10 @@ const PATIENCE: Duration = Duration::from_secs(300);
 /// A node that encodes one picture at a time, and a client without a time limit of its own.
 async fn started(name: &str) -> Result<(Cluster, Client)> {
     let cluster = Cluster::start(ClusterOptions::single(name).shard_flags(&["--decode-threads", "1"])).await?;
-    let client =
-        Client::with_key(Endpoint::from_shared(format!("http://{}", cluster.address()?))?.connect_lazy(), "none")?;
+    let client = Client::with_key(
+        Endpoint::from_shared(format!("http://{}", cluster.address()?))?.connect_lazy(),
+        "none",
+    )?;
     client.create("c", None).await?;
     Ok((cluster, client))
 }
@@ -40,10 +42,15 @@ async fn partly<M: Clone, A, F: Future<Output = Result<Response<A>, Status>>>(
             Err(status) if is_retryable(status.code()) => continue,
             answer => errors(answer?.into_inner()),
         };
-        let marks: Vec<_> = errors.iter().filter_map(|error| ClientError::from_rpc(error.as_ref())).collect();
+        let marks: Vec<_> = errors
+            .iter()
+            .filter_map(|error| ClientError::from_rpc(error.as_ref()))
+            .collect();
         ensure!(!marks.is_empty(), "there was no answer until all was done");
         ensure!(
-            marks.iter().all(|mark| mark.reason() == Some(Reason::Overloaded) && mark.retry_after().is_some()),
+            marks
+                .iter()
+                .all(|mark| mark.reason() == Some(Reason::Overloaded) && mark.retry_after().is_some()),
             "{marks:?}"
         );
         if marks.len() < errors.len() {
@@ -56,35 +63,74 @@ async fn partly<M: Clone, A, F: Future<Output = Result<Response<A>, Status>>>(
 #[tokio::test(flavor = "multi_thread")]
 async fn a_put_stores_what_is_done_and_its_retry_stores_the_rest() -> Result<()> {
     let (_cluster, client) = started("partial_put").await?;
-    let image =
-        |n: u64| Ok(NewImage { find_duplicates: n % 16 == 2, ..picture_image(&n.to_string(), png(&draw(n, 64, 64))?) });
+    let image = |n: u64| {
+        Ok(NewImage {
+            find_duplicates: n % 16 == 2,
+            ..picture_image(&n.to_string(), png(&draw(n, 64, 64))?)
+        })
+    };
     let images = (0..128).map(image).collect::<Result<_>>()?;
-    let mut put = PutImagesRequest { collection: "c".into(), images, request_id: request_id() };
+    let mut put = PutImagesRequest {
+        collection: "c".into(),
+        images,
+        request_id: request_id(),
+    };
     let send = |request| async { client.images().put_images(request).await };
-    let done = partly(&put, send, |answer| answer.results.into_iter().map(|result| result.error).collect()).await?;
+    let done = partly(&put, send, |answer| {
+        answer.results.into_iter().map(|result| result.error).collect()
+    })
+    .await?;
     let stored = client.all_images("c").await?.len();
     ensure!((done..128).contains(&stored), "{done} are done, and {stored} stored");
 
-    let all = send(Deadline::after(PATIENCE).request(put.clone())).await?.into_inner().results;
-    ensure!(all.iter().all(|result| result.effect() == PutEffect::Created), "{all:?}");
+    let all = send(Deadline::after(PATIENCE).request(put.clone()))
+        .await?
+        .into_inner()
+        .results;
+    ensure!(
+        all.iter().all(|result| result.effect() == PutEffect::Created),
+        "{all:?}"
+    );
     ensure!(client.all_images("c").await?.len() == 128);
     put.images = vec![image(999)?];
-    ensure!(send(Request::new(put)).await.is_err_and(|reused| reused.message().contains("request_id")));
+    ensure!(
+        send(Request::new(put))
+            .await
+            .is_err_and(|reused| reused.message().contains("request_id"))
+    );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_burst_of_searches_waits_and_a_batch_answers_what_is_done() -> Result<()> {
     let (_cluster, client) = started("queued_searches").await?;
-    let query = Query { target: Some(Target::Picture(png(&draw(1, 64, 64))?)), k: 1, ..Query::default() };
-    let batch = BatchSearchRequest { collection: "c".into(), queries: vec![query.clone(); 64], ..Default::default() };
+    let query = Query {
+        target: Some(Target::Picture(png(&draw(1, 64, 64))?)),
+        k: 1,
+        ..Query::default()
+    };
+    let batch = BatchSearchRequest {
+        collection: "c".into(),
+        queries: vec![query.clone(); 64],
+        ..Default::default()
+    };
     let send = |request| async { client.searches().batch_search(request).await };
-    partly(&batch, send, |answer| answer.results.into_iter().map(|result| result.error).collect()).await?;
+    partly(&batch, send, |answer| {
+        answer.results.into_iter().map(|result| result.error).collect()
+    })
+    .await?;
 
-    let one = SearchRequest { collection: "c".into(), query: Some(query), ..Default::default() };
-    try_join_all(
-        (0..200).map(|_| async { client.searches().search(Deadline::after(PATIENCE).request(one.clone())).await }),
-    )
+    let one = SearchRequest {
+        collection: "c".into(),
+        query: Some(query),
+        ..Default::default()
+    };
+    try_join_all((0..200).map(|_| async {
+        client
+            .searches()
+            .search(Deadline::after(PATIENCE).request(one.clone()))
+            .await
+    }))
     .await?;
     Ok(())
 }

@@ -74,7 +74,12 @@ fn flip(file: &Path, stretch: usize, rng: &mut impl RngExt) -> Result<()> {
 
 async fn ingest(cluster: &Cluster, client: &Client, seed: u64) -> Result<Ingest> {
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
-    let options = IngestOptions { collection: COLLECTION.to_owned(), dimension: DIMENSION, writers: 4, seed };
+    let options = IngestOptions {
+        collection: COLLECTION.to_owned(),
+        dimension: DIMENSION,
+        writers: 4,
+        seed,
+    };
     let ingest = Ingest::begin(client, &options);
     ingest.wait_for(300, PATIENCE).await?;
     ensure!(cluster.nodes() == 3);
@@ -108,9 +113,15 @@ async fn starts_anew(cluster: &Cluster, node: usize, before: u64) -> Result<()> 
         }
         let status = cluster.status().await?;
         let address = cluster.shard_address(node)?;
-        let now = status.nodes.iter().find(|n| n.address == address && n.node_id != before && n.replica_count == 3);
+        let now = status
+            .nodes
+            .iter()
+            .find(|n| n.address == address && n.node_id != before && n.replica_count == 3);
         if now.is_some() && status.nodes.len() == 3 {
-            note!("shard node {node} is another one after {:.1?}, {ended} ends by itself", begin.elapsed());
+            note!(
+                "shard node {node} is another one after {:.1?}, {ended} ends by itself",
+                begin.elapsed()
+            );
             return Ok(());
         }
         if begin.elapsed() > PATIENCE {
@@ -138,19 +149,34 @@ async fn a_node_with_damaged_stores_starts_anew_and_is_rebuilt() -> Result<()> {
             raft_log::flip_header(&data.join("raft"))?;
         } else {
             // Less than a block, so that no block stays as it was.
-            record_files(data)?.iter().try_for_each(|file| flip(file, 1 << 10, &mut rng))?;
+            record_files(data)?
+                .iter()
+                .try_for_each(|file| flip(file, 1 << 10, &mut rng))?;
         }
         starts_anew(&cluster, node, before).await?;
         let aside = cluster.data_folder(node)?.join(format!("damaged-{before:x}"));
-        ensure!(aside.join("node.json").exists(), "the damaged data are not in {}", aside.display());
+        ensure!(
+            aside.join("node.json").exists(),
+            "the damaged data are not in {}",
+            aside.display()
+        );
         ingest.wait_for(50, PATIENCE).await?;
     }
     let acknowledged = ingest.finish().await?;
     let status = cluster.wait_converged(PATIENCE).await?;
-    ensure!(image_count(&status) == acknowledged.len() as u64, "{} images", image_count(&status));
+    ensure!(
+        image_count(&status) == acknowledged.len() as u64,
+        "{} images",
+        image_count(&status)
+    );
     let all: Vec<_> = acknowledged.iter().map(|a| a.id.clone()).collect();
     let lost = missing(&cluster, COLLECTION, &all).await?;
-    ensure!(lost.is_empty(), "{} acknowledged images are missing: {:?}", lost.len(), &lost[..lost.len().min(10)]);
+    ensure!(
+        lost.is_empty(),
+        "{} acknowledged images are missing: {:?}",
+        lost.len(),
+        &lost[..lost.len().min(10)]
+    );
     note!("{} acknowledged images, on every replica", all.len());
     Ok(())
 }
@@ -174,7 +200,11 @@ async fn a_node_that_cannot_read_its_log_of_the_metadata_group_starts_anew() -> 
             cluster.restart(node)?;
             let begin = Instant::now();
             while process.ended().is_none() {
-                ensure!(begin.elapsed() < PATIENCE, "it runs without its log: {}", process.log_tail(4_000));
+                ensure!(
+                    begin.elapsed() < PATIENCE,
+                    "it runs without its log: {}",
+                    process.log_tail(4_000)
+                );
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
             ended_in_order(process, "start the node again; it joins as a new one")?;
@@ -183,12 +213,20 @@ async fn a_node_that_cannot_read_its_log_of_the_metadata_group_starts_anew() -> 
         }
         starts_anew(&cluster, node, before).await?;
         let aside = data.join(format!("damaged-{before:x}"));
-        ensure!(aside.join("raft").exists(), "the damaged data are not in {}", aside.display());
+        ensure!(
+            aside.join("raft").exists(),
+            "the damaged data are not in {}",
+            aside.display()
+        );
         ingest.wait_for(50, PATIENCE).await?;
     }
     let acknowledged = ingest.finish().await?;
     let status = cluster.wait_converged(PATIENCE).await?;
-    ensure!(image_count(&status) == acknowledged.len() as u64, "{} images", image_count(&status));
+    ensure!(
+        image_count(&status) == acknowledged.len() as u64,
+        "{} images",
+        image_count(&status)
+    );
     Ok(())
 }
 
@@ -206,7 +244,10 @@ async fn a_node_whose_files_are_cut_off_while_it_runs_ends_in_order_and_starts_a
     client.create(LARGE, Some(NUMBERS as u32)).await?;
     let large: Vec<String> = (0..2_000).map(|i| format!("large{i}")).collect();
     for ids in large.chunks(200) {
-        let images = ids.iter().map(|id| vector_image(id, unit_vector(&mut rng, NUMBERS))).collect();
+        let images = ids
+            .iter()
+            .map(|id| vector_image(id, unit_vector(&mut rng, NUMBERS)))
+            .collect();
         client.store(LARGE, images, PATIENCE).await?;
     }
     let before = id_at(&cluster.status().await?, cluster.shard_address(2)?).context("not in the status")?;
@@ -220,7 +261,11 @@ async fn a_node_whose_files_are_cut_off_while_it_runs_ends_in_order_and_starts_a
     }
     let begin = Instant::now();
     while process.ended().is_none() {
-        ensure!(begin.elapsed() < PATIENCE, "the damage is not noticed: {}", process.log_tail(4_000));
+        ensure!(
+            begin.elapsed() < PATIENCE,
+            "the damage is not noticed: {}",
+            process.log_tail(4_000)
+        );
         // Asks every replica. This fails because of the damage.
         drop(missing(&cluster, LARGE, &large).await);
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -232,14 +277,21 @@ async fn a_node_whose_files_are_cut_off_while_it_runs_ends_in_order_and_starts_a
     ingest.wait_for(50, PATIENCE).await?;
     let stored = ingest.finish().await?.len() + large.len();
     let status = cluster.wait_converged(PATIENCE).await?;
-    ensure!(image_count(&status) == stored as u64, "{} images of {stored}", image_count(&status));
+    ensure!(
+        image_count(&status) == stored as u64,
+        "{} images of {stored}",
+        image_count(&status)
+    );
     Ok(())
 }
 
 /// Flips a bit in the last value whose key begins with `prefix`. The store writes it with a valid checksum.
 fn damage_last(store: &Store, group: u32, prefix: &[u8]) -> Result<()> {
     let table = offline::table(store, group)?;
-    let (key, value) = table.prefix(prefix).last().with_context(|| format!("nothing at {prefix:?}"))??;
+    let (key, value) = table
+        .prefix(prefix)
+        .last()
+        .with_context(|| format!("nothing at {prefix:?}"))??;
     let mut value = value.to_vec();
     let middle = value.len() / 2;
     value[middle] ^= 0x10;
@@ -268,7 +320,11 @@ async fn only_the_damaged_replica_is_built_again() -> Result<()> {
     let process = cluster.shard_process(2)?;
     let discarded = || Ok::<_, anyhow::Error>(process.log()?.matches("is discarded and rebuilt").count());
     while discarded()? < 3 {
-        ensure!(begin.elapsed() < PATIENCE && process.ended().is_none(), "{}", process.log_tail(8_000));
+        ensure!(
+            begin.elapsed() < PATIENCE && process.ended().is_none(),
+            "{}",
+            process.log_tail(8_000)
+        );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     note!("three copies discarded {:.1?} after the restart", begin.elapsed());
@@ -277,8 +333,15 @@ async fn only_the_damaged_replica_is_built_again() -> Result<()> {
     let status = cluster.wait_converged(PATIENCE).await?;
     note!("equal {:.1?} after the restart", begin.elapsed());
     ensure!(discarded()? == 3, "they were discarded {} times", discarded()?);
-    ensure!(id_at(&status, cluster.shard_address(2)?) == Some(id), "one group's damage made another node of it");
-    ensure!(image_count(&status) == acknowledged.len() as u64, "{} images", image_count(&status));
+    ensure!(
+        id_at(&status, cluster.shard_address(2)?) == Some(id),
+        "one group's damage made another node of it"
+    );
+    ensure!(
+        image_count(&status) == acknowledged.len() as u64,
+        "{} images",
+        image_count(&status)
+    );
     let all: Vec<_> = acknowledged.iter().map(|a| a.id.clone()).collect();
     let lost = missing(&cluster, COLLECTION, &all).await?;
     ensure!(lost.is_empty(), "{} acknowledged images are missing", lost.len());
@@ -295,7 +358,9 @@ async fn the_only_copy_is_never_thrown_away_and_its_graph_is_built_again() -> Re
     let vectors: Vec<Vec<f32>> = (0..2_560).map(|_| unit_vector(&mut rng, DIMENSION)).collect();
     for (n, batch) in vectors.chunks(256).enumerate() {
         let image = |(i, v): (usize, &Vec<f32>)| vector_image(&format!("i{}", n * 256 + i), v.clone());
-        client.put(COLLECTION, batch.iter().enumerate().map(image).collect()).await?;
+        client
+            .put(COLLECTION, batch.iter().enumerate().map(image).collect())
+            .await?;
     }
     let state = cluster.data_folder(0)?.join("state");
     let begin = Instant::now();
@@ -311,7 +376,11 @@ async fn the_only_copy_is_never_thrown_away_and_its_graph_is_built_again() -> Re
     cluster.restart(0)?;
     cluster.wait_ready(PATIENCE).await?;
     let process = cluster.shard_process(0)?;
-    ensure!(process.log()?.contains("checkpoint unusable"), "{}", process.log_tail(4_000));
+    ensure!(
+        process.log()?.contains("checkpoint unusable"),
+        "{}",
+        process.log_tail(4_000)
+    );
     for (i, vector) in vectors.iter().enumerate().step_by(101) {
         let found = client.search(COLLECTION, by_vector(vector), 1).await?;
         ensure!(ids(&found) == [format!("i{i}")], "i{i} is not found: {found:?}");
@@ -324,17 +393,28 @@ async fn the_only_copy_is_never_thrown_away_and_its_graph_is_built_again() -> Re
     process.start()?;
     let begin = Instant::now();
     while process.ended().is_none() {
-        ensure!(begin.elapsed() < PATIENCE, "a node with a damaged log and no peers serves");
+        ensure!(
+            begin.elapsed() < PATIENCE,
+            "a node with a damaged log and no peers serves"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let said = process.log_tail(2_000);
-    for part in [&log.display().to_string(), "the cluster may not have everything", "omma restore", "mv "] {
+    for part in [
+        &log.display().to_string(),
+        "the cluster may not have everything",
+        "omma restore",
+        "mv ",
+    ] {
         ensure!(said.contains(part), "it does not say {part:?}: {said}");
     }
     process.kill();
     std::fs::write(&log, whole)?;
     cluster.restart(0)?;
     cluster.wait_ready(PATIENCE).await?;
-    ensure!(digests(&cluster.status().await?) == before, "a refusal must change nothing");
+    ensure!(
+        digests(&cluster.status().await?) == before,
+        "a refusal must change nothing"
+    );
     Ok(())
 }

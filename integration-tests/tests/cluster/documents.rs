@@ -22,13 +22,23 @@ async fn each_page_is_found_by_its_words_and_no_document_is_spare_unless_it_is_i
     std::fs::write(folder.join("logo.svg"), &logo)?;
     std::fs::write(folder.join("with notes.svg"), format!("<!-- my notes -->{logo}"))?;
     home.says("index papers", "")?;
-    for (words, id) in [("zorbix", "bills.pdf"), ("47,11", "bills.pdf#page=2"), ("vlorp", "logo.svg")] {
+    for (words, id) in [
+        ("zorbix", "bills.pdf"),
+        ("47,11", "bills.pdf#page=2"),
+        ("vlorp", "logo.svg"),
+    ] {
         let best = &home.json(&format!("search --text {words}"))?["hits"][0];
-        ensure!(best["id"] == id && best["matches"][0]["attribute"] == "page_text", "{words}: {best}");
+        ensure!(
+            best["id"] == id && best["matches"][0]["attribute"] == "page_text",
+            "{words}: {best}"
+        );
     }
     home.says("duplicates", "")?;
     let groups = home.json("duplicates list")?.to_string();
-    ensure!(groups.contains("with notes.svg") && !groups.contains("\"verdict\":\"spare\""), "{groups}");
+    ensure!(
+        groups.contains("with notes.svg") && !groups.contains("\"verdict\":\"spare\""),
+        "{groups}"
+    );
     Ok(())
 }
 
@@ -39,18 +49,45 @@ async fn a_hostile_document_costs_one_error() -> Result<()> {
     let omma = omma_client::Omma::connect(cluster.address()?).await?;
     omma.create_collection("papers", None).await?;
     let nested = |level: usize, of: &dyn Fn(usize) -> String| String::from_iter((1..level).map(of));
-    let entities = nested(10, &|n| format!("<!ENTITY e{n} '{}'>", format!("&e{};", n - 1).repeat(10)));
-    let uses = nested(12, &|n| format!("<g id='g{n}'>{}</g>", format!("<use href='#g{}'/>", n - 1).repeat(10)));
+    let entities = nested(10, &|n| {
+        format!("<!ENTITY e{n} '{}'>", format!("&e{};", n - 1).repeat(10))
+    });
+    let uses = nested(12, &|n| {
+        format!("<g id='g{n}'>{}</g>", format!("<use href='#g{}'/>", n - 1).repeat(10))
+    });
     let blurs = "<rect width='200' height='100' filter='url(#f)'/>".repeat(20_000);
     let hostile: [(&str, Vec<u8>); 8] = [
-        ("entities", format!("<!DOCTYPE svg [<!ENTITY e0 'lol'>{entities}]>{}", svg("<text>&e9;</text>")).into()),
+        (
+            "entities",
+            format!(
+                "<!DOCTYPE svg [<!ENTITY e0 'lol'>{entities}]>{}",
+                svg("<text>&e9;</text>")
+            )
+            .into(),
+        ),
         (
             "outer entity",
-            format!("<!DOCTYPE svg [<!ENTITY e SYSTEM 'file:///etc/passwd'>]>{}", svg("<text y='9'>&e;</text>")).into(),
+            format!(
+                "<!DOCTYPE svg [<!ENTITY e SYSTEM 'file:///etc/passwd'>]>{}",
+                svg("<text y='9'>&e;</text>")
+            )
+            .into(),
         ),
-        ("uses", svg(&format!("<rect id='g0' width='1' height='1'/>{uses}")).into()),
-        ("depth", svg(&format!("{}{}", "<g>".repeat(200_000), "</g>".repeat(200_000))).into()),
-        ("blurs", svg(&format!("<filter id='f'><feGaussianBlur stdDeviation='9'/></filter>{blurs}")).into()),
+        (
+            "uses",
+            svg(&format!("<rect id='g0' width='1' height='1'/>{uses}")).into(),
+        ),
+        (
+            "depth",
+            svg(&format!("{}{}", "<g>".repeat(200_000), "</g>".repeat(200_000))).into(),
+        ),
+        (
+            "blurs",
+            svg(&format!(
+                "<filter id='f'><feGaussianBlur stdDeviation='9'/></filter>{blurs}"
+            ))
+            .into(),
+        ),
         ("file", svg("<image width='9' height='9' href='/etc/passwd'/>").into()),
         ("forms", pdf(&[&"/Loop Do 0 0 200 100 re f ".repeat(300_000)])),
         ("no pages", pdf(&[])),
@@ -62,7 +99,11 @@ async fn a_hostile_document_costs_one_error() -> Result<()> {
         ];
         let outcomes = omma.put_images("papers", images).await?;
         ensure!(
-            outcomes[0].result.as_ref().is_err_and(|error| error.to_string().len() < 600) && outcomes[1].result.is_ok(),
+            outcomes[0]
+                .result
+                .as_ref()
+                .is_err_and(|error| error.to_string().len() < 600)
+                && outcomes[1].result.is_ok(),
             "{name}: {outcomes:?}"
         );
     }

@@ -37,8 +37,16 @@ const AT_ONCE: usize = 6;
 const CHECKPOINTED: usize = 2_000;
 /// More entries than the log keeps with [`FLAGS`].
 const MORE_THAN_THE_LOG: usize = 200;
-const FLAGS: &[&str] =
-    &["--recall-sample", "1", "--snapshot-every", "60", "--keep-logs", "20", "--max-encoder-queue", "2"];
+const FLAGS: &[&str] = &[
+    "--recall-sample",
+    "1",
+    "--snapshot-every",
+    "60",
+    "--keep-logs",
+    "20",
+    "--max-encoder-queue",
+    "2",
+];
 
 /// Polls all admin ports, and remembers the names of metrics that were greater than zero.
 struct Watcher {
@@ -97,10 +105,16 @@ impl Watcher {
 
 /// Puts `count` vectors in calls of `batch`, [`AT_ONCE`] calls at a time.
 async fn put(client: &Client, prefix: &str, count: usize, batch: usize, rng: &mut StdRng) -> Result<()> {
-    let images: Vec<_> =
-        (0..count).map(|i| vector_image(&format!("{prefix}{i}"), unit_vector(rng, DIMENSION))).collect();
-    let calls = images.chunks(batch).map(|images| client.store("vectors", images.to_vec(), PATIENCE));
-    stream::iter(calls).buffer_unordered(AT_ONCE).try_collect::<Vec<_>>().await?;
+    let images: Vec<_> = (0..count)
+        .map(|i| vector_image(&format!("{prefix}{i}"), unit_vector(rng, DIMENSION)))
+        .collect();
+    let calls = images
+        .chunks(batch)
+        .map(|images| client.store("vectors", images.to_vec(), PATIENCE));
+    stream::iter(calls)
+        .buffer_unordered(AT_ONCE)
+        .try_collect::<Vec<_>>()
+        .await?;
     Ok(())
 }
 
@@ -109,48 +123,117 @@ async fn generate_events(client: &Client, watcher: &Watcher, rng: &mut StdRng) -
     client.create("vectors", Some(DIMENSION as u32)).await?;
     client.create("pictures", None).await?;
     put(client, "v", CHECKPOINTED * GROUPS * 11 / 10, 200, rng).await?;
-    let checkpoint = ["omma_checkpoint_seconds", "omma_checkpoint_age_seconds", "omma_checkpoint_unsaved_images"];
-    watcher.until_seen("enough for checkpoints", &checkpoint, async || Ok(())).await?;
+    let checkpoint = [
+        "omma_checkpoint_seconds",
+        "omma_checkpoint_age_seconds",
+        "omma_checkpoint_unsaved_images",
+    ];
+    watcher
+        .until_seen("enough for checkpoints", &checkpoint, async || Ok(()))
+        .await?;
 
     let (picture, vector) = (png(&draw(3, 200, 200))?, unit_vector(rng, DIMENSION));
-    client.store("pictures", vec![picture_image("p", picture.clone())], PATIENCE).await?;
+    client
+        .store("pictures", vec![picture_image("p", picture.clone())], PATIENCE)
+        .await?;
     client.search("pictures", Target::Picture(picture.clone()), 5).await?;
-    ensure!(client.search("nowhere", by_vector(&vector), 5).await.is_err(), "there is no such collection");
-    let full =
-        ["omma_shard_refused_total", "omma_coordinator_refused_total", "omma_queue_length", "omma_rpc_in_flight"];
-    watcher.until_seen("too much at once", &full, async || at_once(client, &picture, &vector).await).await?;
+    ensure!(
+        client.search("nowhere", by_vector(&vector), 5).await.is_err(),
+        "there is no such collection"
+    );
+    let full = [
+        "omma_shard_refused_total",
+        "omma_coordinator_refused_total",
+        "omma_queue_length",
+        "omma_rpc_in_flight",
+    ];
+    watcher
+        .until_seen("too much at once", &full, async || {
+            at_once(client, &picture, &vector).await
+        })
+        .await?;
 
     let reader = await_event(client, "vectors", "s", vector.clone()).await?;
-    watcher.until_seen("a reader of events", &["omma_subscription_readers"], async || Ok(())).await?;
-    client.store("vectors", vec![vector_image("awaited", vector)], PATIENCE).await?;
+    watcher
+        .until_seen("a reader of events", &["omma_subscription_readers"], async || Ok(()))
+        .await?;
+    client
+        .store("vectors", vec![vector_image("awaited", vector)], PATIENCE)
+        .await?;
     reader.await??;
 
     let deleted: Vec<String> = (0..1_000).map(|i| format!("v{i}")).collect();
     let deleted: Vec<&str> = deleted.iter().map(String::as_str).collect();
     client.delete("vectors", &deleted[..100]).await?;
-    watcher.until_seen("some deleted", &["omma_index_tombstones"], async || Ok(())).await?;
+    watcher
+        .until_seen("some deleted", &["omma_index_tombstones"], async || Ok(()))
+        .await?;
     client.delete("vectors", &deleted[100..]).await?;
     put(client, "again", 1_000, 200, rng).await?;
     let again: Vec<String> = (0..1_000).map(|i| format!("again{i}")).collect();
-    client.delete("vectors", &again.iter().map(String::as_str).collect::<Vec<_>>()).await?;
-    watcher.until_seen("many deleted", &["omma_index_rebuilds_total"], async || Ok(())).await
+    client
+        .delete("vectors", &again.iter().map(String::as_str).collect::<Vec<_>>())
+        .await?;
+    watcher
+        .until_seen("many deleted", &["omma_index_rebuilds_total"], async || Ok(()))
+        .await
 }
 
 /// Lets a job for duplicates wait in vain for a field whose own job is paused.
 async fn stall_a_job(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Result<()> {
-    let fields = vec![Field { model: "efficientnet-lite0".into(), background: true, ..Field::default() }];
-    let create = CreateCollectionRequest { collection: "late".into(), fields, ..Default::default() };
+    let fields = vec![Field {
+        model: "efficientnet-lite0".into(),
+        background: true,
+        ..Field::default()
+    }];
+    let create = CreateCollectionRequest {
+        collection: "late".into(),
+        fields,
+        ..Default::default()
+    };
     client.collections().create_collection(create).await?;
-    let jobs = client.jobs().list_jobs(ListJobsRequest { collection: "late".into() }).await?.into_inner().jobs;
+    let jobs = client
+        .jobs()
+        .list_jobs(ListJobsRequest {
+            collection: "late".into(),
+        })
+        .await?
+        .into_inner()
+        .jobs;
     let job_id = jobs.first().context("no job")?.job_id;
-    client.jobs().pause_job(PauseJobRequest { job_id, ..Default::default() }).await?;
-    let images = vec![picture_image("p", png(&draw(3, 200, 200))?), vector_image("v", unit_vector(rng, 1280))];
+    client
+        .jobs()
+        .pause_job(PauseJobRequest {
+            job_id,
+            ..Default::default()
+        })
+        .await?;
+    let images = vec![
+        picture_image("p", png(&draw(3, 200, 200))?),
+        vector_image("v", unit_vector(rng, 1280)),
+    ];
     client.store("late", images, PATIENCE).await?;
-    let find = FindDuplicatesRequest { collection: "late".into(), ..Default::default() };
+    let find = FindDuplicatesRequest {
+        collection: "late".into(),
+        ..Default::default()
+    };
     DuplicateServiceClient::new(client.link()).find_duplicates(find).await?;
-    let names = ["omma_jobs", "omma_job_remaining_images", "omma_job_skipped_images", "omma_job_stalled_seconds"];
-    watcher.until_seen("a job that is stuck", &names, async || Ok(())).await?;
-    client.jobs().resume_job(ResumeJobRequest { job_id, ..Default::default() }).await?;
+    let names = [
+        "omma_jobs",
+        "omma_job_remaining_images",
+        "omma_job_skipped_images",
+        "omma_job_stalled_seconds",
+    ];
+    watcher
+        .until_seen("a job that is stuck", &names, async || Ok(()))
+        .await?;
+    client
+        .jobs()
+        .resume_job(ResumeJobRequest {
+            job_id,
+            ..Default::default()
+        })
+        .await?;
     Ok(())
 }
 
@@ -165,7 +248,11 @@ async fn at_once(client: &Client, picture: &Bytes, vector: &[f32]) -> Result<()>
 async fn search(client: &Client, consistency: Consistency, vector: &[f32]) {
     let mut request = Request::new(SearchRequest {
         collection: "vectors".to_owned(),
-        query: Some(Query { target: Some(by_vector(vector)), k: 5, ..Query::default() }),
+        query: Some(Query {
+            target: Some(by_vector(vector)),
+            k: 5,
+            ..Query::default()
+        }),
         consistency: consistency.into(),
         allow_partial: true,
         ..SearchRequest::default()
@@ -199,10 +286,14 @@ async fn lose_a_leader(cluster: &Cluster, client: &Client, watcher: &Watcher, rn
     cluster.kill(victim)?;
     put(client, "more", MORE_THAN_THE_LOG, 1, rng).await?;
     let away = ["omma_node_call_failures_total", "omma_raft_follower_lag_entries"];
-    watcher.until_seen("a node that is away", &away, async || Ok(())).await?;
+    watcher
+        .until_seen("a node that is away", &away, async || Ok(()))
+        .await?;
     cluster.restart(victim)?;
     let back = ["omma_snapshots_installed_total", "omma_replayed_images_total"];
-    watcher.until_seen("a node that returns", &back, async || Ok(())).await?;
+    watcher
+        .until_seen("a node that returns", &back, async || Ok(()))
+        .await?;
     cluster.wait_converged(PATIENCE).await.map(drop)
 }
 
@@ -212,7 +303,10 @@ async fn lead_astray(cluster: &Cluster) -> Result<()> {
     let leader = leader(cluster).await?;
     let follower = (0..cluster.nodes()).find(|&n| n != leader).context("no other node")?;
     cluster.shard_process(follower)?.terminate(PATIENCE)?;
-    damage::change_digests(&Store::open(&cluster.data_folder(follower)?.join("state"), 16 << 20)?, 1)?;
+    damage::change_digests(
+        &Store::open(&cluster.data_folder(follower)?.join("state"), 16 << 20)?,
+        1,
+    )?;
     cluster.restart(follower)?;
     cluster.wait_converged(PATIENCE).await.map(drop)
 }
@@ -220,8 +314,14 @@ async fn lead_astray(cluster: &Cluster) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: minutes"]
 async fn every_metric_shows_something_once_it_happens() -> Result<()> {
-    let options = ClusterOptions { groups: GROUPS, ..ClusterOptions::named("every_metric") };
-    let options = options.secured().shard_flags(FLAGS).coordinator_flags(&["--max-requests", "15"]);
+    let options = ClusterOptions {
+        groups: GROUPS,
+        ..ClusterOptions::named("every_metric")
+    };
+    let options = options
+        .secured()
+        .shard_flags(FLAGS)
+        .coordinator_flags(&["--max-requests", "15"]);
     let cluster = Cluster::start(options).await?;
     let (client, mut rng) = (cluster.client()?, generator(seed("every_metric"), 0));
     let watcher = Watcher::over(&cluster);
@@ -230,15 +330,33 @@ async fn every_metric_shows_something_once_it_happens() -> Result<()> {
     cluster.wait_converged(PATIENCE).await?;
     lose_a_leader(&cluster, &client, &watcher, &mut rng).await?;
 
-    let differs = ["omma_digest_mismatches_total", "omma_replica_diverged", "omma_replicas_rebuilt_total"];
-    watcher.until_seen("a replica that went astray", &differs, async || lead_astray(&cluster).await).await?;
+    let differs = [
+        "omma_digest_mismatches_total",
+        "omma_replica_diverged",
+        "omma_replicas_rebuilt_total",
+    ];
+    watcher
+        .until_seen("a replica that went astray", &differs, async || {
+            lead_astray(&cluster).await
+        })
+        .await?;
 
     std::fs::write(cluster.secured()?.file("keys"), "no keys")?;
-    watcher.until_seen("keys that are none", &["omma_config_reload_failed_since_seconds"], async || Ok(())).await?;
+    watcher
+        .until_seen(
+            "keys that are none",
+            &["omma_config_reload_failed_since_seconds"],
+            async || Ok(()),
+        )
+        .await?;
 
     let documented = documented()?;
     let missing = watcher.missing(documented.iter().map(String::as_str));
-    ensure!(documented.len() > 50 && missing.is_empty(), "of {} metrics always zero: {missing:?}", documented.len());
+    ensure!(
+        documented.len() > 50 && missing.is_empty(),
+        "of {} metrics always zero: {missing:?}",
+        documented.len()
+    );
     note!("all {} metrics were seen other than zero", documented.len());
     Ok(())
 }

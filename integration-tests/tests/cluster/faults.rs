@@ -35,7 +35,12 @@ async fn start(name: &str, flags: &[&str]) -> Result<(Cluster, Client, IngestOpt
     let cluster = Cluster::start(ClusterOptions::named(name).shard_flags(flags)).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
-    let options = IngestOptions { collection: COLLECTION.to_owned(), dimension: DIMENSION, writers: WRITERS, seed };
+    let options = IngestOptions {
+        collection: COLLECTION.to_owned(),
+        dimension: DIMENSION,
+        writers: WRITERS,
+        seed,
+    };
     Ok((cluster, client, options))
 }
 
@@ -46,9 +51,18 @@ async fn nothing_is_lost(cluster: &Cluster, acknowledged: &[Acknowledged]) -> Re
     note!("replicas equal {:.1?} after the last restart", begin.elapsed());
     let all: Vec<_> = acknowledged.iter().map(|a| a.id.clone()).collect();
     let lost = missing(cluster, COLLECTION, &all).await?;
-    ensure!(lost.is_empty(), "{} acknowledged images are missing: {:?}", lost.len(), &lost[..lost.len().min(10)]);
+    ensure!(
+        lost.is_empty(),
+        "{} acknowledged images are missing: {:?}",
+        lost.len(),
+        &lost[..lost.len().min(10)]
+    );
     let distinct = all.iter().collect::<BTreeSet<_>>().len() as u64;
-    ensure!(image_count(&status) == distinct, "{} images for {distinct} acknowledged", image_count(&status));
+    ensure!(
+        image_count(&status) == distinct,
+        "{} images for {distinct} acknowledged",
+        image_count(&status)
+    );
     let client = cluster.client()?;
     for a in acknowledged.iter().step_by(acknowledged.len().div_ceil(200).max(1)) {
         let found = client.search(COLLECTION, by_vector(&a.vector), 1).await?;
@@ -78,12 +92,20 @@ async fn first_write_to(client: &Client, metadata: &Metadata, group_id: u32) -> 
         let mut request = Request::new(message.clone());
         request.set_timeout(Duration::from_millis(500));
         let outcome = client.images().put_images(request).await;
-        if outcome.is_ok_and(|a| a.into_inner().results.iter().all(|r| r.error.as_ref().is_none_or(|e| e.code == 0))) {
+        if outcome.is_ok_and(|a| {
+            a.into_inner()
+                .results
+                .iter()
+                .all(|r| r.error.as_ref().is_none_or(|e| e.code == 0))
+        }) {
             // Deleted, so that the cluster only has the images of the ingest.
             client.delete(COLLECTION, &[&format!("probe-{i}")]).await?;
             return Ok(begin.elapsed());
         }
-        ensure!(begin.elapsed() < RESUME, "no write to group {group_id} within {RESUME:?}");
+        ensure!(
+            begin.elapsed() < RESUME,
+            "no write to group {group_id} within {RESUME:?}"
+        );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -110,7 +132,10 @@ async fn each_node_in_turn_is_killed_during_ingest() -> Result<()> {
         cluster.wait_caught_up(CATCH_UP).await?;
     }
     let acknowledged = ingest.finish().await?;
-    note!("longest time without any acknowledgement: {:.2?}", longest_gap(&acknowledged));
+    note!(
+        "longest time without any acknowledgement: {:.2?}",
+        longest_gap(&acknowledged)
+    );
     nothing_is_lost(&cluster, &acknowledged).await
 }
 
@@ -168,14 +193,24 @@ async fn a_paused_leader_is_replaced_and_serves_nothing_stale() -> Result<()> {
     let mut fresh = Vec::new();
     for id in &ids {
         let vector = unit_vector(&mut rng, DIMENSION);
-        client.store(COLLECTION, vec![vector_image(id, vector.clone())], RESUME).await?;
-        fresh.push(Acknowledged { id: id.clone(), vector, at: Instant::now() });
+        client
+            .store(COLLECTION, vec![vector_image(id, vector.clone())], RESUME)
+            .await?;
+        fresh.push(Acknowledged {
+            id: id.clone(),
+            vector,
+            at: Instant::now(),
+        });
     }
     cluster.resume(leader)?;
     for _ in 0..5 {
         for a in &fresh {
             let stored = client.get(COLLECTION, &a.id).await?;
-            ensure!(stored.is_some(), "{} is acknowledged, but a linearizable read does not see it", a.id);
+            ensure!(
+                stored.is_some(),
+                "{} is acknowledged, but a linearizable read does not see it",
+                a.id
+            );
         }
     }
     let mut acknowledged = ingest.finish().await?;
@@ -207,7 +242,10 @@ async fn searches_go_on_while_a_node_is_down() -> Result<()> {
             }
         }
         note!("shard node {node} down: {answered} searches, {failures} failed, longest gap {longest:.2?}");
-        ensure!(answered > 0 && last.elapsed() < Duration::from_secs(1), "searches do not go on");
+        ensure!(
+            answered > 0 && last.elapsed() < Duration::from_secs(1),
+            "searches do not go on"
+        );
         cluster.restart(node)?;
         cluster.wait_converged(CATCH_UP).await?;
     }

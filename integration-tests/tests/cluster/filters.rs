@@ -53,7 +53,9 @@ fn text(text: &str) -> AttributeValue {
 }
 
 fn image(id: &str, written: &Written) -> NewImage {
-    let tags = StringList { values: written.tags.iter().map(|&t| t.to_owned()).collect() };
+    let tags = StringList {
+        values: written.tags.iter().map(|&t| t.to_owned()).collect(),
+    };
     let mut attributes = BTreeMap::from([
         ("colour".to_owned(), text(written.colour)),
         ("price".to_owned(), value(Kind::FloatValue(written.price))),
@@ -62,7 +64,10 @@ fn image(id: &str, written: &Written) -> NewImage {
     if written.stock > 0 {
         attributes.insert("stock".to_owned(), value(Kind::IntegerValue(written.stock)));
     }
-    NewImage { attributes, ..vector_image(id, written.vector.clone()) }
+    NewImage {
+        attributes,
+        ..vector_image(id, written.vector.clone())
+    }
 }
 
 fn of(condition: Condition) -> Filter {
@@ -70,15 +75,24 @@ fn of(condition: Condition) -> Filter {
 }
 
 fn equals(attribute: &str, value: AttributeValue) -> Filter {
-    of(Condition::Equals(EqualsCondition { attribute: attribute.to_owned(), value: Some(value) }))
+    of(Condition::Equals(EqualsCondition {
+        attribute: attribute.to_owned(),
+        value: Some(value),
+    }))
 }
 
 fn range(attribute: &str, lower: Option<Lower>, upper: Option<Upper>) -> Filter {
-    of(Condition::Range(RangeCondition { attribute: attribute.to_owned(), lower, upper }))
+    of(Condition::Range(RangeCondition {
+        attribute: attribute.to_owned(),
+        lower,
+        upper,
+    }))
 }
 
 fn in_stock() -> Filter {
-    of(Condition::Exists(ExistsCondition { attribute: "stock".to_owned() }))
+    of(Condition::Exists(ExistsCondition {
+        attribute: "stock".to_owned(),
+    }))
 }
 
 type Meaning = fn(&Written) -> bool;
@@ -88,18 +102,29 @@ fn filters() -> Vec<(Filter, Meaning)> {
     let list = |filters: Vec<Filter>| FilterList { filters };
     let integer = |n| value(Kind::IntegerValue(n));
     let cats = || equals("tags", text("cat"));
-    let colours = InCondition { attribute: "colour".to_owned(), values: vec![text("red"), text("blue"), text("pink")] };
+    let colours = InCondition {
+        attribute: "colour".to_owned(),
+        values: vec![text("red"), text("blue"), text("pink")],
+    };
     vec![
         (equals("colour", text("red")), |w| w.colour == "red"),
         (of(Condition::In(colours)), |w| w.colour != "green"),
         // Integers and floats compare by value.
-        (range("price", None, Some(Upper::LessThan(integer(5)))), |w| w.price < 5.0),
-        (range("stock", Some(Lower::AtLeast(value(Kind::FloatValue(89.5)))), None), |w| w.stock >= 90),
-        (of(Condition::Not(Box::new(in_stock()))), |w| w.stock == 0),
-        (of(Condition::AllOf(list(vec![cats(), equals("colour", text("green"))]))), |w| {
-            w.tags.contains(&"cat") && w.colour == "green"
+        (range("price", None, Some(Upper::LessThan(integer(5)))), |w| {
+            w.price < 5.0
         }),
-        (of(Condition::AnyOf(list(vec![cats(), in_stock()]))), |w| w.tags.contains(&"cat") || w.stock > 0),
+        (
+            range("stock", Some(Lower::AtLeast(value(Kind::FloatValue(89.5)))), None),
+            |w| w.stock >= 90,
+        ),
+        (of(Condition::Not(Box::new(in_stock()))), |w| w.stock == 0),
+        (
+            of(Condition::AllOf(list(vec![cats(), equals("colour", text("green"))]))),
+            |w| w.tags.contains(&"cat") && w.colour == "green",
+        ),
+        (of(Condition::AnyOf(list(vec![cats(), in_stock()]))), |w| {
+            w.tags.contains(&"cat") || w.stock > 0
+        }),
         (equals("colour", text("pink")), |_| false),
         (equals("price", text("5")), |_| false),
     ]
@@ -114,9 +139,16 @@ fn are_best(found: &SearchResponse, model: &Model, query: &[f32], holds: Meaning
     let mut best: Vec<_> = model.values().filter(|w| holds(w)).map(score).collect();
     best.sort_by(|a, b| b.total_cmp(a));
     best.truncate(k);
-    ensure!(found.hits.len() == best.len(), "{} hits of {}: {found:?}", found.hits.len(), best.len());
+    ensure!(
+        found.hits.len() == best.len(),
+        "{} hits of {}: {found:?}",
+        found.hits.len(),
+        best.len()
+    );
     for (hit, best) in found.hits.iter().zip(best) {
-        let right = model.get(&hit.id).is_some_and(|w| holds(w) && (score(w) - best).abs() < ROUNDING);
+        let right = model
+            .get(&hit.id)
+            .is_some_and(|w| holds(w) && (score(w) - best).abs() < ROUNDING);
         ensure!(right, "{hit:?} where the score should be {best}: {found:?}");
     }
     Ok(())
@@ -162,14 +194,22 @@ async fn filters_see_what_was_written() -> Result<()> {
         let id = format!("i{}", i * 7);
         let new = draw(&mut rng);
         match i % 3 {
-            0 => drop(model.insert(id.clone(), Written { vector: model[&id].vector.clone(), ..new })),
+            0 => drop(model.insert(
+                id.clone(),
+                Written {
+                    vector: model[&id].vector.clone(),
+                    ..new
+                },
+            )),
             1 => drop(model.insert(id.clone(), new)),
             _ => drop((model.remove(&id), client.delete(COLLECTION, &[&id]).await?)),
         }
         if let Some(written) = model.get(&id) {
             client.store(COLLECTION, vec![image(&id, written)], PATIENCE).await?;
             let only = equals("colour", text(written.colour));
-            let found = client.search_where(COLLECTION, by_vector(&written.vector), 1, Some(only)).await?;
+            let found = client
+                .search_where(COLLECTION, by_vector(&written.vector), 1, Some(only))
+                .await?;
             ensure!(ids(&found) == [id.as_str()], "{id} is not found by its new colour");
         }
     }
@@ -189,14 +229,25 @@ async fn filters_see_what_was_written() -> Result<()> {
 
 async fn each_query_of_a_batch_has_its_own(client: &Client, model: &Model, rng: &mut StdRng) -> Result<()> {
     let query = unit_vector(rng, DIMENSION);
-    let of = |filter| Query { target: Some(by_vector(&query)), k: 5, filter, ..Default::default() };
+    let of = |filter| Query {
+        target: Some(by_vector(&query)),
+        k: 5,
+        filter,
+        ..Default::default()
+    };
     let filters = filters();
     let queries = std::iter::once(of(None)).chain(filters.iter().map(|(filter, _)| of(Some(filter.clone()))));
-    let request =
-        BatchSearchRequest { collection: COLLECTION.to_owned(), queries: queries.collect(), ..Default::default() };
+    let request = BatchSearchRequest {
+        collection: COLLECTION.to_owned(),
+        queries: queries.collect(),
+        ..Default::default()
+    };
     let answers = client.searches().batch_search(request).await?.into_inner().results;
     let all: fn(&Written) -> bool = |_| true;
-    for (holds, answer) in std::iter::once(all).chain(filters.iter().map(|(_, holds)| *holds)).zip(answers) {
+    for (holds, answer) in std::iter::once(all)
+        .chain(filters.iter().map(|(_, holds)| *holds))
+        .zip(answers)
+    {
         let found = answer.response.unwrap_or_default();
         are_best(&found, model, &query, holds, 5)?;
     }

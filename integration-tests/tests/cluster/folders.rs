@@ -21,7 +21,10 @@ impl Shell {
     /// `omma WORDS --json`. Paths are relative to the disk.
     fn command(&self, words: &[&str]) -> Result<Command> {
         let mut command = Command::new(binary("omma")?);
-        command.args(words).args(["--json", "--endpoint", &self.endpoint]).current_dir(&self.disk);
+        command
+            .args(words)
+            .args(["--json", "--endpoint", &self.endpoint])
+            .current_dir(&self.disk);
         command.env("OMMA_CACHE", self.disk.join("cache"));
         Ok(command)
     }
@@ -30,8 +33,16 @@ impl Shell {
     async fn omma(&self, words: &[&str]) -> Result<(Value, Option<i32>)> {
         let mut command = self.command(words)?;
         let run = tokio::task::spawn_blocking(move || command.output()).await??;
-        let answer = if run.stdout.is_empty() { Value::Null } else { serde_json::from_slice(&run.stdout)? };
-        ensure!(run.status.code() != Some(101), "{}", String::from_utf8_lossy(&run.stderr));
+        let answer = if run.stdout.is_empty() {
+            Value::Null
+        } else {
+            serde_json::from_slice(&run.stdout)?
+        };
+        ensure!(
+            run.status.code() != Some(101),
+            "{}",
+            String::from_utf8_lossy(&run.stderr)
+        );
         Ok((answer, run.status.code()))
     }
 
@@ -52,17 +63,27 @@ fn some(report: &Value, names: &[&str]) -> Value {
 }
 
 fn hits(answer: &Value) -> Vec<&str> {
-    answer["hits"].as_array().into_iter().flatten().filter_map(|hit| hit["id"].as_str()).collect()
+    answer["hits"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|hit| hit["id"].as_str())
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn folders_and_tables_as_people_have_them() -> Result<()> {
     let options = ClusterOptions::single("folders").shard_flags(&["--max-picture-pixels", "70000"]);
     let cluster = Cluster::start(options).await?;
-    let disk = target_folder()?.join("cluster-data").join(format!("folders-{}", std::process::id()));
+    let disk = target_folder()?
+        .join("cluster-data")
+        .join(format!("folders-{}", std::process::id()));
     std::fs::create_dir_all(&disk)?;
     let _watchdog = Watchdog::over(&disk)?;
-    let shell = Shell { endpoint: format!("http://{}", cluster.address()?), disk };
+    let shell = Shell {
+        endpoint: format!("http://{}", cluster.address()?),
+        disk,
+    };
     cameras(&shell).await?;
     mixed_folder(&shell).await?;
     tables(&shell).await?;
@@ -77,14 +98,23 @@ async fn killed(cluster: &Cluster, shell: &Shell) -> Result<()> {
     for (name, seed) in names.iter().zip(1000..) {
         shell.picture(&format!("many/{name}"), seed)?;
     }
-    let index =
-        || Ok::<_, anyhow::Error>(shell.command(&["index", "many", "-c", "many"])?.stdout(Stdio::null()).spawn()?);
+    let index = || {
+        Ok::<_, anyhow::Error>(
+            shell
+                .command(&["index", "many", "-c", "many"])?
+                .stdout(Stdio::null())
+                .spawn()?,
+        )
+    };
     let client = cluster.client()?;
     let stored = async |least: u64| {
         let enough = async || client.count("many").await.is_ok_and(|count| count >= least);
         let begun = Instant::now();
         while !enough().await {
-            ensure!(begun.elapsed() < Duration::from_secs(60), "{least} pictures are not stored");
+            ensure!(
+                begun.elapsed() < Duration::from_secs(60),
+                "{least} pictures are not stored"
+            );
             sleep(Duration::from_millis(5)).await;
         }
         Ok(())
@@ -97,9 +127,16 @@ async fn killed(cluster: &Cluster, shell: &Shell) -> Result<()> {
     stored(100).await?;
     cluster.kill(0)?;
     cluster.restart(0)?;
-    ensure!(tokio::task::spawn_blocking(move || run.wait()).await??.success(), "it did not wait for the server");
+    ensure!(
+        tokio::task::spawn_blocking(move || run.wait()).await??.success(),
+        "it did not wait for the server"
+    );
     let (listed, _) = shell.omma(&["list", "-c", "many", "-n", "0"]).await?;
-    let ids = listed["images"].as_array().into_iter().flatten().filter_map(|image| image["id"].as_str());
+    let ids = listed["images"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|image| image["id"].as_str());
     ensure!(ids.eq(names.iter().map(String::as_str)), "{listed}");
     Ok(())
 }
@@ -109,8 +146,13 @@ async fn cameras(shell: &Shell) -> Result<()> {
     shell.picture("camera-a/IMG_0001.png", 1)?;
     shell.picture("camera-b/IMG_0001.png", 2)?;
     ensure!(shell.omma(&["index", "camera-a", "-c", "cards"]).await?.1 == Some(0));
-    ensure!(shell.omma(&["index", "camera-b", "-c", "cards"]).await?.1 == Some(1), "it replaced another folder's");
-    let (report, code) = shell.omma(&["index", "camera-b", "-c", "cards", "--prefix", "camera-b/"]).await?;
+    ensure!(
+        shell.omma(&["index", "camera-b", "-c", "cards"]).await?.1 == Some(1),
+        "it replaced another folder's"
+    );
+    let (report, code) = shell
+        .omma(&["index", "camera-b", "-c", "cards", "--prefix", "camera-b/"])
+        .await?;
     ensure!(code == Some(0) && report["created"] == 1, "{report}");
     // A changed picture of the same folder may replace the old version.
     shell.picture("camera-a/IMG_0001.png", 3)?;
@@ -133,11 +175,21 @@ async fn mixed_folder(shell: &Shell) -> Result<()> {
     let (report, code) = shell.omma(&["index", "mixed", "-c", "mixed"]).await?;
     let unreadable = json!([{ "id": "IMG_1.PSD", "format": "Photoshop" }]);
     ensure!(code == Some(1) && report["unreadable"] == unreadable, "{report}");
-    ensure!(some(&report, &["pictures", "created", "scaled_down"]) == json!([4, 3, 1]), "{report}");
-    let (found, _) = shell.omma(&["search", "mixed/large.png", "-c", "mixed", "-k", "1"]).await?;
+    ensure!(
+        some(&report, &["pictures", "created", "scaled_down"]) == json!([4, 3, 1]),
+        "{report}"
+    );
+    let (found, _) = shell
+        .omma(&["search", "mixed/large.png", "-c", "mixed", "-k", "1"])
+        .await?;
     ensure!(hits(&found) == ["large.png"], "{found}");
     let (found, _) = shell.omma(&["search", &long, "-c", "mixed", "-k", "1"]).await?;
-    ensure!(hits(&found).first().is_some_and(|id| id.starts_with('~') && id.ends_with("/船.png")), "{found}");
+    ensure!(
+        hits(&found)
+            .first()
+            .is_some_and(|id| id.starts_with('~') && id.ends_with("/船.png")),
+        "{found}"
+    );
     Ok(())
 }
 
@@ -146,14 +198,24 @@ async fn tables(shell: &Shell) -> Result<()> {
     shell.picture("shop/house.png", 9)?;
     let table = "id;sku;price;taken\nboat.png;00417;1,5;2024-05-01 12:30:00\nhouse.png;00418;n/a;2023:05:01 12:30:00\n";
     std::fs::write(shell.path("table.csv")?, table)?;
-    let (report, code) = shell.omma(&["index", "shop", "-c", "shop", "--attributes", "table.csv"]).await?;
+    let (report, code) = shell
+        .omma(&["index", "shop", "-c", "shop", "--attributes", "table.csv"])
+        .await?;
     ensure!(code == Some(0) && report["created"] == 2, "{report}");
     for filter in ["sku = '00417'", "price < 10", "taken >= 2024-01-01"] {
-        let (found, _) = shell.omma(&["search", "shop/house.png", "-c", "shop", "--where", filter]).await?;
+        let (found, _) = shell
+            .omma(&["search", "shop/house.png", "-c", "shop", "--where", filter])
+            .await?;
         ensure!(hits(&found) == ["boat.png"], "{filter}: {found}");
     }
-    let (found, _) = shell.omma(&["search", "shop/house.png", "-c", "shop", "--where", "prize < 10"]).await?;
-    ensure!(found["nothing_found"].as_str().is_some_and(|why| why.contains("attribute prize")));
+    let (found, _) = shell
+        .omma(&["search", "shop/house.png", "-c", "shop", "--where", "prize < 10"])
+        .await?;
+    ensure!(
+        found["nothing_found"]
+            .as_str()
+            .is_some_and(|why| why.contains("attribute prize"))
+    );
     Ok(())
 }
 
@@ -163,15 +225,26 @@ async fn single_files(shell: &Shell) -> Result<()> {
     for (name, seed) in [("a/1", 20), ("b/1", 21), ("b/2", 22)] {
         shell.picture(&format!("cards/{name}.png"), seed)?;
     }
-    let (_, code) = shell.omma(&["index", "cards/a/1.png", "cards/b/1.png", "-c", "single"]).await?;
+    let (_, code) = shell
+        .omma(&["index", "cards/a/1.png", "cards/b/1.png", "-c", "single"])
+        .await?;
     ensure!(code == Some(2), "two files under one id");
-    ensure!(shell.omma(&["index", "cards/a/1.png", "cards/b/2.png", "-c", "single"]).await?.1 == Some(0));
+    ensure!(
+        shell
+            .omma(&["index", "cards/a/1.png", "cards/b/2.png", "-c", "single"])
+            .await?
+            .1
+            == Some(0)
+    );
     let (report, _) = shell.omma(&["index", "cards/a", "-c", "single", "--prune"]).await?;
     ensure!(some(&report, &["unchanged", "deleted"]) == json!([1, 0]), "{report}");
     std::fs::rename(shell.path("cards/a/1.png")?, shell.path("cards/away.png")?)?;
     shell.picture("cards/a/3.png", 23)?;
     let (report, code) = shell.omma(&["index", "cards/a", "-c", "single", "--prune"]).await?;
-    ensure!(code == Some(1) && some(&report, &["created", "deleted"]) == json!([1, 0]), "{report}");
+    ensure!(
+        code == Some(1) && some(&report, &["created", "deleted"]) == json!([1, 0]),
+        "{report}"
+    );
     let (listed, _) = shell.omma(&["list", "-c", "single"]).await?;
     ensure!(listed["images"].as_array().map(Vec::len) == Some(3), "{listed}");
     let (_, code) = shell.omma(&["delete", "-c", "single", "--where", "prize != 3"]).await?;
@@ -201,6 +274,9 @@ async fn gone(shell: &Shell) -> Result<()> {
     let (report, code) = index(&["--prune"]).await?;
     ensure!(code == Some(1) && report["deleted"] == 0, "{report}");
     let (report, code) = index(&["--prune=most"]).await?;
-    ensure!(code == Some(1) && report["deleted"] == 0, "an empty folder deletes nothing: {report}");
+    ensure!(
+        code == Some(1) && report["deleted"] == 0,
+        "an empty folder deletes nothing: {report}"
+    );
     Ok(())
 }

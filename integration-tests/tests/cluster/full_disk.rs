@@ -40,7 +40,10 @@ struct Images {
 impl Images {
     fn new(seed: u64) -> Self {
         let mut rng = generator(seed, 0);
-        Self { vectors: (0..4_000).map(|_| unit_vector(&mut rng, DIMENSION)).collect(), put: 0 }
+        Self {
+            vectors: (0..4_000).map(|_| unit_vector(&mut rng, DIMENSION)).collect(),
+            put: 0,
+        }
     }
 
     /// Puts the next `count` images. They only count if they are acknowledged.
@@ -59,7 +62,10 @@ impl Images {
 
     async fn all_there(&self, client: &Client) -> Result<()> {
         for i in (0..self.put).step_by((self.put / 60).max(1)) {
-            ensure!(client.get(COLLECTION, &format!("i{i}")).await?.is_some(), "i{i} is acknowledged and gone");
+            ensure!(
+                client.get(COLLECTION, &format!("i{i}")).await?.is_some(),
+                "i{i} is acknowledged and gone"
+            );
             let found = client.search(COLLECTION, by_vector(&self.vectors[i]), 1).await?;
             ensure!(ids(&found) == [format!("i{i}")], "i{i} is not found: {found:?}");
         }
@@ -92,12 +98,20 @@ async fn nearly_full_refuses_images_and_recovers() -> Result<()> {
     images.put(&client, 200).await?;
     leave(&disk, &folder, 12 << 20)?;
     let refused = Refusal::of_call(images.put(&client, 10).await);
-    let put = client.put(COLLECTION, vec![vector_image("x", images.vectors[0].clone())]).await;
+    let put = client
+        .put(COLLECTION, vec![vector_image("x", images.vectors[0].clone())])
+        .await;
     let refused = refused.or_else(|_| Refusal::of_call(put))?;
     ensure!(refused.reason == Reason::DiskFull.name(), "{refused:?}");
-    ensure!(refused.message.contains("Free some space") && refused.message.contains("--min-free-disk"), "{refused:?}");
+    ensure!(
+        refused.message.contains("Free some space") && refused.message.contains("--min-free-disk"),
+        "{refused:?}"
+    );
     images.all_there(&client).await?;
-    ensure!(client.delete(COLLECTION, &["i199"]).await?.deleted_count == 1, "deletions make room");
+    ensure!(
+        client.delete(COLLECTION, &["i199"]).await?.deleted_count == 1,
+        "deletions make room"
+    );
     images.put -= 1;
 
     // If there is too little space to open a store, the node waits until there is more.
@@ -106,14 +120,21 @@ async fn nearly_full_refuses_images_and_recovers() -> Result<()> {
     leave(&disk, &folder, 1 << 20)?;
     cluster.restart(0)?;
     let begin = Instant::now();
-    while !cluster.shard_process(0)?.log()?.contains("the node starts when there is room") {
+    while !cluster
+        .shard_process(0)?
+        .log()?
+        .contains("the node starts when there is room")
+    {
         ensure!(begin.elapsed() < PATIENCE && cluster.shard_process(0)?.ended().is_none());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     // Meanwhile its metrics show the free space, for alerts.
     let shown = admin::metrics(cluster.admin_ports()[0]).await?;
     let [free, kept] = ["omma_disk_free_bytes", "omma_disk_reserved_bytes"].map(|name| admin::sum(&shown, name, &[]));
-    ensure!(free.zip(kept).is_some_and(|(free, kept)| free < kept), "{free:?} free, {kept:?} kept");
+    ensure!(
+        free.zip(kept).is_some_and(|(free, kept)| free < kept),
+        "{free:?} free, {kept:?} kept"
+    );
     give_back(&folder)?;
     cluster.wait_ready(PATIENCE).await?;
     images.put(&client, 100).await?;
@@ -159,7 +180,11 @@ async fn a_disk_that_is_full_before_anybody_looks_costs_nothing_acknowledged() -
 async fn led(cluster: &Cluster, node: usize) -> Result<usize> {
     let status = cluster.status().await?;
     let leads = |leader: u64| cluster.node_by_id(&status, leader).is_ok_and(|l| l == node);
-    Ok(status.groups.iter().filter(|g| g.group_id != 0 && leads(g.leader_node_id)).count())
+    Ok(status
+        .groups
+        .iter()
+        .filter(|g| g.group_id != 0 && leads(g.leader_node_id))
+        .count())
 }
 
 /// Waits until a node leads something.
@@ -187,10 +212,16 @@ async fn a_leader_without_room_hands_over_and_writes_go_on() -> Result<()> {
     let begin = Instant::now();
     // 50 images include some of each group.
     while let Err(status) = images.put(&client, 50).await {
-        ensure!(begin.elapsed() < PATIENCE, "the cluster has room, and refuses: {status}");
+        ensure!(
+            begin.elapsed() < PATIENCE,
+            "the cluster has room, and refuses: {status}"
+        );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    note!("images of all groups are taken {:.1?} after the disk of a leader was nearly full", begin.elapsed());
+    note!(
+        "images of all groups are taken {:.1?} after the disk of a leader was nearly full",
+        begin.elapsed()
+    );
     for _ in 0..10 {
         images.put(&client, 20).await?;
     }
@@ -212,14 +243,23 @@ async fn a_follower_without_room_lags_and_catches_up() -> Result<()> {
     if !can_mount() {
         return Ok(());
     }
-    let options = ClusterOptions { groups: 1, ..ClusterOptions::named("full_follower") };
+    let options = ClusterOptions {
+        groups: 1,
+        ..ClusterOptions::named("full_follower")
+    };
     let options = options.shard_flags(&["--min-free-disk", "16", "--snapshot-every", "20", "--keep-logs", "10"]);
     let cluster = Cluster::start(options).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
     let status = cluster.status().await?;
-    let leader = status.groups.iter().find(|g| g.group_id == 1).map_or(0, |g| g.leader_node_id);
-    let follower = (0..3).find(|n| cluster.node_by_id(&status, leader).is_ok_and(|l| l != *n)).unwrap_or_default();
+    let leader = status
+        .groups
+        .iter()
+        .find(|g| g.group_id == 1)
+        .map_or(0, |g| g.leader_node_id);
+    let follower = (0..3)
+        .find(|n| cluster.node_by_id(&status, leader).is_ok_and(|l| l != *n))
+        .unwrap_or_default();
     cluster.kill(follower)?;
     let folder = cluster.data_folder(follower)?.to_owned();
     let disk = Disk::in_memory(&folder, DISK)?;
@@ -231,7 +271,10 @@ async fn a_follower_without_room_lags_and_catches_up() -> Result<()> {
     for _ in 0..40 {
         images.put(&client, 20).await?;
     }
-    ensure!(cluster.shard_process(follower)?.ended().is_none(), "the node with the full disk has ended");
+    ensure!(
+        cluster.shard_process(follower)?.ended().is_none(),
+        "the node with the full disk has ended"
+    );
     let lag = |status: &omma_proto::v1::GetClusterStatusResponse| {
         let group = status.groups.iter().find(|g| g.group_id == 1);
         let applied = |r: &omma_proto::v1::ReplicaStatus| r.applied_index;
@@ -243,7 +286,10 @@ async fn a_follower_without_room_lags_and_catches_up() -> Result<()> {
     give_back(&folder)?;
     let begin = Instant::now();
     cluster.wait_converged(PATIENCE).await?;
-    note!("{behind} entries behind, caught up {:.1?} after there was room", begin.elapsed());
+    note!(
+        "{behind} entries behind, caught up {:.1?} after there was room",
+        begin.elapsed()
+    );
     images.all_there(&client).await?;
     cluster.kill(follower)?;
     drop(disk);

@@ -25,11 +25,25 @@ async fn one_full_replica_stops_new_images_until_it_has_room() -> Result<()> {
     let (client, mut rng) = (cluster.client()?, generator(seed("full_memory"), 0));
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
     let vectors: Vec<_> = (0..100).map(|_| unit_vector(&mut rng, DIMENSION)).collect();
-    let all = || vectors.iter().enumerate().map(|(i, vector)| vector_image(&format!("i{i}"), vector.clone())).collect();
+    let all = || {
+        vectors
+            .iter()
+            .enumerate()
+            .map(|(i, vector)| vector_image(&format!("i{i}"), vector.clone()))
+            .collect()
+    };
     client.store(COLLECTION, all(), PATIENCE).await?;
-    let shown = client.collections().get_collection(GetCollectionRequest { collection: COLLECTION.to_owned() }).await?;
+    let shown = client
+        .collections()
+        .get_collection(GetCollectionRequest {
+            collection: COLLECTION.to_owned(),
+        })
+        .await?;
     let memory = shown.into_inner().collection.context("no collection")?.memory_bytes();
-    ensure!((100 * 2 * DIMENSION as u64..300_000).contains(&memory), "{memory} bytes");
+    ensure!(
+        (100 * 2 * DIMENSION as u64..300_000).contains(&memory),
+        "{memory} bytes"
+    );
 
     cluster.kill(2)?;
     cluster.shard_process(2)?.start_with(&["--max-memory-mib", "64"])?;
@@ -57,6 +71,11 @@ async fn one_full_replica_stops_new_images_until_it_has_room() -> Result<()> {
     cluster.wait_converged(PATIENCE).await?;
     // The stored embeddings are rounded to 16 bits, and still count as the same.
     let results = client.store(COLLECTION, all(), PATIENCE).await?.results;
-    ensure!(results.iter().all(|result| result.effect() == PutEffect::Unchanged || result.id == "i7"), "{results:?}");
+    ensure!(
+        results
+            .iter()
+            .all(|result| result.effect() == PutEffect::Unchanged || result.id == "i7"),
+        "{results:?}"
+    );
     Ok(())
 }

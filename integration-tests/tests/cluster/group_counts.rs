@@ -26,14 +26,25 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// one group has more of them than it counts.
 fn image(i: usize, embedding: Vec<f32>, rng: &mut StdRng) -> NewImage {
     let price = rng.random_range(0..3);
-    let price = if rng.random_bool(0.97) { Kind::FloatValue(price as f64) } else { Kind::IntegerValue(price) };
-    let tags = (0..rng.random_range(1..4)).map(|_| format!("t{}", rng.random_range(0..12))).collect();
+    let price = if rng.random_bool(0.97) {
+        Kind::FloatValue(price as f64)
+    } else {
+        Kind::IntegerValue(price)
+    };
+    let tags = (0..rng.random_range(1..4))
+        .map(|_| format!("t{}", rng.random_range(0..12)))
+        .collect();
     let codes = (0..4).map(|code| format!("{i}-{code}")).collect();
     let list = |values| Kind::StringListValue(StringList { values });
     let attributes = [("price", price), ("tags", list(tags)), ("codes", list(codes))].into_iter();
     let attributes = attributes.filter(|_| rng.random_bool(0.97));
-    let attributes = attributes.map(|(name, kind)| (name.to_owned(), AttributeValue { kind: Some(kind) })).collect();
-    NewImage { attributes, ..vector_image(&format!("i{i}"), embedding) }
+    let attributes = attributes
+        .map(|(name, kind)| (name.to_owned(), AttributeValue { kind: Some(kind) }))
+        .collect();
+    NewImage {
+        attributes,
+        ..vector_image(&format!("i{i}"), embedding)
+    }
 }
 
 fn price(attributes: &BTreeMap<String, AttributeValue>) -> Option<i64> {
@@ -46,7 +57,12 @@ fn price(attributes: &BTreeMap<String, AttributeValue>) -> Option<i64> {
 
 async fn search(client: &Client, query: Query) -> Result<Vec<Hit>> {
     let (collection, query) = (COLLECTION.to_owned(), Some(query));
-    let request = SearchRequest { collection, query, include_attributes: true, ..Default::default() };
+    let request = SearchRequest {
+        collection,
+        query,
+        include_attributes: true,
+        ..Default::default()
+    };
     Ok(client.searches().search(request).await?.into_inner().hits)
 }
 
@@ -62,25 +78,58 @@ fn first<'a>(all: &'a [Hit], k: u32, by: Option<&GroupBy>) -> Vec<&'a str> {
         };
         values.sort();
         values.dedup();
-        let has_room = values.iter().all(|value| counts.get(value).is_none_or(|count| *count < by.max_hits));
-        values.into_iter().filter(|_| has_room).for_each(|value| *counts.entry(value).or_insert(0) += 1);
+        let has_room = values
+            .iter()
+            .all(|value| counts.get(value).is_none_or(|count| *count < by.max_hits));
+        values
+            .into_iter()
+            .filter(|_| has_room)
+            .for_each(|value| *counts.entry(value).or_insert(0) += 1);
         has_room
     };
-    all.iter().filter(has_room).take(k as usize).map(|hit| hit.id.as_str()).collect()
+    all.iter()
+        .filter(has_room)
+        .take(k as usize)
+        .map(|hit| hit.id.as_str())
+        .collect()
 }
 
 /// Compares searches with the beginning of the ranking of all images.
 async fn wrong_searches(client: &Client, targets: &[Target]) -> Result<Vec<String>> {
-    let by = |attribute: &str, max_hits| Some(GroupBy { attribute: attribute.to_owned(), max_hits });
+    let by = |attribute: &str, max_hits| {
+        Some(GroupBy {
+            attribute: attribute.to_owned(),
+            max_hits,
+        })
+    };
     let mut wrong = Vec::new();
     for target in targets {
-        let query = Query { target: Some(target.clone()), k: IMAGES as u32, ..Default::default() };
+        let query = Query {
+            target: Some(target.clone()),
+            k: IMAGES as u32,
+            ..Default::default()
+        };
         let all = search(client, query.clone()).await?;
-        ensure!(all.len() >= IMAGES - 1 && all.is_sorted_by(|a, b| (b.score, &a.id) < (a.score, &b.id)), "{all:?}");
+        ensure!(
+            all.len() >= IMAGES - 1 && all.is_sorted_by(|a, b| (b.score, &a.id) < (a.score, &b.id)),
+            "{all:?}"
+        );
         for group_by in [None, by("price", 2), by("tags", 1), by("tags", 3)] {
             for k in [3, 25] {
-                let hits = search(client, Query { k, group_by: group_by.clone(), ..query.clone() }).await?;
-                if !hits.iter().map(|hit| hit.id.as_str()).eq(first(&all, k, group_by.as_ref())) {
+                let hits = search(
+                    client,
+                    Query {
+                        k,
+                        group_by: group_by.clone(),
+                        ..query.clone()
+                    },
+                )
+                .await?;
+                if !hits
+                    .iter()
+                    .map(|hit| hit.id.as_str())
+                    .eq(first(&all, k, group_by.as_ref()))
+                {
                     wrong.push(format!("the search for {k} hits by {group_by:?}"));
                 }
             }
@@ -91,7 +140,12 @@ async fn wrong_searches(client: &Client, targets: &[Target]) -> Result<Vec<Strin
 
 async fn counts(client: &Client) -> Result<CountImagesResponse> {
     let attributes = ["price", "tags", "codes"].map(str::to_owned).into();
-    let request = CountImagesRequest { collection: COLLECTION.into(), attributes, max_values: 7, ..Default::default() };
+    let request = CountImagesRequest {
+        collection: COLLECTION.into(),
+        attributes,
+        max_values: 7,
+        ..Default::default()
+    };
     Ok(client.images().count_images(request).await?.into_inner())
 }
 
@@ -112,20 +166,44 @@ impl List {
                 shuffled: false,
             })
         };
-        let orders = [None, order("price", false), order("price", true), order("", false), order("", true)];
+        let orders = [
+            None,
+            order("price", false),
+            order("price", true),
+            order("", false),
+            order("", true),
+        ];
         let list = |order: &Option<ImageOrder>, prefix: &str| {
             let (collection, id_prefix, order) = (COLLECTION.to_owned(), prefix.to_owned(), order.clone());
             Self {
-                request: ListImagesRequest { collection, id_prefix, order, ..Default::default() },
+                request: ListImagesRequest {
+                    collection,
+                    id_prefix,
+                    order,
+                    ..Default::default()
+                },
                 images: Vec::new(),
             }
         };
-        orders.iter().flat_map(|order| [list(order, ""), list(order, "i1")]).collect()
+        orders
+            .iter()
+            .flat_map(|order| [list(order, ""), list(order, "i1")])
+            .collect()
     }
 
     async fn read_page(&mut self, client: &Client, page_size: i32) -> Result<()> {
-        let page = client.images().list_images(ListImagesRequest { page_size, ..self.request.clone() }).await?;
-        let ListImagesResponse { images, next_page_token, .. } = page.into_inner();
+        let page = client
+            .images()
+            .list_images(ListImagesRequest {
+                page_size,
+                ..self.request.clone()
+            })
+            .await?;
+        let ListImagesResponse {
+            images,
+            next_page_token,
+            ..
+        } = page.into_inner();
         self.images.extend(images);
         self.request.page_token = next_page_token;
         Ok(())
@@ -134,16 +212,31 @@ impl List {
     /// Whether it has all that it should of the `stored` images, in their order.
     fn is_right(&self, stored: &[NewImage]) -> bool {
         let ListImagesRequest { order, id_prefix, .. } = &self.request;
-        let sign = if order.as_ref().is_some_and(|order| order.descending) { -1 } else { 1 };
+        let sign = if order.as_ref().is_some_and(|order| order.descending) {
+            -1
+        } else {
+            1
+        };
         let by_price = order.as_ref().is_some_and(|order| !order.by_create_time);
-        let key = |attributes| if by_price { price(attributes).map(|price| sign * price) } else { Some(0) };
+        let key = |attributes| {
+            if by_price {
+                price(attributes).map(|price| sign * price)
+            } else {
+                Some(0)
+            }
+        };
         let wanted = stored.iter().filter(|image| image.id.starts_with(id_prefix));
-        let mut wanted: Vec<_> = wanted.filter_map(|image| Some((key(&image.attributes)?, &image.id))).collect();
+        let mut wanted: Vec<_> = wanted
+            .filter_map(|image| Some((key(&image.attributes)?, &image.id)))
+            .collect();
         wanted.sort_unstable();
         let mut listed: Vec<_> = self.images.iter().map(|image| &image.id).collect();
         if order.as_ref().is_some_and(|order| order.by_create_time) {
-            let time =
-                |image: &Image| image.create_time.map(|time| (sign * time.seconds, sign * i64::from(time.nanos)));
+            let time = |image: &Image| {
+                image
+                    .create_time
+                    .map(|time| (sign * time.seconds, sign * i64::from(time.nanos)))
+            };
             if !self.images.is_sorted_by_key(time) {
                 return false;
             }
@@ -166,7 +259,10 @@ async fn answers_stay_the_same_when_the_number_of_groups_changes() -> Result<()>
     for some in images.chunks(100) {
         client.store(COLLECTION, some.to_vec(), PATIENCE).await?;
     }
-    let targets = [by_vector(&unit_vector(&mut rng, DIMENSION)), Target::ImageId(images[0].id.clone())];
+    let targets = [
+        by_vector(&unit_vector(&mut rng, DIMENSION)),
+        Target::ImageId(images[0].id.clone()),
+    ];
     let (mut lists, first_counts, mut wrong) = (List::all(), counts(&client).await?, Vec::new());
     for groups in [1, 3, 2] {
         set_groups(&client, groups).await?;
@@ -174,7 +270,11 @@ async fn answers_stay_the_same_when_the_number_of_groups_changes() -> Result<()>
         let mut here = wrong_searches(&client, &targets).await?;
         let counted = counts(&client).await?;
         let pairs = counted.attributes.iter().zip(&first_counts.attributes);
-        here.extend(pairs.filter(|(a, b)| a != b).map(|(counts, _)| format!("the counts of {}", counts.attribute)));
+        here.extend(
+            pairs
+                .filter(|(a, b)| a != b)
+                .map(|(counts, _)| format!("the counts of {}", counts.attribute)),
+        );
         here.extend((counted.image_count != IMAGES as u64).then(|| "the count".to_owned()));
         wrong.extend(here.into_iter().map(|what| format!("{groups} groups: {what}")));
         for list in &mut lists {
@@ -186,7 +286,10 @@ async fn answers_stay_the_same_when_the_number_of_groups_changes() -> Result<()>
             list.read_page(&client, 70).await?;
         }
         if !list.is_right(&images) {
-            wrong.push(format!("the list of {:?} by {:?}", list.request.id_prefix, list.request.order));
+            wrong.push(format!(
+                "the list of {:?} by {:?}",
+                list.request.id_prefix, list.request.order
+            ));
         }
     }
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));

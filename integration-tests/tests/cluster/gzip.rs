@@ -14,14 +14,21 @@ async fn calls_and_streams_are_inflated_within_the_limit_of_a_message() -> Resul
     let client = cluster.client()?;
     client.create("gzip", Some(2)).await?;
     let mut images = client.images().send_compressed(Gzip);
-    let put = |image| PutImagesRequest { collection: "gzip".into(), images: vec![image], ..Default::default() };
+    let put = |image| PutImagesRequest {
+        collection: "gzip".into(),
+        images: vec![image],
+        ..Default::default()
+    };
     images.put_images(put(vector_image("a", vec![1.0, 0.0]))).await?;
     let messages = ["b", "c"].map(|id| IngestImagesRequest {
         collection: "gzip".into(),
         image: Some(vector_image(id, vec![0.0, 1.0])),
         ..Default::default()
     });
-    let mut answers = images.ingest_images(futures::stream::iter(messages)).await?.into_inner();
+    let mut answers = images
+        .ingest_images(futures::stream::iter(messages))
+        .await?
+        .into_inner();
     while answers.message().await?.is_some() {}
     for id in ["a", "b", "c"] {
         client.get("gzip", id).await?.context(id)?;

@@ -33,7 +33,9 @@ impl Home {
 
     /// With further `environment` for the server.
     pub(crate) async fn start_with(name: &str, environment: &[(String, String)]) -> Result<Self> {
-        let folder = target_folder()?.join("cluster-data").join(format!("commands-{name}-{}", std::process::id()));
+        let folder = target_folder()?
+            .join("cluster-data")
+            .join(format!("commands-{name}-{}", std::process::id()));
         std::fs::create_dir_all(folder.join("pictures"))?;
         let watchdog = Watchdog::over(&folder)?;
         for name in ["siglip", "clip", "dinov2"] {
@@ -48,17 +50,31 @@ impl Home {
             format!("--onnxruntime={}", onnxruntime().await?.display()),
             "--http=off".to_owned(),
         ];
-        let server = Process::new("serve".to_owned(), binary("omma")?, arguments, folder.join("serve.log"), &folder);
+        let server = Process::new(
+            "serve".to_owned(),
+            binary("omma")?,
+            arguments,
+            folder.join("serve.log"),
+            &folder,
+        );
         let server = server.environment(environment);
         server.start()?;
         said(&server, "Omma answers at").await?;
-        let home = Self { folder, endpoint: format!("http://{address}"), server, _watchdog: watchdog };
+        let home = Self {
+            folder,
+            endpoint: format!("http://{address}"),
+            server,
+            _watchdog: watchdog,
+        };
         (0..PICTURES).try_for_each(|n| home.draw(n))?;
         Ok(home)
     }
 
     pub(crate) fn draw(&self, n: u64) -> Result<()> {
-        Ok(std::fs::write(self.folder.join(format!("pictures/{n}.jpg")), jpeg(&draw(n, 120, 90), 90)?)?)
+        Ok(std::fs::write(
+            self.folder.join(format!("pictures/{n}.jpg")),
+            jpeg(&draw(n, 120, 90), 90)?,
+        )?)
     }
 
     pub(crate) async fn client(&self) -> Result<Omma> {
@@ -81,16 +97,27 @@ impl Home {
     /// Whether the command succeeded, its output, and its messages.
     pub(crate) fn run(&self, words: &str) -> Result<(bool, String, String)> {
         let mut command = Command::new(binary("omma")?);
-        command.args(words.split(' ')).current_dir(&self.folder).envs(self.environment()).stdin(Stdio::null());
+        command
+            .args(words.split(' '))
+            .current_dir(&self.folder)
+            .envs(self.environment())
+            .stdin(Stdio::null());
         let output = tokio::task::block_in_place(|| command.output())?;
-        Ok((output.status.success(), String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?))
+        Ok((
+            output.status.success(),
+            String::from_utf8(output.stdout)?,
+            String::from_utf8(output.stderr)?,
+        ))
     }
 
     /// Runs a command that must end as `succeeds` says, and print `part`. Returns all that it printed.
     pub(crate) fn expect(&self, succeeds: bool, words: &str, part: &str) -> Result<String> {
         let (succeeded, output, messages) = self.run(words)?;
         let all = messages + &output;
-        ensure!(succeeded == succeeds && all.contains(part), "omma {words} did not say {part:?}:\n{all}");
+        ensure!(
+            succeeded == succeeds && all.contains(part),
+            "omma {words} did not say {part:?}:\n{all}"
+        );
         Ok(all)
     }
 
@@ -110,7 +137,10 @@ impl Home {
 
     /// Starts a command that goes on running.
     pub(crate) fn spawn(&self, name: &str, arguments: &[&str]) -> Result<Process> {
-        let (arguments, log) = (arguments.iter().map(|word| (*word).to_owned()).collect(), self.folder.join(name));
+        let (arguments, log) = (
+            arguments.iter().map(|word| (*word).to_owned()).collect(),
+            self.folder.join(name),
+        );
         let process = Process::new(name.to_owned(), binary("omma")?, arguments, log, &self.folder);
         let process = process.environment(&self.environment());
         process.start()?;
@@ -119,7 +149,15 @@ impl Home {
 
     /// The names of the cluster's models.
     pub(crate) async fn models(&self) -> Result<Vec<String>> {
-        Ok(self.client().await?.list_models().await?.models.into_iter().map(|model| model.name).collect())
+        Ok(self
+            .client()
+            .await?
+            .list_models()
+            .await?
+            .models
+            .into_iter()
+            .map(|model| model.name)
+            .collect())
     }
 }
 
@@ -139,7 +177,11 @@ pub(crate) async fn said(process: &Process, what: &str) -> Result<()> {
         if process.log()?.contains(what) {
             return Ok(());
         }
-        ensure!(!has_ended && begun.elapsed() < PATIENCE, "it never said {what:?}: {}", process.log_tail(2_000));
+        ensure!(
+            !has_ended && begun.elapsed() < PATIENCE,
+            "it never said {what:?}: {}",
+            process.log_tail(2_000)
+        );
         sleep(Duration::from_millis(20)).await;
     }
 }

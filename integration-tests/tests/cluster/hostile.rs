@@ -34,7 +34,9 @@ async fn every_hostile_file_costs_at_most_one_error() -> Result<()> {
 
 /// Puts every `step`-th file.
 async fn put_files(name: &str, step: usize) -> Result<()> {
-    let Some(folder) = shared_data("malformed") else { return Ok(()) };
+    let Some(folder) = shared_data("malformed") else {
+        return Ok(());
+    };
     let files: Vec<_> = files(&folder)?.into_iter().step_by(step).collect();
     ensure!(files.len() > 100, "only {} files in {}", files.len(), folder.display());
     let valid = valid_files(&folder)?;
@@ -55,12 +57,18 @@ async fn put_files(name: &str, step: usize) -> Result<()> {
     note!("good pictures beside them: {puts}, the slowest took {slowest:.2?}");
 
     let memory = cluster.shard_process(0)?.memory()?;
-    note!("resident memory of the shard node: {} MiB, at its peak {} MiB", memory.now >> 20, memory.peak >> 20);
+    note!(
+        "resident memory of the shard node: {} MiB, at its peak {} MiB",
+        memory.now >> 20,
+        memory.peak >> 20
+    );
     ensure!(memory.peak < MOST_MEMORY, "{memory:?}");
     ensure!(cluster.shard_process(0)?.ended().is_none(), "the shard node ended");
     // The node still serves.
     let picture = jpeg(&draw(999, 200, 200), 90)?;
-    client.store(COLLECTION, vec![picture_image("after", picture.clone())], MOST_TIME).await?;
+    client
+        .store(COLLECTION, vec![picture_image("after", picture.clone())], MOST_TIME)
+        .await?;
     let found = client.search(COLLECTION, Target::Picture(picture), 1).await?;
     ensure!(found.hits.first().is_some_and(|h| h.id == "after"), "{found:?}");
     Ok(())
@@ -86,7 +94,10 @@ async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid: &[St
             Ok(answer) => {
                 let result = answer.results.first().with_context(|| format!("{name}: no result"))?;
                 let failed = result.error.as_ref().filter(|e| e.code != 0);
-                failed.map(|e| Refusal::of_part(Some(e))).transpose().with_context(|| name.clone())?
+                failed
+                    .map(|e| Refusal::of_part(Some(e)))
+                    .transpose()
+                    .with_context(|| name.clone())?
             }
             Err(status) => Some(Refusal::of(&status).with_context(|| name.clone())?),
         };
@@ -106,13 +117,20 @@ async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid: &[St
 }
 
 fn must_be_the_pictures_fault(name: &str, refusal: &Refusal, valid: &[String]) -> Result<()> {
-    let reasons = [Reason::InvalidPicture, Reason::UnsupportedPicture, Reason::PictureTooLarge];
+    let reasons = [
+        Reason::InvalidPicture,
+        Reason::UnsupportedPicture,
+        Reason::PictureTooLarge,
+    ];
     let Some(reason) = reasons.into_iter().find(|r| r.name() == refusal.reason) else {
         bail!("{name}: {refusal:?}");
     };
     refusal.is(reason, "").with_context(|| name.to_owned())?;
     let lacks_library = format!("{refusal:?}").contains("libheif: install it");
-    ensure!(lacks_library || !valid.iter().any(|v| v == name), "{name} is a valid picture: {refusal:?}");
+    ensure!(
+        lacks_library || !valid.iter().any(|v| v == name),
+        "{name} is a valid picture: {refusal:?}"
+    );
     Ok(())
 }
 
@@ -122,8 +140,16 @@ async fn good_puts(client: &Client, stop: &AtomicBool) -> Result<(u64, Duration)
     while !stop.load(Ordering::Relaxed) {
         let begin = Instant::now();
         let picture = jpeg(&draw(n, 200, 200), 90)?;
-        let answer = client.put(COLLECTION, vec![picture_image(&format!("good-{n}"), picture)]).await?;
-        ensure!(answer.results.iter().all(|r| r.error.as_ref().is_none_or(|e| e.code == 0)), "{answer:?}");
+        let answer = client
+            .put(COLLECTION, vec![picture_image(&format!("good-{n}"), picture)])
+            .await?;
+        ensure!(
+            answer
+                .results
+                .iter()
+                .all(|r| r.error.as_ref().is_none_or(|e| e.code == 0)),
+            "{answer:?}"
+        );
         (n, slowest) = (n + 1, slowest.max(begin.elapsed()));
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -153,7 +179,9 @@ fn valid_files(folder: &Path) -> Result<Vec<String>> {
     let valid = manifest.lines().skip(1).filter_map(|line| {
         let mut columns = line.split(',');
         let (path, note) = (columns.next()?, columns.nth(3)?);
-        note.trim_start_matches('"').starts_with("VALID").then(|| path.to_owned())
+        note.trim_start_matches('"')
+            .starts_with("VALID")
+            .then(|| path.to_owned())
     });
     Ok(valid.collect())
 }

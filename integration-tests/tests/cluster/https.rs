@@ -9,8 +9,12 @@ use omma_integration_tests::ports::free_port;
 #[tokio::test(flavor = "multi_thread")]
 async fn page_and_rest_have_the_certificate_and_keys_of_the_public_port() -> Result<()> {
     let address = format!("127.0.0.1:{}", free_port()?);
-    let cluster =
-        Cluster::start(ClusterOptions::single("https").secured().coordinator_flags(&["--http", &address])).await?;
+    let cluster = Cluster::start(
+        ClusterOptions::single("https")
+            .secured()
+            .coordinator_flags(&["--http", &address]),
+    )
+    .await?;
     let secured = cluster.secured()?;
     for (scheme, path, key, expected) in [
         ("https", "/", "", "200"),
@@ -19,9 +23,23 @@ async fn page_and_rest_have_the_certificate_and_keys_of_the_public_port() -> Res
         ("http", "/v1/collections", secured.key(), "400"),
     ] {
         let mut curl = Command::new("curl");
-        curl.args(["--noproxy", "*", "--max-time", "60", "--output", "/dev/null", "--write-out", "%{http_code}"]);
-        curl.arg("--cacert").arg(secured.file("ca.pem")).args(["--header", &format!("authorization: Bearer {key}")]);
-        let output = curl.arg(format!("{scheme}://{address}{path}")).output().context("this test needs curl")?;
+        curl.args([
+            "--noproxy",
+            "*",
+            "--max-time",
+            "60",
+            "--output",
+            "/dev/null",
+            "--write-out",
+            "%{http_code}",
+        ]);
+        curl.arg("--cacert")
+            .arg(secured.file("ca.pem"))
+            .args(["--header", &format!("authorization: Bearer {key}")]);
+        let output = curl
+            .arg(format!("{scheme}://{address}{path}"))
+            .output()
+            .context("this test needs curl")?;
         ensure!(output.stdout == expected.as_bytes(), "{scheme} {path}: {output:?}");
     }
     Ok(())

@@ -23,7 +23,9 @@ fn images(range: std::ops::Range<usize>) -> Vec<NewImage> {
     let image = |n: usize| {
         let [class, own] =
             [(0, n % CLASSES), (1, n)].map(|(seed, part)| unit_vector(&mut generator(seed, part as u64), DIMENSION));
-        let values = (0..DIMENSION).map(|i| class[i] + own[i] * if i < 3 { 6.0 } else { 0.3 }).collect();
+        let values = (0..DIMENSION)
+            .map(|i| class[i] + own[i] * if i < 3 { 6.0 } else { 0.3 })
+            .collect();
         NewImage {
             attributes: [("kind".to_owned(), integer((n % CLASSES) as i64))].into(),
             ..vector_image(&n.to_string(), values)
@@ -34,25 +36,47 @@ fn images(range: std::ops::Range<usize>) -> Vec<NewImage> {
 
 /// The last digit of a field of each hit, which is the class of that image.
 fn classes(answer: &Value, field: &str) -> String {
-    answer["hits"].as_array().into_iter().flatten().filter_map(|hit| hit[field].as_str()?.chars().last()).collect()
+    answer["hits"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|hit| hit[field].as_str()?.chars().last())
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
     let home = Home::start("learning").await?;
     let omma = home.client().await?;
-    omma.create_collection("photos", Some(VectorSpace { id: "own".into(), dimension: DIMENSION as u32 })).await?;
+    omma.create_collection(
+        "photos",
+        Some(VectorSpace {
+            id: "own".into(),
+            dimension: DIMENSION as u32,
+        }),
+    )
+    .await?;
     omma.put_images("photos", images(0..200)).await?;
     let found = |query: &str| anyhow::Ok(classes(&home.json(&format!("search {query}"))?, "id"));
     ensure!(found("--id 3")? != "3".repeat(10));
 
-    let table = |lines: usize| (0..lines).map(|n| format!("{n},c{}\n", n % CLASSES)).collect::<String>();
+    let table = |lines: usize| {
+        (0..lines)
+            .map(|n| format!("{n},c{}\n", n % CLASSES))
+            .collect::<String>()
+    };
     std::fs::write(home.folder.join("few.csv"), format!("id,class\n{}gone,c1\n", table(19)))?;
     home.fails("learn few.csv", "18 usable images in 9 classes")?;
     home.fails("learn --label colour", "which no image has")?;
-    std::fs::write(home.folder.join("all.csv"), format!("id,class\n{}gone,c1\n199,alone\n", table(199)))?;
+    std::fs::write(
+        home.folder.join("all.csv"),
+        format!("id,class\n{}gone,c1\n199,alone\n", table(199)),
+    )?;
     let said = home.says("learn all.csv --dry-run", "Nothing was added")?;
-    ensure!(said.contains("1 id of no image, such as gone") && said.contains("1 class with only one image"), "{said}");
+    ensure!(
+        said.contains("1 id of no image, such as gone") && said.contains("1 class with only one image"),
+        "{said}"
+    );
     let eval = "eval --label kind --queries 8 --worst 0";
     ensure!(!home.says(eval, "RECALL")?.contains("(!)"));
     home.fails("eval --label colour", "no image has")?;
@@ -60,16 +84,24 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
     let said = home.says(eval, "its figures are far too high")?;
     ensure!(said.contains("learned (!)") && !said.contains("default (!)"), "{said}");
     let rival = &home.json(&format!("{eval} --against-accuracy 2"))?["runs"][1];
-    ensure!(rival["learned_fields"][0] == "learned" && rival["images"] == 200, "{rival}");
+    ensure!(
+        rival["learned_fields"][0] == "learned" && rival["images"] == 200,
+        "{rival}"
+    );
     omma.put_images("photos", images(200..210)).await?;
     ensure!([found("--id 3")?, found("--id 203")?] == ["3".repeat(10), "3".repeat(10)]);
     home.fails("collection drop-field photos default", "drop that first")?;
 
     let recommended = home.json("recommend 1 11 21 2 12 7 --dislike 31 -k 6")?;
     let turns = classes(&recommended, "id");
-    let (counts, first) =
-        (['1', '2', '7'].map(|class| turns.matches(class).count()), BTreeSet::from_iter(turns.chars().take(3)));
-    ensure!(counts == [3, 2, 1] && first.len() == 3 && classes(&recommended, "seed_id") == turns, "{recommended}");
+    let (counts, first) = (
+        ['1', '2', '7'].map(|class| turns.matches(class).count()),
+        BTreeSet::from_iter(turns.chars().take(3)),
+    );
+    ensure!(
+        counts == [3, 2, 1] && first.len() == 3 && classes(&recommended, "seed_id") == turns,
+        "{recommended}"
+    );
     home.says("recommend 1 gone", "Ignored 1 id")?;
     home.says("recommend 1 --where knid=1", "No image has an attribute")?;
     home.fails("recommend gone", "none of the likes")?;
@@ -88,13 +120,22 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
 async fn a_long_history_of_one_taste_leaves_as_many_hits_as_there_are_images() -> Result<()> {
     let home = Home::start("long_history").await?;
     let (omma, all) = (home.client().await?, images(0..1_030));
-    omma.create_collection("photos", Some(VectorSpace { id: "own".into(), dimension: DIMENSION as u32 })).await?;
+    omma.create_collection(
+        "photos",
+        Some(VectorSpace {
+            id: "own".into(),
+            dimension: DIMENSION as u32,
+        }),
+    )
+    .await?;
     for some in all.chunks(250) {
         omma.put_images("photos", some.to_vec()).await?;
     }
-    for (history, k, distinct, diversity) in
-        [(1_000, 10, false, None), (1_000, 1_000, false, None), (990, 20, true, Some(0.5))]
-    {
+    for (history, k, distinct, diversity) in [
+        (1_000, 10, false, None),
+        (1_000, 1_000, false, None),
+        (990, 20, true, Some(0.5)),
+    ] {
         let mut likes = Vec::from_iter((0..history).map(|n| n.to_string()));
         let dislikes = likes.split_off(900);
         let request = RecommendRequest {
@@ -106,8 +147,13 @@ async fn a_long_history_of_one_taste_leaves_as_many_hits_as_there_are_images() -
             diversity,
             ..Default::default()
         };
-        let found: BTreeSet<usize> =
-            omma.recommend(request).await?.hits.iter().map(|hit| hit.id.parse()).collect::<Result<_, _>>()?;
+        let found: BTreeSet<usize> = omma
+            .recommend(request)
+            .await?
+            .hits
+            .iter()
+            .map(|hit| hit.id.parse())
+            .collect::<Result<_, _>>()?;
         ensure!(
             found.len() == (k as usize).min(all.len() - history) && found.first() >= Some(&history),
             "{k}: {found:?}"
@@ -123,16 +169,36 @@ async fn pictures_pass_through_a_projection_and_words_go_to_its_source() -> Resu
     let omma = home.client().await?;
     let source = omma.get_collection("photos").await?.fields.remove(0);
     let dimension = source.vector_space.context("no vector space")?.dimension as usize;
-    let projection = Some(Projection { weights: to_bytes(&vec![0.0; 2 * dimension]), ..Default::default() });
-    let zeros = Field { name: "zeros".into(), input: source.name.clone(), projection, ..Default::default() };
-    ensure!(omma.add_field("photos", zeros).await.is_err_and(|refused| refused.message().contains("rows of zeros")));
+    let projection = Some(Projection {
+        weights: to_bytes(&vec![0.0; 2 * dimension]),
+        ..Default::default()
+    });
+    let zeros = Field {
+        name: "zeros".into(),
+        input: source.name.clone(),
+        projection,
+        ..Default::default()
+    };
+    ensure!(
+        omma.add_field("photos", zeros)
+            .await
+            .is_err_and(|refused| refused.message().contains("rows of zeros"))
+    );
     // No centre, and the first half of the numbers.
     let numbers = (0..dimension * (1 + dimension / 2)).map(|at| f32::from(at / dimension == at % dimension + 1));
-    let projection = Some(Projection { weights: to_bytes(&Vec::from_iter(numbers)), ..Default::default() });
+    let projection = Some(Projection {
+        weights: to_bytes(&Vec::from_iter(numbers)),
+        ..Default::default()
+    });
     let job = omma
         .add_field(
             "photos",
-            Field { name: "half".into(), input: source.name.clone(), projection, ..Default::default() },
+            Field {
+                name: "half".into(),
+                input: source.name.clone(),
+                projection,
+                ..Default::default()
+            },
         )
         .await?
         .job_id;
@@ -142,7 +208,10 @@ async fn pictures_pass_through_a_projection_and_words_go_to_its_source() -> Resu
     for name in ["2.jpg", "9.jpg"] {
         let found = home.json(&format!("search pictures/{name}"))?;
         let best = &found["hits"][0];
-        ensure!(found["fields"][0] == "half" && best["id"] == name && best["score"].as_f64() > Some(0.999), "{found}");
+        ensure!(
+            found["fields"][0] == "half" && best["id"] == name && best["score"].as_f64() > Some(0.999),
+            "{found}"
+        );
     }
     ensure!(home.json("search --text dog")?["fields"][0] == source.name.as_str());
     home.says("duplicates", "Looked at 7 images")?;
@@ -158,9 +227,17 @@ async fn a_node_that_was_away_gets_the_projection_and_a_repeated_request_adds_no
     cluster.kill(0)?;
     client.store("things", images(200..210), PATIENCE).await?;
     let (collection, label_attribute) = ("things".into(), "kind".into());
-    let request =
-        LearnProjectionRequest { collection, label_attribute, request_id: request_id(), ..Default::default() };
-    let first = client.collections().learn_projection(request.clone()).await?.into_inner();
+    let request = LearnProjectionRequest {
+        collection,
+        label_attribute,
+        request_id: request_id(),
+        ..Default::default()
+    };
+    let first = client
+        .collections()
+        .learn_projection(request.clone())
+        .await?
+        .into_inner();
     client.store("things", images(210..220), PATIENCE).await?;
     let again = client.collections().learn_projection(request).await?.into_inner();
     ensure!(again == first, "{first:?}, then {again:?}");
@@ -172,6 +249,9 @@ async fn a_node_that_was_away_gets_the_projection_and_a_repeated_request_adds_no
     cluster.kill(1)?;
     client.store("things", images(220..240), PATIENCE).await?;
     let found = client.search("things", Target::ImageId("233".into()), 23).await?;
-    ensure!(found.fields == ["learned"] && ids(&found).iter().all(|id| id.ends_with('3')), "{found:?}");
+    ensure!(
+        found.fields == ["learned"] && ids(&found).iter().all(|id| id.ends_with('3')),
+        "{found:?}"
+    );
     Ok(())
 }

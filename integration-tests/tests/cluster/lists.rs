@@ -34,18 +34,29 @@ fn image(id: &str, (product, price): (i64, f64), rng: &mut StdRng) -> NewImage {
         ("product".to_owned(), value(Kind::IntegerValue(product))),
         ("price".to_owned(), value(Kind::FloatValue(price))),
     ]);
-    NewImage { attributes, ..vector_image(id, unit_vector(rng, DIMENSION)) }
+    NewImage {
+        attributes,
+        ..vector_image(id, unit_vector(rng, DIMENSION))
+    }
 }
 
 fn cheap() -> Filter {
     let upper = Some(range_condition::Upper::LessThan(value(Kind::IntegerValue(5))));
-    Filter::from(Condition::Range(RangeCondition { attribute: "price".into(), lower: None, upper }))
+    Filter::from(Condition::Range(RangeCondition {
+        attribute: "price".into(),
+        lower: None,
+        upper,
+    }))
 }
 
 async fn listed(client: &Client, request: ListImagesRequest) -> Result<Vec<String>> {
     let (mut page_token, mut ids) = (String::new(), Vec::new());
     loop {
-        let request = ListImagesRequest { collection: COLLECTION.to_owned(), page_token, ..request.clone() };
+        let request = ListImagesRequest {
+            collection: COLLECTION.to_owned(),
+            page_token,
+            ..request.clone()
+        };
         let page = client.images().list_images(request).await?.into_inner();
         ids.extend(page.images.into_iter().map(|image| image.id));
         if page.next_page_token.is_empty() {
@@ -80,7 +91,9 @@ async fn every_image_is_listed_and_counted_once_while_all_are_replaced() -> Resu
             let images = others.iter().map(|id| image(id, (99, 99.0), &mut other)).collect();
             client.store(COLLECTION, images, PATIENCE).await?;
             put_all(&mut other).await?;
-            client.delete(COLLECTION, &others.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+            client
+                .delete(COLLECTION, &others.iter().map(String::as_str).collect::<Vec<_>>())
+                .await?;
         }
         done.send(true).context("nobody reads")
     };
@@ -98,30 +111,67 @@ async fn every_image_is_listed_and_counted_once_while_all_are_replaced() -> Resu
 
 async fn check(client: &Client, model: &Model) -> Result<()> {
     let is_cheap = |id: &String| model[id].1 < 5.0;
-    let all = ListImagesRequest { page_size: 70, ..Default::default() };
+    let all = ListImagesRequest {
+        page_size: 70,
+        ..Default::default()
+    };
     let mut ids = listed(client, all.clone()).await?;
     ids.retain(|id| !id.starts_with("other"));
     ensure!(ids.iter().eq(model.keys()), "all by id");
-    let some = ListImagesRequest { filter: Some(cheap()), id_prefix: "i1".into(), ..all.clone() };
+    let some = ListImagesRequest {
+        filter: Some(cheap()),
+        id_prefix: "i1".into(),
+        ..all.clone()
+    };
     let want = model.keys().filter(|id| id.starts_with("i1") && is_cheap(id));
     ensure!(listed(client, some).await?.iter().eq(want), "some by id");
 
-    let order =
-        Some(ImageOrder { attribute: "price".into(), descending: true, by_create_time: false, shuffled: false });
-    let by_price = ListImagesRequest { order, page_size: 600, ..all.clone() };
+    let order = Some(ImageOrder {
+        attribute: "price".into(),
+        descending: true,
+        by_create_time: false,
+        shuffled: false,
+    });
+    let by_price = ListImagesRequest {
+        order,
+        page_size: 600,
+        ..all.clone()
+    };
     let mut by_price = listed(client, by_price).await?;
     by_price.retain(|id| !id.starts_with("other"));
-    ensure!(by_price.iter().map(|id| model[id].1).is_sorted_by(|a, b| a >= b), "by price");
-    ensure!(by_price.iter().collect::<BTreeSet<_>>().len() == IMAGES, "each once by price");
+    ensure!(
+        by_price.iter().map(|id| model[id].1).is_sorted_by(|a, b| a >= b),
+        "by price"
+    );
+    ensure!(
+        by_price.iter().collect::<BTreeSet<_>>().len() == IMAGES,
+        "each once by price"
+    );
 
     // The order stays the same, although all images are replaced between two pages.
     for (descending, filter) in [(false, None), (true, None), (true, Some(cheap()))] {
-        let order = Some(ImageOrder { attribute: String::new(), descending, by_create_time: true, shuffled: false });
-        let mut by_age = listed(client, ListImagesRequest { order, filter: filter.clone(), ..all.clone() }).await?;
+        let order = Some(ImageOrder {
+            attribute: String::new(),
+            descending,
+            by_create_time: true,
+            shuffled: false,
+        });
+        let mut by_age = listed(
+            client,
+            ListImagesRequest {
+                order,
+                filter: filter.clone(),
+                ..all.clone()
+            },
+        )
+        .await?;
         by_age.retain(|id| !id.starts_with("other"));
         let request_of = |id: &String| id[1..].parse::<usize>().map(|i| i / AT_ONCE);
         let requests = by_age.iter().map(request_of).collect::<Result<Vec<_>, _>>()?;
-        ensure!(requests.is_sorted_by(|a, b| if descending { a >= b } else { a <= b }), "by age: {by_age:?}");
+        ensure!(
+            requests.is_sorted_by(|a, b| if descending { a >= b } else { a <= b }),
+            "by age: {by_age:?}"
+        );
         let mut want: Vec<_> = model.keys().filter(|id| filter.is_none() || is_cheap(id)).collect();
         let mut got: Vec<_> = by_age.iter().collect();
         want.sort_unstable();
@@ -130,32 +180,66 @@ async fn check(client: &Client, model: &Model) -> Result<()> {
     }
 
     let attributes = vec!["product".to_owned()];
-    let request =
-        CountImagesRequest { collection: COLLECTION.into(), filter: Some(cheap()), attributes, ..Default::default() };
+    let request = CountImagesRequest {
+        collection: COLLECTION.into(),
+        filter: Some(cheap()),
+        attributes,
+        ..Default::default()
+    };
     let counts = client.images().count_images(request).await?.into_inner();
-    ensure!(counts.image_count as usize == model.keys().filter(|id| is_cheap(id)).count(), "{counts:?}");
+    ensure!(
+        counts.image_count as usize == model.keys().filter(|id| is_cheap(id)).count(),
+        "{counts:?}"
+    );
     for counted in &counts.attributes[0].values {
         let has =
             |(product, price): &&(i64, f64)| Some(value(Kind::IntegerValue(*product))) == counted.value && *price < 5.0;
-        ensure!(counted.image_count as usize == model.values().filter(has).count(), "{counted:?}");
+        ensure!(
+            counted.image_count as usize == model.values().filter(has).count(),
+            "{counted:?}"
+        );
     }
     Ok(())
 }
 
 async fn search(client: &Client, query: Query) -> Result<Vec<Hit>> {
-    let request = SearchRequest { collection: COLLECTION.into(), query: Some(query), ..Default::default() };
+    let request = SearchRequest {
+        collection: COLLECTION.into(),
+        query: Some(query),
+        ..Default::default()
+    };
     Ok(client.searches().search(request).await?.into_inner().hits)
 }
 
 /// Searches for one hit per product: its nearest image.
 async fn few_of_each_value(client: &Client, model: &Model, rng: &mut StdRng) -> Result<()> {
     let target = Some(by_vector(&unit_vector(rng, DIMENSION)));
-    let all = search(client, Query { target: target.clone(), k: IMAGES as u32, ..Default::default() }).await?;
+    let all = search(
+        client,
+        Query {
+            target: target.clone(),
+            k: IMAGES as u32,
+            ..Default::default()
+        },
+    )
+    .await?;
     ensure!(all.len() == IMAGES, "{} hits", all.len());
     let mut seen = BTreeSet::new();
     let want: Vec<_> = all.into_iter().filter(|hit| seen.insert(model[&hit.id].0)).collect();
-    let group_by = Some(GroupBy { attribute: "product".into(), max_hits: 0 });
-    let got = search(client, Query { target, k: 100, group_by, ..Default::default() }).await?;
+    let group_by = Some(GroupBy {
+        attribute: "product".into(),
+        max_hits: 0,
+    });
+    let got = search(
+        client,
+        Query {
+            target,
+            k: 100,
+            group_by,
+            ..Default::default()
+        },
+    )
+    .await?;
     let of = |hits: &[Hit]| hits.iter().map(|hit| hit.id.clone()).collect::<Vec<_>>();
     ensure!(of(&got) == of(&want), "{got:?}\n{want:?}");
     Ok(())
@@ -169,34 +253,88 @@ async fn several_terms(client: &Client, ids: &[String]) -> Result<()> {
         r#box: None,
     };
     let terms = vec![part(&ids[0], 1.0), part(&ids[1], -0.5)];
-    let got = search(client, Query { terms, k: 20, ..Default::default() }).await?;
+    let got = search(
+        client,
+        Query {
+            terms,
+            k: 20,
+            ..Default::default()
+        },
+    )
+    .await?;
     let mut sum = vec![0.0; DIMENSION];
     for (id, weight) in [(&ids[0], 1.0), (&ids[1], -0.5)] {
         let image = client.get(COLLECTION, id).await?.context("it is gone")?;
         let values = image.embeddings["default"].values.clone();
-        sum.iter_mut().zip(values).for_each(|(sum, value)| *sum += weight * value);
+        sum.iter_mut()
+            .zip(values)
+            .for_each(|(sum, value)| *sum += weight * value);
     }
-    let want = search(client, Query { target: Some(by_vector(&sum)), k: 22, ..Default::default() }).await?;
-    let want: Vec<_> = want.iter().map(|hit| &hit.id).filter(|id| **id != ids[0] && **id != ids[1]).take(20).collect();
-    ensure!(got.iter().map(|hit| &hit.id).eq(want.iter().copied()), "{got:?}\n{want:?}");
+    let want = search(
+        client,
+        Query {
+            target: Some(by_vector(&sum)),
+            k: 22,
+            ..Default::default()
+        },
+    )
+    .await?;
+    let want: Vec<_> = want
+        .iter()
+        .map(|hit| &hit.id)
+        .filter(|id| **id != ids[0] && **id != ids[1])
+        .take(20)
+        .collect();
+    ensure!(
+        got.iter().map(|hit| &hit.id).eq(want.iter().copied()),
+        "{got:?}\n{want:?}"
+    );
     Ok(())
 }
 
 async fn delete_cheap(client: &Client, model: &Model) -> Result<()> {
-    let misspelt = Condition::Exists(ExistsCondition { attribute: "prise".into() });
+    let misspelt = Condition::Exists(ExistsCondition {
+        attribute: "prise".into(),
+    });
     let misspelt = Condition::Not(Box::new(Filter::from(misspelt)));
     let filter = Some(Filter::from(misspelt));
-    let request = DeleteMatchingImagesRequest { collection: COLLECTION.into(), filter, ..Default::default() };
+    let request = DeleteMatchingImagesRequest {
+        collection: COLLECTION.into(),
+        filter,
+        ..Default::default()
+    };
     let refused = client.images().delete_matching_images(request).await;
-    ensure!(refused.is_err_and(|error| error.message().contains("prise")), "a misspelt name deletes nothing");
+    ensure!(
+        refused.is_err_and(|error| error.message().contains("prise")),
+        "a misspelt name deletes nothing"
+    );
 
-    let request =
-        DeleteMatchingImagesRequest { collection: COLLECTION.into(), filter: Some(cheap()), ..Default::default() };
-    let job = client.images().delete_matching_images(request).await?.into_inner().job.unwrap_or_default();
+    let request = DeleteMatchingImagesRequest {
+        collection: COLLECTION.into(),
+        filter: Some(cheap()),
+        ..Default::default()
+    };
+    let job = client
+        .images()
+        .delete_matching_images(request)
+        .await?
+        .into_inner()
+        .job
+        .unwrap_or_default();
     let answer = client.wait_for_job(job.job_id, Duration::from_secs(60)).await?;
-    let left: Vec<_> = model.iter().filter(|(_, (_, price))| *price >= 5.0).map(|(id, _)| id).collect();
+    let left: Vec<_> = model
+        .iter()
+        .filter(|(_, (_, price))| *price >= 5.0)
+        .map(|(id, _)| id)
+        .collect();
     let deleted = (model.len() - left.len()) as u64;
-    ensure!((answer.done_count, answer.remaining_count) == (deleted, 0), "{answer:?}, not {deleted}");
-    ensure!(listed(client, ListImagesRequest::default()).await?.iter().eq(left), "what is left");
+    ensure!(
+        (answer.done_count, answer.remaining_count) == (deleted, 0),
+        "{answer:?}, not {deleted}"
+    );
+    ensure!(
+        listed(client, ListImagesRequest::default()).await?.iter().eq(left),
+        "what is left"
+    );
     Ok(())
 }

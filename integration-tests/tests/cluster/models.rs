@@ -27,7 +27,8 @@ fn copy_of(name: &str, more: &[(&str, &[u8])]) -> Result<tempfile::TempDir> {
     for file in std::fs::read_dir(models::tiny(name))?.flatten() {
         std::fs::copy(file.path(), folder.path().join(file.file_name()))?;
     }
-    more.iter().try_for_each(|(name, content)| std::fs::write(folder.path().join(name), content))?;
+    more.iter()
+        .try_for_each(|(name, content)| std::fs::write(folder.path().join(name), content))?;
     Ok(folder)
 }
 
@@ -39,20 +40,39 @@ fn stored(cluster: &Cluster, node: usize, folder: &str) -> Result<Vec<PathBuf>> 
 
 /// The node's embedding of a picture.
 async fn encode(cluster: &Cluster, node: usize, model: &Model, background: bool) -> Result<bytes::Bytes> {
-    let (picture, vector_space_id) = (png(&draw(1, 64, 48))?, model.vector_space.clone().context("no space")?.id);
-    let request = EncodePictureRequest { picture, vector_space_id, background, ..Default::default() };
+    let (picture, vector_space_id) = (
+        png(&draw(1, 64, 48))?,
+        model.vector_space.clone().context("no space")?.id,
+    );
+    let request = EncodePictureRequest {
+        picture,
+        vector_space_id,
+        background,
+        ..Default::default()
+    };
     let mut client = ShardServiceClient::new(channel(cluster.shard_address(node)?)?);
-    Ok(client.encode_picture(request).await?.into_inner().embeddings.context("no embedding")?.whole)
+    Ok(client
+        .encode_picture(request)
+        .await?
+        .into_inner()
+        .embeddings
+        .context("no embedding")?
+        .whole)
 }
 
 /// Waits until the state of `model` on `node` is as `wanted`.
 async fn wait_for(cluster: &Cluster, node: usize, model: &Model, wanted: fn(&ModelStatus) -> bool) -> Result<()> {
     let check = async |cluster: &Cluster, status: GetClusterStatusResponse| {
         let models = node_status(cluster, &status, node)?.models;
-        ensure!(models.iter().any(|status| status.name == model.name && wanted(status)), "{models:?}");
+        ensure!(
+            models.iter().any(|status| status.name == model.name && wanted(status)),
+            "{models:?}"
+        );
         Ok(())
     };
-    cluster.wait_until(&format!("{} on node {node}", model.name), PATIENCE, check).await
+    cluster
+        .wait_until(&format!("{} on node {node}", model.name), PATIENCE, check)
+        .await
 }
 
 /// Waits until the node's probe says that it is ready.
@@ -87,7 +107,10 @@ async fn every_node_gets_a_model_and_frees_its_disk_afterwards() -> Result<()> {
     stored(&cluster, 1, "files")?.iter().try_for_each(|file| damage(file))?;
     cluster.restart(1)?;
     wait_ready(&cluster, 1).await?;
-    ensure!(encode(&cluster, 1, &model, false).await? == expected, "a ready node has its models");
+    ensure!(
+        encode(&cluster, 1, &model, false).await? == expected,
+        "a ready node has its models"
+    );
     for node in 0..=later {
         wait_for(&cluster, node, &model, |status| status.loaded).await?;
         wait_for(&cluster, node, &other, |status| status.loaded).await?;
@@ -96,22 +119,35 @@ async fn every_node_gets_a_model_and_frees_its_disk_afterwards() -> Result<()> {
             let embeddings = try_join_all((0..32).map(|_| encode(cluster, node, &model, true))).await?;
             assert!(embeddings.iter().all(|embedding| *embedding == expected), "node {node}");
             let models = node_status(cluster, &status, node)?.models;
-            ensure!(models.iter().any(|own| own.name == model.name && own.images_encoded > 0), "{models:?}");
+            ensure!(
+                models
+                    .iter()
+                    .any(|own| own.name == model.name && own.images_encoded > 0),
+                "{models:?}"
+            );
             Ok(())
         };
-        cluster.wait_until(&format!("node {node} has run the model"), PATIENCE, has_encoded).await?;
+        cluster
+            .wait_until(&format!("node {node} has run the model"), PATIENCE, has_encoded)
+            .await?;
     }
 
     omma.delete_model("clip").await?;
     let is_freed = async |cluster: &Cluster, _| {
         for node in 0..=later {
             let (files, folders) = (stored(cluster, node, "files")?, stored(cluster, node, "folders")?);
-            ensure!((files.len(), folders.len()) == (other.files.len(), 1), "{files:?} {folders:?}");
+            ensure!(
+                (files.len(), folders.len()) == (other.files.len(), 1),
+                "{files:?} {folders:?}"
+            );
         }
         Ok(())
     };
     cluster.wait_until("the disks are freed", PATIENCE, is_freed).await?;
-    let gone = encode(&cluster, 0, &model, false).await.err().context("the model is still loaded")?;
+    let gone = encode(&cluster, 0, &model, false)
+        .await
+        .err()
+        .context("the model is still loaded")?;
     Refusal::of(gone.downcast_ref().context("no status")?)?.is(Reason::ModelNotReady, "")?;
     encode(&cluster, later, &other, false).await.map(drop)
 }
@@ -122,12 +158,21 @@ async fn transfers_go_on_after_kills_and_a_missing_model_keeps_no_node_unready()
     let (omma, large) = (Omma::connect(cluster.address()?).await?, vec![7; 40 << 20]);
     let folder = copy_of("dinov2", &[("large", &large)])?;
     let files = models::files(folder.path())?;
-    let file = files.files().iter().find(|file| file.path == "large").context("no large file")?;
+    let file = files
+        .files()
+        .iter()
+        .find(|file| file.path == "large")
+        .context("no large file")?;
     let (digest, size_bytes, data) = (file.digest.clone(), file.size_bytes, large[..1000].to_vec());
     cluster
         .client()?
         .models()
-        .upload_model_file(UploadModelFileRequest { digest, size_bytes, offset: 0, data })
+        .upload_model_file(UploadModelFileRequest {
+            digest,
+            size_bytes,
+            offset: 0,
+            data,
+        })
         .await?;
     let is_receiving = |node: &usize| stored(&cluster, *node, "partial").is_ok_and(|files| !files.is_empty());
 
@@ -156,8 +201,10 @@ async fn transfers_go_on_after_kills_and_a_missing_model_keeps_no_node_unready()
     }
     copies.iter().try_for_each(|file| damage(file))?;
     cluster.restart(first)?;
-    wait_for(&cluster, first, &model, |status| !status.loaded && status.problem.contains("cannot get its file"))
-        .await?;
+    wait_for(&cluster, first, &model, |status| {
+        !status.loaded && status.problem.contains("cannot get its file")
+    })
+    .await?;
     wait_ready(&cluster, first).await?;
     std::fs::write(&copies[1], &large)?;
     wait_for(&cluster, first, &model, |status| status.loaded).await?;

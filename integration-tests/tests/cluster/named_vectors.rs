@@ -31,16 +31,32 @@ fn picture(n: u64) -> Result<Bytes> {
 }
 
 async fn store(client: &Client, numbers: std::ops::Range<u64>) -> Result<()> {
-    let images = numbers.map(|n| Ok(picture_image(&n.to_string(), picture(n)?))).collect::<Result<_>>()?;
+    let images = numbers
+        .map(|n| Ok(picture_image(&n.to_string(), picture(n)?)))
+        .collect::<Result<_>>()?;
     client.store(NAME, images, PATIENCE).await.map(drop)
 }
 
 async fn search(client: &Client, target: Target, fields: &[&str]) -> Result<SearchResponse, tonic::Status> {
-    let fields = fields.iter().map(|name| WeightedField { name: (*name).into(), weight: None }).collect();
-    let query = Some(Query { target: Some(target), fields, ..Default::default() });
+    let fields = fields
+        .iter()
+        .map(|name| WeightedField {
+            name: (*name).into(),
+            weight: None,
+        })
+        .collect();
+    let query = Some(Query {
+        target: Some(target),
+        fields,
+        ..Default::default()
+    });
     Ok(client
         .searches()
-        .search(SearchRequest { collection: NAME.into(), query, ..Default::default() })
+        .search(SearchRequest {
+            collection: NAME.into(),
+            query,
+            ..Default::default()
+        })
         .await?
         .into_inner())
 }
@@ -48,8 +64,12 @@ async fn search(client: &Client, target: Target, fields: &[&str]) -> Result<Sear
 #[tokio::test(flavor = "multi_thread")]
 async fn no_request_fails_while_a_model_takes_over_and_all_nodes_share_the_work() -> Result<()> {
     // One group: its leader must hand pictures to the other nodes.
-    let cluster =
-        start(ClusterOptions { coordinators: 2, groups: 1, ..ClusterOptions::named("named_vectors") }).await?;
+    let cluster = start(ClusterOptions {
+        coordinators: 2,
+        groups: 1,
+        ..ClusterOptions::named("named_vectors")
+    })
+    .await?;
     let (admin, user, is_done) = (cluster.client_of(0)?, cluster.client_of(1)?, AtomicBool::new(false));
     admin.create(NAME, None).await?;
     for first in [0, 200, 400] {
@@ -57,7 +77,9 @@ async fn no_request_fails_while_a_model_takes_over_and_all_nodes_share_the_work(
     }
     let change = async {
         for (old, new) in [("clip", "dinov2"), ("dinov2", "siglip")] {
-            let job = admin.wait_for_job(admin.add_model(NAME, new, false).await?, PATIENCE).await?;
+            let job = admin
+                .wait_for_job(admin.add_model(NAME, new, false).await?, PATIENCE)
+                .await?;
             ensure!(job.state() == JobState::Done && job.done_count >= 600, "{job:?}");
             admin.drop_field(NAME, old).await?;
         }
@@ -72,7 +94,10 @@ async fn no_request_fails_while_a_model_takes_over_and_all_nodes_share_the_work(
             ensure!(put.results[0].error.is_none(), "{put:?}");
             search(&user, Target::ImageId(id.clone()), &[]).await?;
             let found = search(&user, Target::Picture(picture(n)?), &[]).await?;
-            ensure!(found.hits[0].id == id && found.missing_counts.is_empty(), "stored means found: {found:?}");
+            ensure!(
+                found.hits[0].id == id && found.missing_counts.is_empty(),
+                "stored means found: {found:?}"
+            );
             used.extend(found.fields);
             if was_done && used.last().is_some_and(|last| last == "siglip") {
                 break;
@@ -85,7 +110,11 @@ async fn no_request_fails_while_a_model_takes_over_and_all_nodes_share_the_work(
     // Whoever is fastest runs the model, so only the sum is certain.
     let mut encoded = 0;
     for node in cluster.wait_converged(PATIENCE).await?.nodes {
-        let model = node.models.iter().find(|model| model.name == "siglip").context("a node lacks the model")?;
+        let model = node
+            .models
+            .iter()
+            .find(|model| model.name == "siglip")
+            .context("a node lacks the model")?;
         ensure!(model.loaded, "{node:?}");
         encoded += model.images_encoded;
     }
@@ -101,7 +130,13 @@ async fn a_vector_in_the_background_says_what_it_has_not_seen() -> Result<()> {
     store(client, 0..10).await?;
     let job_id = client.add_model(NAME, "dinov2", true).await?;
     ensure!(client.wait_for_job(job_id, PATIENCE).await?.state() == JobState::Waiting);
-    client.jobs().pause_job(PauseJobRequest { job_id, ..Default::default() }).await?;
+    client
+        .jobs()
+        .pause_job(PauseJobRequest {
+            job_id,
+            ..Default::default()
+        })
+        .await?;
     cluster.kill(0)?;
     cluster.restart(0)?;
     store(client, 10..13).await?;
@@ -115,12 +150,28 @@ async fn a_vector_in_the_background_says_what_it_has_not_seen() -> Result<()> {
         "words go to the model that takes them: {found:?}"
     );
     let found = search(client, Target::Picture(picture(3)?), &["clip", "dinov2"]).await?;
-    ensure!(found.hits[0].id == "3" && found.hits[0].score > 0.999 && found.fields.len() == 2, "{found:?}");
-    ensure!(search(client, unseen(), &["siglip"]).await.is_err_and(|status| status.code() == Code::NotFound));
-    client.jobs().resume_job(ResumeJobRequest { job_id, ..Default::default() }).await?;
+    ensure!(
+        found.hits[0].id == "3" && found.hits[0].score > 0.999 && found.fields.len() == 2,
+        "{found:?}"
+    );
+    ensure!(
+        search(client, unseen(), &["siglip"])
+            .await
+            .is_err_and(|status| status.code() == Code::NotFound)
+    );
+    client
+        .jobs()
+        .resume_job(ResumeJobRequest {
+            job_id,
+            ..Default::default()
+        })
+        .await?;
     let has_caught_up = async |_: &Cluster, _| {
         let job = client.wait_for_job(job_id, PATIENCE).await?;
-        ensure!(job.done_count == 13 && search(client, unseen(), &[]).await?.missing_counts.is_empty(), "{job:?}");
+        ensure!(
+            job.done_count == 13 && search(client, unseen(), &[]).await?.missing_counts.is_empty(),
+            "{job:?}"
+        );
         Ok(())
     };
     cluster.wait_until("the job follows", PATIENCE, has_caught_up).await
@@ -132,20 +183,38 @@ async fn the_old_model_answers_until_the_pictures_without_thumbnails_are_back() 
     let (client, name) = (&cluster.client()?, NAME.to_owned());
     client
         .collections()
-        .create_collection(CreateCollectionRequest { collection: name, without_thumbnails: true, ..Default::default() })
+        .create_collection(CreateCollectionRequest {
+            collection: name,
+            without_thumbnails: true,
+            ..Default::default()
+        })
         .await?;
     store(client, 0..5).await?;
     let job_id = client.add_model(NAME, "siglip", false).await?;
     let job = client.wait_for_job(job_id, PATIENCE).await?;
-    ensure!((job.state(), job.skipped_count, job.remaining_count) == (JobState::Waiting, 5, 0), "{job:?}");
+    ensure!(
+        (job.state(), job.skipped_count, job.remaining_count) == (JobState::Waiting, 5, 0),
+        "{job:?}"
+    );
     store(client, 0..4).await?;
-    let needed: Vec<_> = client.all_images(NAME).await?.into_iter().filter(|i| i.needs_picture).map(|i| i.id).collect();
+    let needed: Vec<_> = client
+        .all_images(NAME)
+        .await?
+        .into_iter()
+        .filter(|i| i.needs_picture)
+        .map(|i| i.id)
+        .collect();
     let used = async || anyhow::Ok(search(client, Target::ImageId("0".into()), &[]).await?.fields);
     ensure!(needed == ["4"] && used().await? == ["clip"], "{needed:?}");
     store(client, 4..5).await?;
-    let has_switched =
-        async |_: &Cluster, _| used().await.and_then(|used| (used == ["siglip"]).then_some(()).context("not yet"));
-    cluster.wait_until("the new model is the default", PATIENCE, has_switched).await
+    let has_switched = async |_: &Cluster, _| {
+        used()
+            .await
+            .and_then(|used| (used == ["siglip"]).then_some(()).context("not yet"))
+    };
+    cluster
+        .wait_until("the new model is the default", PATIENCE, has_switched)
+        .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -154,11 +223,28 @@ async fn an_embedding_without_a_name_never_lands_in_another_space() -> Result<()
     let client = &cluster.client()?;
     client.create(NAME, None).await?;
     store(client, 0..3).await?;
-    let old =
-        client.get(NAME, "1").await?.and_then(|mut image| image.embeddings.remove("clip")).context("no embedding")?;
-    let vector_space = Some(VectorSpace { id: "mine".into(), dimension: old.values.len() as u32 });
-    let field = Some(Field { name: "own".into(), vector_space, ..Default::default() });
-    client.collections().add_field(AddFieldRequest { collection: NAME.into(), field, ..Default::default() }).await?;
+    let old = client
+        .get(NAME, "1")
+        .await?
+        .and_then(|mut image| image.embeddings.remove("clip"))
+        .context("no embedding")?;
+    let vector_space = Some(VectorSpace {
+        id: "mine".into(),
+        dimension: old.values.len() as u32,
+    });
+    let field = Some(Field {
+        name: "own".into(),
+        vector_space,
+        ..Default::default()
+    });
+    client
+        .collections()
+        .add_field(AddFieldRequest {
+            collection: NAME.into(),
+            field,
+            ..Default::default()
+        })
+        .await?;
     let update = |id: &str| NewImage {
         id: id.into(),
         embeddings: [("own".into(), old.clone())].into(),
@@ -167,15 +253,27 @@ async fn an_embedding_without_a_name_never_lands_in_another_space() -> Result<()
     };
     let results = client.put(NAME, vec![update("2"), update("absent")]).await?.results;
     ensure!(
-        results[0].error.is_none() && results[1].error.as_ref().is_some_and(|e| e.code == Code::NotFound as i32),
+        results[0].error.is_none()
+            && results[1]
+                .error
+                .as_ref()
+                .is_some_and(|e| e.code == Code::NotFound as i32),
         "{results:?}"
     );
-    client.wait_for_job(client.add_model(NAME, "siglip", false).await?, PATIENCE).await?;
+    client
+        .wait_for_job(client.add_model(NAME, "siglip", false).await?, PATIENCE)
+        .await?;
     let nearest = async |fields: &[&str]| {
-        search(client, Target::Embedding(old.clone()), fields).await.map(|mut found| found.hits.remove(0).id)
+        search(client, Target::Embedding(old.clone()), fields)
+            .await
+            .map(|mut found| found.hits.remove(0).id)
     };
     ensure!(nearest(&[]).await? == "1" && nearest(&["own"]).await? == "2");
     client.drop_field(NAME, "clip").await?;
-    ensure!(nearest(&[]).await.is_err_and(|status| status.message().contains("must name its field")));
+    ensure!(
+        nearest(&[])
+            .await
+            .is_err_and(|status| status.message().contains("must name its field"))
+    );
     Ok(())
 }

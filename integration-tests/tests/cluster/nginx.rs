@@ -23,7 +23,11 @@ const DOCUMENT: &str = include_str!("../../../docs/rest.md");
 /// Ids as they are sent and as they are stored, with numbers that JavaScript would round to the same.
 const IMAGES: [(&str, &str, i64); 2] = [
     ("2024%2Fcup.jpg", "2024/cup.jpg", 1_234_567_890_123_456_789),
-    ("https:%2F%2Fa%2F..%2Fb%20%231%25%3F", "https://a/../b #1%?", 1_234_567_890_123_456_790),
+    (
+        "https:%2F%2Fa%2F..%2Fb%20%231%25%3F",
+        "https://a/../b #1%?",
+        1_234_567_890_123_456_790,
+    ),
 ];
 
 /// Drops a file of 2 MB on the page.
@@ -41,12 +45,27 @@ pub(crate) async fn check(omma: u16, run: &Path) -> Result<()> {
     };
     let (port, file) = (free_port()?, run.join("nginx.conf"));
     std::fs::write(&file, configuration(port, omma)?)?;
-    let arguments = vec!["-p".into(), run.display().to_string(), "-c".into(), file.display().to_string()];
-    let nginx = Process::new("nginx".to_owned(), program.into(), arguments, run.join("nginx.log"), run);
+    let arguments = vec![
+        "-p".into(),
+        run.display().to_string(),
+        "-c".into(),
+        file.display().to_string(),
+    ];
+    let nginx = Process::new(
+        "nginx".to_owned(),
+        program.into(),
+        arguments,
+        run.join("nginx.log"),
+        run,
+    );
     nginx.start()?;
     let begin = Instant::now();
     while TcpStream::connect(("127.0.0.1", port)).await.is_err() {
-        ensure!(nginx.ended().is_none() && begin.elapsed() < PATIENCE, "{}", nginx.log_tail(2_000));
+        ensure!(
+            nginx.ended().is_none() && begin.elapsed() < PATIENCE,
+            "{}",
+            nginx.log_tail(2_000)
+        );
         sleep(Duration::from_millis(20)).await;
     }
     let site = format!("http://127.0.0.1:{port}");
@@ -60,7 +79,10 @@ pub(crate) async fn check(omma: u16, run: &Path) -> Result<()> {
 
 /// The documented location, the same for the root, and some with a mistake, each below a path of its own.
 fn configuration(port: u16, omma: u16) -> Result<String> {
-    let documented = DOCUMENT.split("```").find_map(|block| block.strip_prefix("nginx\n")).context("no block")?;
+    let documented = DOCUMENT
+        .split("```")
+        .find_map(|block| block.strip_prefix("nginx\n"))
+        .context("no block")?;
     let at = |path: &str| documented.replace("/omma", path);
     let locations = [
         at("/omma"),
@@ -80,8 +102,15 @@ fn configuration(port: u16, omma: u16) -> Result<String> {
 }
 
 async fn ask(method: Method, url: String, body: impl Into<Bytes>) -> Result<Bytes> {
-    let request = Request::builder().method(method).uri(&url).body(Full::new(body.into()))?;
-    let (head, body) = Client::builder(TokioExecutor::new()).build_http().request(request).await?.into_parts();
+    let request = Request::builder()
+        .method(method)
+        .uri(&url)
+        .body(Full::new(body.into()))?;
+    let (head, body) = Client::builder(TokioExecutor::new())
+        .build_http()
+        .request(request)
+        .await?
+        .into_parts();
     let body = body.collect().await?.to_bytes();
     ensure!(head.status.is_success(), "{url}: {} {body:?}", head.status);
     Ok(body)
@@ -92,29 +121,52 @@ async fn api(site: &str) -> Result<()> {
     for (seed, (sent, id, post)) in (1..).zip(IMAGES) {
         // Decoders ignore what follows the picture.
         let large = [&jpeg(&draw(seed, 300, 200), 90)?[..], &vec![0; 2 << 20]].concat();
-        ask(Method::PUT, format!("{site}/omma/v1/collections/posts/images/{sent}?post={post}"), large).await?;
+        ask(
+            Method::PUT,
+            format!("{site}/omma/v1/collections/posts/images/{sent}?post={post}"),
+            large,
+        )
+        .await?;
         // The shortest configuration changes the second id.
-        for prefix in ["/omma", "", "/shortest"].into_iter().filter(|prefix| seed == 1 || *prefix != "/shortest") {
+        for prefix in ["/omma", "", "/shortest"]
+            .into_iter()
+            .filter(|prefix| seed == 1 || *prefix != "/shortest")
+        {
             let url = format!("{site}{prefix}/v1/collections/posts/images/{sent}");
             let image: Value = serde_json::from_slice(&ask(Method::GET, url.clone(), "").await?)?;
-            ensure!(image["id"] == id && image["attributes"] == json!({ "post": post }), "{url}: {image}");
-            ensure!(ask(Method::GET, format!("{url}/thumbnail"), "").await?.starts_with(b"\xff\xd8"), "{url}");
+            ensure!(
+                image["id"] == id && image["attributes"] == json!({ "post": post }),
+                "{url}: {image}"
+            );
+            ensure!(
+                ask(Method::GET, format!("{url}/thumbnail"), "")
+                    .await?
+                    .starts_with(b"\xff\xd8"),
+                "{url}"
+            );
         }
     }
     let stream = ask(Method::POST, format!("{site}/omma/v1/collections/posts/ingest"), "").await;
-    ensure!(stream.as_ref().is_err_and(|error| error.to_string().contains("501")), "{stream:?}");
+    ensure!(
+        stream.as_ref().is_err_and(|error| error.to_string().contains("501")),
+        "{stream:?}"
+    );
     Ok(())
 }
 
 /// The page shows pictures, and large integers are exact in captions, in the viewer, in suggestions and in filters.
 async fn page(browser: &mut Browser, site: &str) -> Result<()> {
     // Without the slash, nginx redirects.
-    browser.open(&format!("{site}/omma?collection=posts&under=post")).await?;
+    browser
+        .open(&format!("{site}/omma?collection=posts&under=post"))
+        .await?;
     browser
         .wait("[...document.querySelectorAll('.hit img')].filter((image) => image.naturalWidth).length === 2")
         .await?;
     let captions = "[...document.querySelectorAll('.under')].map((caption) => caption.textContent).join()";
-    browser.wait(&format!("{captions} === '{},{}'", IMAGES[0].2, IMAGES[1].2)).await?;
+    browser
+        .wait(&format!("{captions} === '{},{}'", IMAGES[0].2, IMAGES[1].2))
+        .await?;
     let (_, id, post) = IMAGES[1];
     browser.evaluate("document.querySelector('#filter').focus()").await?;
     let suggestion =
@@ -122,10 +174,16 @@ async fn page(browser: &mut Browser, site: &str) -> Result<()> {
     browser.wait(&format!("Boolean({suggestion})")).await?;
     browser.evaluate(&format!("{suggestion}.click()")).await?;
     browser
-        .wait(&format!("[...document.querySelectorAll('.hit')].map(({{ hit }}) => hit.id).join() === '{id}'"))
+        .wait(&format!(
+            "[...document.querySelectorAll('.hit')].map(({{ hit }}) => hit.id).join() === '{id}'"
+        ))
         .await?;
     browser.evaluate("document.querySelector('.show').click()").await?;
-    browser.wait(&format!("document.querySelector('#viewer[open] dd').textContent === '{post}'")).await?;
+    browser
+        .wait(&format!(
+            "document.querySelector('#viewer[open] dd').textContent === '{post}'"
+        ))
+        .await?;
     ensure!(browser.problems.is_empty(), "{:?}", browser.problems);
     Ok(())
 }
@@ -141,12 +199,16 @@ async fn missing_settings(browser: &mut Browser, site: &str) -> Result<()> {
     ] {
         browser.open(&format!("{site}/{path}/?collection=posts")).await?;
         browser
-            .wait(&format!("location.pathname === '/{path}/' && document.body.innerText.includes('{said}')"))
+            .wait(&format!(
+                "location.pathname === '/{path}/' && document.body.innerText.includes('{said}')"
+            ))
             .await?;
     }
     browser.open(&format!("{site}/small/?collection=posts")).await?;
     browser.wait("document.querySelectorAll('.hit').length === 2").await?;
     browser.evaluate(DROP).await?;
-    browser.wait("document.body.innerText.includes('client_max_body_size')").await?;
+    browser
+        .wait("document.body.innerText.includes('client_max_body_size')")
+        .await?;
     Ok(())
 }

@@ -48,15 +48,30 @@ async fn make_requests(cluster: &Cluster, images: usize) -> Result<()> {
     let mut rng = generator(seed("observability"), 1);
     let vectors: Vec<Vec<f32>> = (0..images).map(|_| unit_vector(&mut rng, DIMENSION)).collect();
     for (i, vector) in vectors.iter().enumerate() {
-        client.store("vectors", vec![vector_image(&format!("v{i}"), vector.clone())], PATIENCE).await?;
+        client
+            .store(
+                "vectors",
+                vec![vector_image(&format!("v{i}"), vector.clone())],
+                PATIENCE,
+            )
+            .await?;
     }
     for vector in vectors.iter().take(20) {
         client.search("vectors", by_vector(vector), 5).await?;
     }
     let picture = png(&draw(3, 200, 200))?;
-    client.store("pictures", vec![picture_image("secret-name", picture.clone())], PATIENCE).await?;
+    client
+        .store(
+            "pictures",
+            vec![picture_image("secret-name", picture.clone())],
+            PATIENCE,
+        )
+        .await?;
     client.search("pictures", Target::Picture(picture), 5).await?;
-    ensure!(client.search("nowhere", by_vector(&vectors[0]), 5).await.is_err(), "there is no such collection");
+    ensure!(
+        client.search("nowhere", by_vector(&vectors[0]), 5).await.is_err(),
+        "there is no such collection"
+    );
     Ok(())
 }
 
@@ -68,22 +83,47 @@ fn numbers_make_sense(samples: &[Sample], images: f64) -> Result<()> {
         let lag = get("omma_raft_follower_lag_entries", &[("group", group)])?;
         ensure!(lag == 0.0, "group {group} lags by {lag}");
     }
-    ensure!(get("omma_images", &[])? == 3.0 * images, "{:?} images", get("omma_images", &[]));
+    ensure!(
+        get("omma_images", &[])? == 3.0 * images,
+        "{:?} images",
+        get("omma_images", &[])
+    );
     let search = ("rpc", "omma.v1.SearchService/Search");
-    ensure!(get("omma_rpc_requests_total", &[search, ("code", "OK")])? >= 21.0, "searches are not counted");
+    ensure!(
+        get("omma_rpc_requests_total", &[search, ("code", "OK")])? >= 21.0,
+        "searches are not counted"
+    );
     let gone = get("omma_rpc_errors_total", &[search, ("reason", "COLLECTION_NOT_FOUND")])?;
     ensure!(gone == 1.0, "{gone} failed searches");
     ensure!(get("omma_rpc_in_flight", &[search])? == 0.0, "a search never ended");
-    ensure!(get("omma_encoder_pictures_total", &[("outcome", "ok")])? == 2.0, "pictures are not counted");
-    ensure!(get("omma_log_fsync_seconds_count", &[])? > 0.0, "fsyncs are not counted");
-    ensure!(get("omma_proposals_total", &[("outcome", "OK")])? >= images, "proposals are not counted");
+    ensure!(
+        get("omma_encoder_pictures_total", &[("outcome", "ok")])? == 2.0,
+        "pictures are not counted"
+    );
+    ensure!(
+        get("omma_log_fsync_seconds_count", &[])? > 0.0,
+        "fsyncs are not counted"
+    );
+    ensure!(
+        get("omma_proposals_total", &[("outcome", "OK")])? >= images,
+        "proposals are not counted"
+    );
     // In each of the three groups and the metadata group, two replicas are compared with the leader.
     let compared = samples.iter().filter(|s| s.name == "omma_replica_diverged").count();
     ensure!(compared == 8, "{compared} replicas were compared");
     ensure!(get("omma_replica_diverged", &[])? == 0.0, "replicas differ");
-    let (found, expected) = (get("omma_recall_found_total", &[])?, get("omma_recall_expected_total", &[])?);
-    ensure!(expected > 0.0 && found >= 0.95 * expected, "recall: {found} of {expected}");
-    ensure!(get("omma_store_bytes", &[])? > 0.0 && get("omma_process_resident_memory_bytes", &[])? > 1e6, "no sizes");
+    let (found, expected) = (
+        get("omma_recall_found_total", &[])?,
+        get("omma_recall_expected_total", &[])?,
+    );
+    ensure!(
+        expected > 0.0 && found >= 0.95 * expected,
+        "recall: {found} of {expected}"
+    );
+    ensure!(
+        get("omma_store_bytes", &[])? > 0.0 && get("omma_process_resident_memory_bytes", &[])? > 1e6,
+        "no sizes"
+    );
     ensure!(get("omma_cluster_map_known", &[])? == 1.0, "no map");
     Ok(())
 }
@@ -96,14 +136,23 @@ async fn metric_names_exist(cluster: &Cluster) -> Result<()> {
     }
     let documented = documented()?;
     let undocumented: Vec<_> = there.difference(&documented).collect();
-    ensure!(undocumented.is_empty(), "not in docs/observability.md: {undocumented:?}");
+    ensure!(
+        undocumented.is_empty(),
+        "not in docs/observability.md: {undocumented:?}"
+    );
     let sometimes: BTreeSet<String> = SOMETIMES.iter().map(|&name| name.to_owned()).collect();
-    let missing: Vec<_> = documented.difference(&there).filter(|name| !sometimes.contains(*name)).collect();
+    let missing: Vec<_> = documented
+        .difference(&there)
+        .filter(|name| !sometimes.contains(*name))
+        .collect();
     ensure!(missing.is_empty(), "documented but not exposed: {missing:?}");
     for file in ["deploy/grafana/omma.json", "deploy/prometheus/alerts.yaml"] {
         let used = mentioned_names(&std::fs::read_to_string(repository().join(file))?);
         let unknown: Vec<_> = used.difference(&documented).collect();
-        ensure!(!used.is_empty() && unknown.is_empty(), "{file} uses unknown metrics: {unknown:?}");
+        ensure!(
+            !used.is_empty() && unknown.is_empty(),
+            "{file} uses unknown metrics: {unknown:?}"
+        );
     }
     note!("{} metrics, all documented", there.len());
     Ok(())
@@ -115,7 +164,11 @@ fn check_logs(cluster: &Cluster, searches: usize) -> Result<()> {
     for node in 0..cluster.nodes() {
         let log = cluster.shard_process(node)?.log()?;
         ensure!(!log.contains("secret-name"), "shard node {node} logs ids");
-        ensure!(log.lines().all(|line| serde_json::from_str::<serde_json::Value>(line).is_ok()), "not JSON:\n{log}");
+        ensure!(
+            log.lines()
+                .all(|line| serde_json::from_str::<serde_json::Value>(line).is_ok()),
+            "not JSON:\n{log}"
+        );
     }
     let log = cluster.coordinator_process(0)?.log()?;
     ensure!(!log.contains("secret-name"), "the coordinator logs ids");
@@ -125,7 +178,10 @@ fn check_logs(cluster: &Cluster, searches: usize) -> Result<()> {
             *answered.entry(rpc.to_owned()).or_default() += 1;
         }
     }
-    ensure!(answered.get("Search") == Some(&searches), "one line for each of {searches} searches: {answered:?}");
+    ensure!(
+        answered.get("Search") == Some(&searches),
+        "one line for each of {searches} searches: {answered:?}"
+    );
     Ok(())
 }
 
@@ -140,13 +196,17 @@ async fn a_cluster_shows_what_it_does() -> Result<()> {
         "info,omma_shard=debug",
     ]);
     let options = ClusterOptions {
-        coordinator_flags: ["--log-json", "--log", "info,omma_coordinator=debug"].map(str::to_owned).to_vec(),
+        coordinator_flags: ["--log-json", "--log", "info,omma_coordinator=debug"]
+            .map(str::to_owned)
+            .to_vec(),
         ..options
     };
     let cluster = Cluster::start(options).await?;
     make_requests(&cluster, images).await?;
-    until("what the metrics show", async || numbers_make_sense(&all_samples(&cluster).await?, images as f64 + 1.0))
-        .await?;
+    until("what the metrics show", async || {
+        numbers_make_sense(&all_samples(&cluster).await?, images as f64 + 1.0)
+    })
+    .await?;
     metric_names_exist(&cluster).await?;
     check_logs(&cluster, 22)
 }
@@ -183,7 +243,10 @@ async fn probes_tell_a_process_from_its_cluster() -> Result<()> {
     cluster.kill(2)?;
     let begin = Instant::now();
     while begin.elapsed() < Duration::from_secs(4) {
-        ensure!(probes(ports[0]).await? == [200, 200, 200], "a node that can serve is not to blame for its cluster");
+        ensure!(
+            probes(ports[0]).await? == [200, 200, 200],
+            "a node that can serve is not to blame for its cluster"
+        );
         ensure!(probes(coordinator).await? == [200, 200, 200], "nor a coordinator");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
@@ -204,7 +267,12 @@ async fn probes_tell_a_process_from_its_cluster() -> Result<()> {
         last = seen;
     }
     ensure!(last == [200, 200, 503], "while it shut down: {last:?}");
-    ensure!(until("over", async || cluster.shard_process(0)?.ended().context("it runs")).await?.success(), "not clean");
+    ensure!(
+        until("over", async || cluster.shard_process(0)?.ended().context("it runs"))
+            .await?
+            .success(),
+        "not clean"
+    );
 
     // A coordinator that reaches no shard node is not ready.
     cluster.kill(1)?;

@@ -24,8 +24,15 @@ fn model() -> Result<PathBuf> {
 
 /// A picture of words that has them only as pixels.
 fn sign(content: &str) -> Result<bytes::Bytes> {
-    let file = svg(&format!("<rect width='200' height='100' fill='#ffe'/><g font-size='16'>{content}</g>"));
-    let decode = omma_decode::Decode { max_pixels: 200_000, needed: 1, page: 0, reserve: &mut |_| Ok(()) };
+    let file = svg(&format!(
+        "<rect width='200' height='100' fill='#ffe'/><g font-size='16'>{content}</g>"
+    ));
+    let decode = omma_decode::Decode {
+        max_pixels: 200_000,
+        needed: 1,
+        page: 0,
+        reserve: &mut |_| Ok(()),
+    };
     jpeg(&decode.run(file.as_bytes())?.pixels, 90)
 }
 
@@ -39,17 +46,34 @@ async fn old_pictures_are_sent_again_and_their_words_are_found_also_after_a_rest
     let (home, model) = (Home::start("ocr").await?, tokio::task::block_in_place(model)?);
     let save = |name: &str, picture: bytes::Bytes| std::fs::write(home.folder.join("signs").join(name), picture);
     std::fs::create_dir(home.folder.join("signs"))?;
-    save("a.jpg", sign("<text x='10' y='30'>Zorbix Bakery</text><text x='10' y='80'>Total 47.11</text>")?)?;
+    save(
+        "a.jpg",
+        sign("<text x='10' y='30'>Zorbix Bakery</text><text x='10' y='80'>Total 47.11</text>")?,
+    )?;
     save("b.jpg", jpeg(&scene(1), 90)?)?;
     home.says("index signs", "")?;
     home.fails("collection add-field photos ocr", "add-model")?;
-    home.says(&format!("collection add-model photos {} --gated", model.display()), "2 images need their pictures")?;
+    home.says(
+        &format!("collection add-model photos {} --gated", model.display()),
+        "2 images need their pictures",
+    )?;
     home.says("search --text bakery", "ocr has not seen 2 images")?;
 
-    save("c.jpg", sign("<text x='30' y='40' transform='rotate(180 100 50)'>Quuxel Garage</text>")?)?;
-    save("d.jpg", sign("<text x='60' y='50' transform='rotate(90 100 50)'>Vlorping</text>")?)?;
+    save(
+        "c.jpg",
+        sign("<text x='30' y='40' transform='rotate(180 100 50)'>Quuxel Garage</text>")?,
+    )?;
+    save(
+        "d.jpg",
+        sign("<text x='60' y='50' transform='rotate(90 100 50)'>Vlorping</text>")?,
+    )?;
     home.says("index signs", "")?;
-    for (words, id) in [("zorbix", "a.jpg"), ("47.11", "a.jpg"), ("quuxle", "c.jpg"), ("vlorping", "d.jpg")] {
+    for (words, id) in [
+        ("zorbix", "a.jpg"),
+        ("47.11", "a.jpg"),
+        ("quuxle", "c.jpg"),
+        ("vlorping", "d.jpg"),
+    ] {
         let answer = home.json(&format!("search --text {words}"))?;
         let best = &answer["hits"][0];
         ensure!(
@@ -66,9 +90,15 @@ async fn old_pictures_are_sent_again_and_their_words_are_found_also_after_a_rest
 
     home.says("backup photos --to saved", "")?;
     home.says("collection drop-model photos ocr", "")?;
-    ensure!(home.json("search --text zorbix")?["hits"][0].is_null(), "a dropped field is searched");
+    ensure!(
+        home.json("search --text zorbix")?["hits"][0].is_null(),
+        "a dropped field is searched"
+    );
     home.fails("restore --from saved --as again", "a model that reads text")?;
-    home.says("restore --from saved --as again --without-models", "the text in further pictures is not read")?;
+    home.says(
+        "restore --from saved --as again --without-models",
+        "the text in further pictures is not read",
+    )?;
     assert_eq!(lines(&home, "again", "a.jpg")?, read);
     home.says("search --text zorbix --collection again", "ocr: Zorbix")?;
     home.says("index pictures --collection again", "")?;

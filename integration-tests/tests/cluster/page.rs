@@ -39,8 +39,12 @@ const HOLD: &str = "(() => {
 
 /// Expects a collection `pictures` with some pictures; one is called `<script>`, and some have a `colour`.
 pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
-    let Some(mut browser) = Browser::start(1280, 900).await? else { return Ok(()) };
-    browser.open(&format!("http://127.0.0.1:{port}/?collection=pictures")).await?;
+    let Some(mut browser) = Browser::start(1280, 900).await? else {
+        return Ok(());
+    };
+    browser
+        .open(&format!("http://127.0.0.1:{port}/?collection=pictures"))
+        .await?;
     browser.wait("document.querySelectorAll('.hit img').length > 3").await?;
     accessibility::check(&mut browser, "all pictures").await?;
     find_and_crop(&mut browser).await?;
@@ -51,8 +55,12 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
     unknown_words(&mut browser, port).await?;
     dates_and_negations(&mut browser, port).await?;
     browser.evaluate("location.hash = '#/cluster'").await?;
-    browser.wait("document.querySelector('#cluster h1').textContent === 'All is well'").await?;
-    browser.wait("document.querySelector('#cluster').innerText.includes('half within')").await?;
+    browser
+        .wait("document.querySelector('#cluster h1').textContent === 'All is well'")
+        .await?;
+    browser
+        .wait("document.querySelector('#cluster').innerText.includes('half within')")
+        .await?;
     accessibility::check(&mut browser, "the cluster").await?;
     thousand_pictures::check(&mut browser, port, omma).await?;
     timeline::check(&mut browser, port).await?;
@@ -66,9 +74,17 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
 
 async fn find_and_crop(browser: &mut Browser) -> Result<()> {
     browser.evaluate(DROP).await?;
-    let found = browser.wait(&format!("document.querySelector('.picture') && {SHOWN}")).await?;
-    ensure!(found.as_str().is_some_and(|ids| ids.starts_with("<script>,")), "a picture finds itself: {found}");
-    ensure!(browser.evaluate("document.querySelectorAll('script').length").await? == 1, "an id became markup");
+    let found = browser
+        .wait(&format!("document.querySelector('.picture') && {SHOWN}"))
+        .await?;
+    ensure!(
+        found.as_str().is_some_and(|ids| ids.starts_with("<script>,")),
+        "a picture finds itself: {found}"
+    );
+    ensure!(
+        browser.evaluate("document.querySelectorAll('script').length").await? == 1,
+        "an id became markup"
+    );
     let count = "performance.getEntriesByType('resource').filter(({ name }) => name.includes('/search')).length";
     let before = browser.evaluate(count).await?;
     browser.drag(".picture", [0.1, 0.1], [0.5, 0.5]).await?;
@@ -86,18 +102,26 @@ async fn filter(browser: &mut Browser) -> Result<()> {
         .evaluate("[...document.querySelectorAll('#facets button')].find((b) => b.textContent === 'blue').click()")
         .await?;
     browser.wait("document.querySelectorAll('.hit').length === 1").await?;
-    let address = browser.evaluate("new URLSearchParams(location.search).get('filter')").await?;
+    let address = browser
+        .evaluate("new URLSearchParams(location.search).get('filter')")
+        .await?;
     ensure!(address == "colour = 'blue'", "{address}");
     browser
         .evaluate("document.querySelector('#filter').value = ''; document.querySelector('#only').requestSubmit()")
         .await?;
     browser.wait("document.querySelectorAll('.hit').length > 3").await?;
     browser.evaluate("document.querySelector('#filter').focus()").await?;
-    browser.wait("document.querySelector('#facets:not([hidden]) button')").await?;
+    browser
+        .wait("document.querySelector('#facets:not([hidden]) button')")
+        .await?;
     browser.evaluate("document.querySelector('#filter').value = ''").await?;
     browser.write("bl").await?;
-    browser.wait("document.querySelector('#facets.typed button').textContent === 'blue'").await?;
-    browser.evaluate("document.querySelector('#only').requestSubmit()").await?;
+    browser
+        .wait("document.querySelector('#facets.typed button').textContent === 'blue'")
+        .await?;
+    browser
+        .evaluate("document.querySelector('#only').requestSubmit()")
+        .await?;
     browser.wait("document.querySelectorAll('.hit').length === 1").await?;
     browser
         .evaluate("document.querySelector('#filter').value = ''; document.querySelector('#only').requestSubmit()")
@@ -106,7 +130,9 @@ async fn filter(browser: &mut Browser) -> Result<()> {
     let misspelt =
         "document.querySelector('#filter').value = `colur = 'red'`; document.querySelector('#only').requestSubmit()";
     browser.evaluate(misspelt).await?;
-    let said = browser.wait("document.querySelector('#filter-error:not([hidden])').textContent").await?;
+    let said = browser
+        .wait("document.querySelector('#filter-error:not([hidden])').textContent")
+        .await?;
     ensure!(
         said == "No picture has an attribute colur. There are colour, price, bytes, format, height, quality and width.",
         "{said}"
@@ -160,8 +186,13 @@ async fn type_without_focus(browser: &mut Browser) -> Result<()> {
     ensure!(said == "Nothing fits well.", "no picture shows a vase: {said}");
     let dimmed =
         "[...document.querySelectorAll('.hit')].every((tile) => tile.matches('.dim') && tile.hit.relevance < 0.5)";
-    ensure!(browser.evaluate(dimmed).await? == true, "pictures that do not fit are dimmed");
-    browser.evaluate("delete window.release; document.querySelector('[data-act=like]').click()").await?;
+    ensure!(
+        browser.evaluate(dimmed).await? == true,
+        "pictures that do not fit are dimmed"
+    );
+    browser
+        .evaluate("delete window.release; document.querySelector('[data-act=like]').click()")
+        .await?;
     browser.wait(held).await?;
     browser.write(" table").await?;
     browser.evaluate("release()").await?;
@@ -181,15 +212,29 @@ async fn dates_and_negations(browser: &mut Browser, port: u16) -> Result<()> {
         await fetch(`v1/collections/dated/images/${year}`, { method: 'PUT', body, headers: { 'content-type': 'application/json' } });
     })))";
     browser.evaluate(STORE).await?;
-    browser.open(&format!("http://127.0.0.1:{port}/?collection=dated&text=dog+without+a+hat+2019")).await?;
     browser
-        .wait(&format!("{SHOWN} === '2019' && document.querySelector('#notice').textContent.includes('“a hat”')"))
+        .open(&format!(
+            "http://127.0.0.1:{port}/?collection=dated&text=dog+without+a+hat+2019"
+        ))
         .await?;
-    browser.evaluate("document.querySelector('[aria-label=\"Remove the date\"]').click()").await?;
-    browser.wait(&format!("{SHOWN}.length === 9 && !document.querySelector('.chip')")).await?;
+    browser
+        .wait(&format!(
+            "{SHOWN} === '2019' && document.querySelector('#notice').textContent.includes('“a hat”')"
+        ))
+        .await?;
+    browser
+        .evaluate("document.querySelector('[aria-label=\"Remove the date\"]').click()")
+        .await?;
+    browser
+        .wait(&format!("{SHOWN}.length === 9 && !document.querySelector('.chip')"))
+        .await?;
     // An open page would go on asking for the collection.
-    browser.open(&format!("http://127.0.0.1:{port}/?collection=pictures")).await?;
-    browser.evaluate("fetch('v1/collections/dated', { method: 'DELETE' })").await?;
+    browser
+        .open(&format!("http://127.0.0.1:{port}/?collection=pictures"))
+        .await?;
+    browser
+        .evaluate("fetch('v1/collections/dated', { method: 'DELETE' })")
+        .await?;
     Ok(())
 }
 
@@ -197,9 +242,16 @@ async fn dates_and_negations(browser: &mut Browser, port: u16) -> Result<()> {
 async fn unknown_words(browser: &mut Browser, port: u16) -> Result<()> {
     const ADD_MODEL: &str = "omma collection add-model pictures siglip2";
     for text in ["a+quokka+and+a+cat", "Hund"] {
-        browser.open(&format!("http://127.0.0.1:{port}/?collection=pictures&text={text}")).await?;
-        let command = browser.wait("document.querySelector('#notice:not([hidden]) code').textContent").await?;
-        ensure!(command.as_str().is_some_and(|command| command.starts_with(ADD_MODEL)), "{text}: {command}");
+        browser
+            .open(&format!("http://127.0.0.1:{port}/?collection=pictures&text={text}"))
+            .await?;
+        let command = browser
+            .wait("document.querySelector('#notice:not([hidden]) code').textContent")
+            .await?;
+        ensure!(
+            command.as_str().is_some_and(|command| command.starts_with(ADD_MODEL)),
+            "{text}: {command}"
+        );
     }
     Ok(())
 }

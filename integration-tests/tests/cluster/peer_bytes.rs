@@ -38,14 +38,19 @@ fn calls() -> Result<Vec<(String, bool)>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn random_bytes_never_make_a_shard_node_panic() -> Result<()> {
-    let seed = std::env::var("OMMA_TEST_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
+    let seed = std::env::var("OMMA_TEST_SEED")
+        .ok()
+        .and_then(|s| s.parse().ok())
+        .unwrap_or_else(rand::random);
     println!("OMMA_TEST_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let cluster = Cluster::start(ClusterOptions::single("peer-bytes")).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, None).await?;
     let picture = jpeg(&draw(1, 200, 200), 90)?;
-    client.store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE).await?;
+    client
+        .store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE)
+        .await?;
 
     let mut grpc = tonic::client::Grpc::new(channel(cluster.shard_address(0)?)?);
     let calls = calls()?;
@@ -57,7 +62,10 @@ async fn random_bytes_never_make_a_shard_node_panic() -> Result<()> {
             let mut request = Request::new(tokio_stream::iter([message(&mut rng)]));
             request.set_timeout(Duration::from_secs(10));
             let answered = async {
-                let mut answers = grpc.streaming(request, path.parse().map_err(invalid)?, Raw).await?.into_inner();
+                let mut answers = grpc
+                    .streaming(request, path.parse().map_err(invalid)?, Raw)
+                    .await?
+                    .into_inner();
                 let most = if *streams { 1 } else { 2 };
                 for _ in 0..most {
                     if answers.message().await?.is_none() {
@@ -70,16 +78,26 @@ async fn random_bytes_never_make_a_shard_node_panic() -> Result<()> {
             *codes.entry(code as i32).or_default() += 1;
         }
     }
-    note!("random bytes to {} calls of a shard node: codes and how often: {codes:?}", calls.len());
+    note!(
+        "random bytes to {} calls of a shard node: codes and how often: {codes:?}",
+        calls.len()
+    );
 
     let node = cluster.shard_process(0)?;
-    ensure!(node.ended().is_none(), "seed {seed}: the node ended\n{}", node.log_tail(4096));
+    ensure!(
+        node.ended().is_none(),
+        "seed {seed}: the node ended\n{}",
+        node.log_tail(4096)
+    );
     let log = node.log()?;
     let panics: Vec<_> = log.lines().filter(|line| line.contains("panicked")).collect();
     ensure!(panics.is_empty(), "seed {seed}: {panics:#?}");
     // The random messages name no existing group, so the stored image must still be found.
     let found = client.search(COLLECTION, Target::Picture(picture), 1).await?;
-    ensure!(found.hits.first().is_some_and(|h| h.id == "known"), "seed {seed}: {found:?}");
+    ensure!(
+        found.hits.first().is_some_and(|h| h.id == "known"),
+        "seed {seed}: {found:?}"
+    );
     Ok(())
 }
 

@@ -25,11 +25,24 @@ async fn pictures_have_thumbnails() -> Result<()> {
             picture_url: "https://example.org/{id}".to_owned(),
             ..Default::default()
         };
-        let made = client.collections().create_collection(request).await?.into_inner().collection;
+        let made = client
+            .collections()
+            .create_collection(request)
+            .await?
+            .into_inner()
+            .collection;
         ensure!(made.context("collection")?.picture_url == "https://example.org/{id}");
         for colour in ["red", "blue"] {
-            let attributes = [("colour".to_owned(), AttributeValue { kind: Some(Kind::StringValue(colour.into())) })];
-            let image = NewImage { attributes: attributes.into(), ..picture_image("a/b #1.jpg", picture.clone()) };
+            let attributes = [(
+                "colour".to_owned(),
+                AttributeValue {
+                    kind: Some(Kind::StringValue(colour.into())),
+                },
+            )];
+            let image = NewImage {
+                attributes: attributes.into(),
+                ..picture_image("a/b #1.jpg", picture.clone())
+            };
             client.store(collection, vec![image], PATIENCE).await?;
             let request = GetImageRequest {
                 collection: collection.to_owned(),
@@ -37,8 +50,18 @@ async fn pictures_have_thumbnails() -> Result<()> {
                 include_thumbnail: true,
                 ..Default::default()
             };
-            let image = client.images().get_image(request).await?.into_inner().image.context("image")?;
-            ensure!(image.thumbnail.is_empty() != kept, "{colour}: {} bytes", image.thumbnail.len());
+            let image = client
+                .images()
+                .get_image(request)
+                .await?
+                .into_inner()
+                .image
+                .context("image")?;
+            ensure!(
+                image.thumbnail.is_empty() != kept,
+                "{colour}: {} bytes",
+                image.thumbnail.len()
+            );
             if kept {
                 let small = image::load_from_memory(&image.thumbnail)?;
                 ensure!((small.width(), small.height()) == (341, 256));
@@ -64,10 +87,21 @@ async fn hits_can_be_limited_by_their_colours() -> Result<()> {
     let images = (0..12).map(|i| picture_image(&format!("{i:02}"), if i < 8 { red.clone() } else { blue.clone() }));
     client.store("by_colours", images.collect(), PATIENCE).await?;
     for (attribute, hits) in [("omma.colours", 2), ("other", 10)] {
-        let group_by = Some(GroupBy { attribute: attribute.to_owned(), max_hits: 1 });
-        let query = Some(Query { target: Some(query::Target::Picture(red.clone())), group_by, ..Default::default() });
-        let request =
-            SearchRequest { collection: "by_colours".into(), query, include_attributes: true, ..Default::default() };
+        let group_by = Some(GroupBy {
+            attribute: attribute.to_owned(),
+            max_hits: 1,
+        });
+        let query = Some(Query {
+            target: Some(query::Target::Picture(red.clone())),
+            group_by,
+            ..Default::default()
+        });
+        let request = SearchRequest {
+            collection: "by_colours".into(),
+            query,
+            include_attributes: true,
+            ..Default::default()
+        };
         let found = client.searches().search(request).await?.into_inner().hits;
         let has_only_colours = |hit: &Hit| hit.attributes.is_empty() && hit.fields.contains_key("omma.colours");
         ensure!(found.len() == hits && found.iter().all(has_only_colours), "{found:?}");
@@ -83,14 +117,24 @@ async fn large_requests_wait_for_each_other_s_pictures() -> Result<()> {
     let client = cluster.client()?;
     client.create("places", None).await?;
     let images = |of: u32| -> Result<Vec<NewImage>> {
-        let one = |i: u32| Ok(picture_image(&format!("{of}/{i}"), jpeg(&draw(u64::from(of * 40 + i), 64, 48), 80)?));
+        let one = |i: u32| {
+            Ok(picture_image(
+                &format!("{of}/{i}"),
+                jpeg(&draw(u64::from(of * 40 + i), 64, 48), 80)?,
+            ))
+        };
         (0..40).map(one).collect()
     };
-    let (one, other) =
-        tokio::join!(client.store("places", images(0)?, PATIENCE), client.store("places", images(1)?, PATIENCE));
+    let (one, other) = tokio::join!(
+        client.store("places", images(0)?, PATIENCE),
+        client.store("places", images(1)?, PATIENCE)
+    );
     for answer in [one, other] {
         let answer = answer?;
-        ensure!(answer.results.iter().all(|r| r.effect() == PutEffect::Created), "{answer:?}");
+        ensure!(
+            answer.results.iter().all(|r| r.effect() == PutEffect::Created),
+            "{answer:?}"
+        );
     }
     // A stored picture is only encoded again if the client requests it, and stays one image.
     let encoded = async || {
@@ -101,7 +145,10 @@ async fn large_requests_wait_for_each_other_s_pictures() -> Result<()> {
         let before = encoded().await?;
         let again = images(0)?.into_iter().map(|image| NewImage { reencode, ..image });
         let answer = client.store("places", again.collect(), PATIENCE).await?;
-        ensure!(answer.results.iter().all(|r| r.effect() != PutEffect::Created), "{answer:?}");
+        ensure!(
+            answer.results.iter().all(|r| r.effect() != PutEffect::Created),
+            "{answer:?}"
+        );
         let more = encoded().await? - before;
         ensure!(
             if reencode { more >= 40.0 } else { more == 0.0 },

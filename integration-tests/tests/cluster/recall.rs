@@ -14,18 +14,37 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const DIMENSION: usize = 64;
 
 fn options(target_recall: Option<f64>) -> CollectionOptions {
-    let vector_space = Some(VectorSpace { id: "random".into(), dimension: DIMENSION as u32 });
-    CollectionOptions { vector_space, target_recall, ..CollectionOptions::default() }
+    let vector_space = Some(VectorSpace {
+        id: "random".into(),
+        dimension: DIMENSION as u32,
+    });
+    CollectionOptions {
+        vector_space,
+        target_recall,
+        ..CollectionOptions::default()
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> {
     let flags = ["--codes-above-mib", "0", "--exact-search-below", "1"];
-    let cluster =
-        Cluster::start(ClusterOptions { groups: 3, ..ClusterOptions::single("recall") }.shard_flags(&flags)).await?;
-    let (omma, rng) = (Omma::connect(cluster.address()?).await?, &mut generator(seed("recall"), 0));
-    let refused =
-        omma.create_collection_with("noise", options(Some(1.0))).await.err().context("no index can promise that")?;
+    let cluster = Cluster::start(
+        ClusterOptions {
+            groups: 3,
+            ..ClusterOptions::single("recall")
+        }
+        .shard_flags(&flags),
+    )
+    .await?;
+    let (omma, rng) = (
+        Omma::connect(cluster.address()?).await?,
+        &mut generator(seed("recall"), 0),
+    );
+    let refused = omma
+        .create_collection_with("noise", options(Some(1.0)))
+        .await
+        .err()
+        .context("no index can promise that")?;
     ensure!(refused.reason() == Some(Reason::InvalidArgument), "{refused}");
     omma.create_collection_with("noise", options(Some(0.5))).await?;
     for first in (0..7_500).step_by(250) {
@@ -38,20 +57,38 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
             ensure!(recalls.values().any(|recall| is_right(*recall)), "{recalls:?}");
             Ok(())
         };
-        cluster.wait_until("the recall is reported", PATIENCE, is_reported).await
+        cluster
+            .wait_until("the recall is reported", PATIENCE, is_reported)
+            .await
     };
     reports(|recall| recall < 0.95).await?;
     // An index may tune itself at any time, so new queries are asked before and after the command.
     let before = found_by_new_queries(&omma, rng).await? as f64 / 1_500.0;
-    let (measured, after) = (measured_by_command(&cluster)?, found_by_new_queries(&omma, rng).await? as f64 / 1_500.0);
+    let (measured, after) = (
+        measured_by_command(&cluster)?,
+        found_by_new_queries(&omma, rng).await? as f64 / 1_500.0,
+    );
     let is_alike = (before.min(after) - 0.05..before.max(after) + 0.05).contains(&measured);
-    ensure!(is_alike, "the command measures {measured}, and new queries get {before} and {after}");
-    omma.update_collection("noise", CollectionChanges { target_recall: Some(0.99), ..Default::default() }).await?;
+    ensure!(
+        is_alike,
+        "the command measures {measured}, and new queries get {before} and {after}"
+    );
+    omma.update_collection(
+        "noise",
+        CollectionChanges {
+            target_recall: Some(0.99),
+            ..Default::default()
+        },
+    )
+    .await?;
     reports(|recall| recall >= 0.99).await?;
     let found = found_by_new_queries(&omma, rng).await?;
     ensure!(found >= 1_460, "new queries have found {found} of 1,500");
     let shown = run(&cluster, "collection show noise")?;
-    ensure!(shown.contains("The measured recall is") && shown.contains("the target is 0.99."), "{shown}");
+    ensure!(
+        shown.contains("The measured recall is") && shown.contains("the target is 0.99."),
+        "{shown}"
+    );
     ensure!(measured_by_command(&cluster)? > 0.975);
     Ok(())
 }
@@ -61,42 +98,88 @@ async fn found_by_new_queries(omma: &Omma, rng: &mut rand::rngs::StdRng) -> Resu
     let (mut found, options) = (0, SearchOptions::default());
     for _ in 0..150 {
         let usual = query::embedding(unit_vector(rng, DIMENSION), 10);
-        let exact = omma.search("noise", Query { accuracy: Some(100.0), ..usual.clone() }, &options).await?.hits;
-        found += omma.search("noise", usual, &options).await?.hits.iter().filter(|hit| exact.contains(hit)).count();
+        let exact = omma
+            .search(
+                "noise",
+                Query {
+                    accuracy: Some(100.0),
+                    ..usual.clone()
+                },
+                &options,
+            )
+            .await?
+            .hits;
+        found += omma
+            .search("noise", usual, &options)
+            .await?
+            .hits
+            .iter()
+            .filter(|hit| exact.contains(hit))
+            .count();
     }
     Ok(found)
 }
 
 fn measured_by_command(cluster: &Cluster) -> Result<f64> {
     let said: serde_json::Value = serde_json::from_str(&run(cluster, "collection recall noise --queries 150 --json")?)?;
-    said["recall"].as_f64().filter(|_| said["queries"] == 150).with_context(|| said.to_string())
+    said["recall"]
+        .as_f64()
+        .filter(|_| said["queries"] == 150)
+        .with_context(|| said.to_string())
 }
 
 fn run(cluster: &Cluster, words: &str) -> Result<String> {
     let mut command = std::process::Command::new(binary("omma")?);
-    Ok(String::from_utf8(command.args(words.split(' ')).args(["--endpoint", cluster.address()?]).output()?.stdout)?)
+    Ok(String::from_utf8(
+        command
+            .args(words.split(' '))
+            .args(["--endpoint", cluster.address()?])
+            .output()?
+            .stdout,
+    )?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn groups_that_are_searched_together_find_the_best_of_all_in_one_call() -> Result<()> {
-    let cluster = Cluster::start(ClusterOptions { groups: 6, ..ClusterOptions::single("together") }).await?;
-    let (omma, rng) = (Omma::connect(cluster.address()?).await?, &mut generator(seed("together"), 0));
+    let cluster = Cluster::start(ClusterOptions {
+        groups: 6,
+        ..ClusterOptions::single("together")
+    })
+    .await?;
+    let (omma, rng) = (
+        Omma::connect(cluster.address()?).await?,
+        &mut generator(seed("together"), 0),
+    );
     omma.create_collection_with("few", options(None)).await?;
     // Each embedding is that of three images, so that ids must decide between groups.
     let vectors = Vec::from_iter((0..80).map(|_| unit_vector(rng, DIMENSION)));
     let images = (0..240).map(|n| image_from_embedding(format!("v{n:03}"), vectors[n % 80].clone()));
     omma.put_images("few", images.collect()).await?;
-    for (round, consistency) in
-        [Consistency::Linearizable, Consistency::Session, Consistency::Any].repeat(5).into_iter().enumerate()
+    for (round, consistency) in [Consistency::Linearizable, Consistency::Session, Consistency::Any]
+        .repeat(5)
+        .into_iter()
+        .enumerate()
     {
-        let (asked, options) = (unit_vector(rng, DIMENSION), SearchOptions { consistency, ..SearchOptions::default() });
+        let (asked, options) = (
+            unit_vector(rng, DIMENSION),
+            SearchOptions {
+                consistency,
+                ..SearchOptions::default()
+            },
+        );
         let score = |n: &usize| vectors[n % 80].iter().zip(&asked).map(|(a, b)| a * b).sum::<f32>();
         let mut best = Vec::from_iter(0..240);
         best.sort_by(|a, b| score(b).total_cmp(&score(a)));
         let (mut token, mut found) = (String::new(), Vec::new());
         for _ in 0..3 {
-            let page =
-                omma.search_page("few", query::embedding(asked.clone(), 1 + round as u32), &options, &token).await?;
+            let page = omma
+                .search_page(
+                    "few",
+                    query::embedding(asked.clone(), 1 + round as u32),
+                    &options,
+                    &token,
+                )
+                .await?;
             found.extend(page.hits.into_iter().map(|hit| hit.id));
             token = page.next_page_token;
         }
@@ -106,6 +189,9 @@ async fn groups_that_are_searched_together_find_the_best_of_all_in_one_call() ->
         );
     }
     let samples = omma_integration_tests::admin::metrics(cluster.admin_ports()[0]).await?;
-    ensure!(format!("{samples:?}").contains("SearchGroups"), "each group was asked on its own");
+    ensure!(
+        format!("{samples:?}").contains("SearchGroups"),
+        "each group was asked on its own"
+    );
     Ok(())
 }

@@ -17,23 +17,41 @@ use crate::write_and_search::client;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 async fn search(client: &Client, collection: &str, query: Query) -> Result<Vec<Hit>, tonic::Status> {
-    let request = SearchRequest { collection: collection.to_owned(), query: Some(query), ..Default::default() };
+    let request = SearchRequest {
+        collection: collection.to_owned(),
+        query: Some(query),
+        ..Default::default()
+    };
     Ok(client.searches().search(request).await?.into_inner().hits)
 }
 
 /// The logit of each hit's relevance.
 async fn logits(client: &Client, parts: &[&Part]) -> Result<BTreeMap<String, f32>> {
     let query = query::terms(parts.iter().map(|part| ((*part).clone(), 1.0)), 10);
-    let logit = |hit: Hit| Ok((hit.id, hit.relevance.map(|r| (r / (1.0 - r)).ln()).context("no relevance")?));
-    search(client, "relevance", query).await?.into_iter().map(logit).collect()
+    let logit = |hit: Hit| {
+        Ok((
+            hit.id,
+            hit.relevance.map(|r| (r / (1.0 - r)).ln()).context("no relevance")?,
+        ))
+    };
+    search(client, "relevance", query)
+        .await?
+        .into_iter()
+        .map(logit)
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_kind_of_query_has_a_relevance() -> Result<()> {
     let client = client().await?;
     client.create("relevance", None).await?;
-    let pictures = (0..6).map(|i| jpeg(&draw(i, 320, 240), 92)).collect::<Result<Vec<_>>>()?;
-    let images = pictures.iter().enumerate().map(|(i, picture)| picture_image(&format!("p{i}"), picture.clone()));
+    let pictures = (0..6)
+        .map(|i| jpeg(&draw(i, 320, 240), 92))
+        .collect::<Result<Vec<_>>>()?;
+    let images = pictures
+        .iter()
+        .enumerate()
+        .map(|(i, picture)| picture_image(&format!("p{i}"), picture.clone()));
     client.store("relevance", images.collect(), PATIENCE).await?;
 
     let (picture, text) = (Part::Picture(pictures[0].clone()), Part::Text("a zebra".to_owned()));
@@ -42,18 +60,41 @@ async fn every_kind_of_query_has_a_relevance() -> Result<()> {
     let by_id = logits(&client, &[&Part::ImageId("p0".to_owned())]).await?;
     ensure!(by_id.len() == 5 && by_picture["p0"] > 3.0, "{by_id:?} {by_picture:?}");
     for (id, logit) in &by_id {
-        ensure!((logit - by_picture[id]).abs() < 0.01, "a stored image is rated like its picture: {id}");
+        ensure!(
+            (logit - by_picture[id]).abs() < 0.01,
+            "a stored image is rated like its picture: {id}"
+        );
         let mean = f32::midpoint(by_picture[id], by_text[id]);
-        ensure!((by_both[id] - mean).abs() < 0.01, "words count as much as a picture: {} and {mean}", by_both[id]);
+        ensure!(
+            (by_both[id] - mean).abs() < 0.01,
+            "words count as much as a picture: {} and {mean}",
+            by_both[id]
+        );
     }
 
-    let alike = |part: &Part| Query { min_relevance: Some(ALIKE), ..query::terms([(part.clone(), 1.0)], 10) };
-    ensure!(search(&client, "relevance", alike(&text)).await?.is_empty(), "no drawing shows a zebra: {by_text:?}");
+    let alike = |part: &Part| Query {
+        min_relevance: Some(ALIKE),
+        ..query::terms([(part.clone(), 1.0)], 10)
+    };
+    ensure!(
+        search(&client, "relevance", alike(&text)).await?.is_empty(),
+        "no drawing shows a zebra: {by_text:?}"
+    );
     let matching = by_picture.values().filter(|logit| **logit >= 0.0).count();
-    ensure!(search(&client, "relevance", alike(&picture)).await?.len() == matching, "{by_picture:?}");
+    ensure!(
+        search(&client, "relevance", alike(&picture)).await?.len() == matching,
+        "{by_picture:?}"
+    );
     for (min_score, min_relevance) in [(0.99, 0.0), (-1.0, 0.99)] {
-        let both = Query { min_score: Some(min_score), min_relevance: Some(min_relevance), ..alike(&picture) };
-        ensure!(search(&client, "relevance", both).await?.len() == 1, "the stricter limit counts");
+        let both = Query {
+            min_score: Some(min_score),
+            min_relevance: Some(min_relevance),
+            ..alike(&picture)
+        };
+        ensure!(
+            search(&client, "relevance", both).await?.len() == 1,
+            "the stricter limit counts"
+        );
     }
     Ok(())
 }
@@ -62,10 +103,20 @@ async fn every_kind_of_query_has_a_relevance() -> Result<()> {
 async fn embeddings_of_another_model_have_no_relevance() -> Result<()> {
     let client = client().await?;
     client.create("no-relevance", Some(2)).await?;
-    client.store("no-relevance", vec![vector_image("a", vec![1.0, 0.0])], PATIENCE).await?;
+    client
+        .store("no-relevance", vec![vector_image("a", vec![1.0, 0.0])], PATIENCE)
+        .await?;
     let query = query::embedding(vec![1.0, 0.0], 1);
     let hits = search(&client, "no-relevance", query.clone()).await?;
     ensure!(matches!(hits[..], [Hit { relevance: None, .. }]), "{hits:?}");
-    let refused = search(&client, "no-relevance", Query { min_relevance: Some(ALIKE), ..query }).await;
+    let refused = search(
+        &client,
+        "no-relevance",
+        Query {
+            min_relevance: Some(ALIKE),
+            ..query
+        },
+    )
+    .await;
     Refusal::of_call(refused)?.is(Reason::NotCalibrated, "query.min_relevance")
 }

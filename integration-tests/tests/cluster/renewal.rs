@@ -35,10 +35,18 @@ fn work(omma: Omma, stop: Arc<AtomicBool>, count: Arc<AtomicUsize>) -> JoinHandl
         let (mut done, mut slowest) = (0, Duration::ZERO);
         while !stop.load(Ordering::Relaxed) {
             let (id, begin) = (format!("w{done}"), Instant::now());
-            let put = omma.put_images("c", vec![image_from_embedding(&id, vec![1.0, done as f32])]).await;
+            let put = omma
+                .put_images("c", vec![image_from_embedding(&id, vec![1.0, done as f32])])
+                .await;
             let put = put.with_context(|| format!("the put of {id} failed"))?;
             ensure!(put.iter().all(|outcome| outcome.result.is_ok()), "{put:?}");
-            let found = omma.search("c", query::embedding(vec![1.0, done as f32], 1), &SearchOptions::default()).await;
+            let found = omma
+                .search(
+                    "c",
+                    query::embedding(vec![1.0, done as f32], 1),
+                    &SearchOptions::default(),
+                )
+                .await;
             let found = found.with_context(|| format!("the search for {id} failed"))?;
             ensure!(!found.hits.is_empty(), "{found:?}");
             slowest = slowest.max(begin.elapsed());
@@ -60,7 +68,9 @@ async fn stream(omma: &Omma) -> Result<()> {
     let mut positions = Vec::new();
     while let Some(outcome) = outcomes.next().await {
         let outcome = outcome?;
-        outcome.result.with_context(|| format!("image {} was refused", outcome.id))?;
+        outcome
+            .result
+            .with_context(|| format!("image {} was refused", outcome.id))?;
         positions.push(outcome.position);
     }
     positions.sort_unstable();
@@ -79,7 +89,11 @@ async fn wait_for_reloads(cluster: &Cluster, by_node: usize, by_coordinator: usi
     let begin = Instant::now();
     for (process, times) in processes {
         while process.log()?.matches("certificate reloaded").count() < times {
-            ensure!(begin.elapsed() < PATIENCE, "{} does not load a changed certificate", process.name());
+            ensure!(
+                begin.elapsed() < PATIENCE,
+                "{} does not load a changed certificate",
+                process.name()
+            );
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
@@ -93,9 +107,11 @@ async fn exchange(cluster: &Cluster, between: impl AsyncFn() -> Result<()>) -> R
     secured.trust_authority(true, &new)?;
     wait_for_reloads(cluster, 2, 1).await?;
     between().await?;
-    for (name, kind) in
-        [("shard", Some(PeerKind::Shard)), ("coordinator", Some(PeerKind::Coordinator)), ("public", None)]
-    {
+    for (name, kind) in [
+        ("shard", Some(PeerKind::Shard)),
+        ("coordinator", Some(PeerKind::Coordinator)),
+        ("public", None),
+    ] {
         secured.issue_by(&new, name, kind)?;
     }
     // The coordinator has two certificates.
@@ -113,8 +129,14 @@ async fn calls(client: Client, worker: usize, until: Instant) -> Result<usize> {
         let id = format!("{worker}-{done}");
         let put = client.put("c", vec![picture_image(&id, picture.clone())]).await;
         let put = put.with_context(|| format!("the put of {id} failed"))?;
-        ensure!(put.results.iter().all(|r| r.error.as_ref().is_none_or(|e| e.code == 0)), "{put:?}");
-        let found = client.search("c", Target::Picture(picture.clone()), 1).await.context("a search failed")?;
+        ensure!(
+            put.results.iter().all(|r| r.error.as_ref().is_none_or(|e| e.code == 0)),
+            "{put:?}"
+        );
+        let found = client
+            .search("c", Target::Picture(picture.clone()), 1)
+            .await
+            .context("a search failed")?;
         ensure!(!found.hits.is_empty(), "{found:?}");
         done += 1;
     }
@@ -129,7 +151,9 @@ async fn a_coordinator_s_connections_grow_old_without_a_failed_call() -> Result<
     let cluster = Cluster::start(options).await?;
     let client = cluster.client()?;
     client.create("c", None).await?;
-    client.store("c", vec![picture_image("a", png(&draw(1, 64, 64))?)], PATIENCE).await?;
+    client
+        .store("c", vec![picture_image("a", png(&draw(1, 64, 64))?)], PATIENCE)
+        .await?;
     let until = Instant::now() + Duration::from_secs(8);
     let workers = (0..6).map(|worker| calls(client.clone(), worker, until));
     let done: usize = futures::future::try_join_all(workers).await?.into_iter().sum();
@@ -140,17 +164,29 @@ async fn a_coordinator_s_connections_grow_old_without_a_failed_call() -> Result<
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: half a minute"]
 async fn certificates_and_their_authority_are_exchanged_and_only_a_thief_is_refused() -> Result<()> {
-    let options = ClusterOptions::named("renewal").secured().flags(&["--max-connection-age-seconds", AGE]);
+    let options = ClusterOptions::named("renewal")
+        .secured()
+        .flags(&["--max-connection-age-seconds", AGE]);
     let cluster = Cluster::start(options).await?;
     let (client, secured) = (cluster.client()?, cluster.secured()?);
     client.create("c", Some(2)).await?;
-    client.store("c", vec![vector_image("a", vec![1.0, 0.0])], PATIENCE).await?;
-    let pids = || (0..cluster.nodes()).map(|n| Ok(cluster.shard_process(n)?.pid())).collect::<Result<Vec<_>>>();
+    client
+        .store("c", vec![vector_image("a", vec![1.0, 0.0])], PATIENCE)
+        .await?;
+    let pids = || {
+        (0..cluster.nodes())
+            .map(|n| Ok(cluster.shard_process(n)?.pid()))
+            .collect::<Result<Vec<_>>>()
+    };
     let before = pids()?;
 
     let (stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
     let endpoint = format!("https://{}", cluster.address()?);
-    let omma = Omma::builder(endpoint).ca(secured.file("ca.pem")).api_key(secured.key()).connect().await?;
+    let omma = Omma::builder(endpoint)
+        .ca(secured.file("ca.pem"))
+        .api_key(secured.key())
+        .connect()
+        .await?;
     let working = work(omma.clone(), stop.clone(), count.clone());
     let begin = Instant::now();
     stream(&omma).await?;
@@ -159,7 +195,10 @@ async fn certificates_and_their_authority_are_exchanged_and_only_a_thief_is_refu
     // This connection is opened before the exchange and stays in use.
     let thief = Secured::peer_channel_with(&secured.stolen("shard")?, cluster.shard_address(0)?)?;
     let mut thief = MetadataServiceClient::new(thief);
-    thief.get_metadata(GetMetadataRequest::default()).await.context("the certificate is good as yet")?;
+    thief
+        .get_metadata(GetMetadataRequest::default())
+        .await
+        .context("the certificate is good as yet")?;
     // However slow the machine is, each step of the exchange meets writes and searches.
     let ten_more = async || {
         let (wanted, begin) = (count.load(Ordering::Relaxed) + 10, Instant::now());
@@ -172,7 +211,10 @@ async fn certificates_and_their_authority_are_exchanged_and_only_a_thief_is_refu
     exchange(&cluster, ten_more).await?;
     let begin = Instant::now();
     while thief.get_metadata(GetMetadataRequest::default()).await.is_ok() {
-        ensure!(begin.elapsed() < PATIENCE, "a stolen certificate outlives its authority");
+        ensure!(
+            begin.elapsed() < PATIENCE,
+            "a stolen certificate outlives its authority"
+        );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     stop.store(true, Ordering::Relaxed);
@@ -187,6 +229,9 @@ async fn certificates_and_their_authority_are_exchanged_and_only_a_thief_is_refu
     ensure!(status.nodes.iter().all(|n| n.reachable), "{status:?}");
     let log = cluster.shard_process(0)?.log()?;
     ensure!(log.matches("the peer certificate reloaded").count() >= 2, "{log}");
-    ensure!(client.get("c", "a").await?.is_some() && client.count("c").await? == 1 + STREAMED + done as u64, "lost");
+    ensure!(
+        client.get("c", "a").await?.is_some() && client.count("c").await? == 1 + STREAMED + done as u64,
+        "lost"
+    );
     Ok(())
 }

@@ -76,13 +76,22 @@ const OF_IMAGES: [(&str, &str); 10] = [
         "POST /v1/collections/{collection}/restore/images",
         r#"POST collections/$/restore/images {"images": [{"id": "a", "values": [{"field": "default", "value": "CggAAIA/AAAAAA=="}]}]}"#,
     ),
-    ("PUT /v1/collections/{collection}/images/{id}", r#"PUT collections/$/images/a {"embedding": [1, 1]}"#),
+    (
+        "PUT /v1/collections/{collection}/images/{id}",
+        r#"PUT collections/$/images/a {"embedding": [1, 1]}"#,
+    ),
     (
         "POST /v1/collections/{collection}/images",
         r#"POST collections/$/images {"images": [{"id": "a", "embedding": [1, 1]}]}"#,
     ),
-    ("POST /v1/collections/{collection}/ingest", r#"POST collections/$/ingest {"id": "a", "embedding": [1, 1]}"#),
-    ("PATCH /v1/collections/{collection}/images/{id}", r#"PATCH collections/$/images/a {"set": {"v": 7}}"#),
+    (
+        "POST /v1/collections/{collection}/ingest",
+        r#"POST collections/$/ingest {"id": "a", "embedding": [1, 1]}"#,
+    ),
+    (
+        "PATCH /v1/collections/{collection}/images/{id}",
+        r#"PATCH collections/$/images/a {"set": {"v": 7}}"#,
+    ),
     (
         "POST /v1/collections/{collection}/update",
         r#"POST collections/$/update {"updates": [{"id": "a", "remove": ["v"], "condition": "v = 2"}]}"#,
@@ -91,9 +100,18 @@ const OF_IMAGES: [(&str, &str); 10] = [
         "POST /v1/collections/{collection}/update-matching",
         r#"POST collections/$/update-matching {"filter": "v > 0", "set": {"v": 7}}"#,
     ),
-    ("DELETE /v1/collections/{collection}/images/{id}", "DELETE collections/$/images/a"),
-    ("POST /v1/collections/{collection}/delete", r#"POST collections/$/delete {"ids": ["a"]}"#),
-    ("POST /v1/collections/{collection}/delete-matching", r#"POST collections/$/delete-matching {"filter": "v > 0"}"#),
+    (
+        "DELETE /v1/collections/{collection}/images/{id}",
+        "DELETE collections/$/images/a",
+    ),
+    (
+        "POST /v1/collections/{collection}/delete",
+        r#"POST collections/$/delete {"ids": ["a"]}"#,
+    ),
+    (
+        "POST /v1/collections/{collection}/delete-matching",
+        r#"POST collections/$/delete-matching {"filter": "v > 0"}"#,
+    ),
 ];
 
 /// `NODE` is a node without replicas, `SPARE` a drained one.
@@ -151,15 +169,25 @@ impl Api {
     async fn send(&self, request: &str, name: &str, key: &str) -> Result<(u16, Value)> {
         if request.contains("JOB") {
             let (_, jobs) = Box::pin(self.send("GET jobs?collection=$", name, "")).await?;
-            return Box::pin(self.send(&request.replace("JOB", &jobs["jobs"][0]["job_id"].to_string()), name, key))
-                .await;
+            return Box::pin(self.send(
+                &request.replace("JOB", &jobs["jobs"][0]["job_id"].to_string()),
+                name,
+                key,
+            ))
+            .await;
         }
-        let request = request.replace('$', name).replace("NODE", self.cluster.shard_address(1)?);
+        let request = request
+            .replace('$', name)
+            .replace("NODE", self.cluster.shard_address(1)?);
         let request = request.replace("SPARE", self.cluster.shard_address(2)?);
         let mut parts = request.splitn(3, ' ');
         let [method, path, body] = [(); 3].map(|()| parts.next().unwrap_or_default());
-        let request = http::Request::builder().method(method).uri(format!("http://{}/v1/{path}", self.address));
-        let request = request.header("Idempotency-Key", key).body(Full::new(body.to_owned().into()))?;
+        let request = http::Request::builder()
+            .method(method)
+            .uri(format!("http://{}/v1/{path}", self.address));
+        let request = request
+            .header("Idempotency-Key", key)
+            .body(Full::new(body.to_owned().into()))?;
         let (head, body) = self.http.request(request).await?.into_parts();
         let mut answer: Value = serde_json::from_slice(&body.collect().await?.to_bytes())?;
         answer.as_object_mut().and_then(|answer| answer.remove("session_token"));
@@ -193,8 +221,16 @@ impl Api {
     /// All that the cases can change.
     async fn state(&self, name: &str) -> Result<Value> {
         let status = self.cluster.status().await?;
-        let active = status.nodes.iter().filter(|node| node.state() == NodeState::Active).map(|node| node.node_id);
-        let mut state = vec![json!([status.moves_paused, status.wanted_group_count, active.collect::<Vec<_>>()])];
+        let active = status
+            .nodes
+            .iter()
+            .filter(|node| node.state() == NodeState::Active)
+            .map(|node| node.node_id);
+        let mut state = vec![json!([
+            status.moves_paused,
+            status.wanted_group_count,
+            active.collect::<Vec<_>>()
+        ])];
         let (_, jobs) = self.send("GET jobs", name, "").await?;
         state.extend(
             jobs["jobs"]
@@ -203,7 +239,11 @@ impl Api {
                 .iter()
                 .map(|job| json!([job["job_id"], job["state"] == "paused"])),
         );
-        let of_case = ["GET collections/$/images", "GET collections/$-2/images", "GET collections/$/subscriptions"];
+        let of_case = [
+            "GET collections/$/images",
+            "GET collections/$-2/images",
+            "GET collections/$/subscriptions",
+        ];
         for read in ["GET aliases", "GET models"].into_iter().chain(of_case) {
             state.push(self.send(read, name, "").await?.1);
         }
@@ -221,7 +261,10 @@ impl Api {
         self.all(before, name).await?;
         let first = self.send(write, name, key).await?;
         ensure!(first.0 == 200 && first.1.get("error").is_none(), "{write}: {first:?}");
-        ensure!(!write.contains("find_duplicates") || first.1.to_string().contains("identical"), "{write}: {first:?}");
+        ensure!(
+            !write.contains("find_duplicates") || first.1.to_string().contains("identical"),
+            "{write}: {first:?}"
+        );
         self.finish_job(write, &first.1).await?;
         self.all(between, name).await?;
         let state = self.state(name).await?;
@@ -235,12 +278,23 @@ impl Api {
 
 async fn start() -> Result<Api> {
     let address = format!("127.0.0.1:{}", free_port()?);
-    let options = ClusterOptions { groups: 2, replication: 1, ..ClusterOptions::named("repeated_writes") };
+    let options = ClusterOptions {
+        groups: 2,
+        replication: 1,
+        ..ClusterOptions::named("repeated_writes")
+    };
     let cluster = Cluster::start(options.coordinator_flags(&["--http", &address])).await?;
-    let api = Api { cluster, http: Client::builder(TokioExecutor::new()).build_http(), address };
+    let api = Api {
+        cluster,
+        http: Client::builder(TokioExecutor::new()).build_http(),
+        address,
+    };
     api.all(&["POST cluster/nodes/SPARE/drain"], "").await?;
     let is_drained = async |_: &Cluster, status: GetClusterStatusResponse| {
-        ensure!(status.nodes.iter().any(|node| node.state() == NodeState::Drained), "no node is drained");
+        ensure!(
+            status.nodes.iter().any(|node| node.state() == NodeState::Drained),
+            "no node is drained"
+        );
         Ok(())
     };
     api.cluster.wait_until("a drained node", PATIENCE, is_drained).await?;
@@ -253,7 +307,12 @@ async fn every_route_that_writes_takes_effect_once() -> Result<()> {
     let (_, openapi) = api.send("GET openapi.json", "", "").await?;
     let mut problems = Vec::new();
     for (path, methods) in openapi["paths"].as_object().context("no paths")? {
-        for method in methods.as_object().context("no methods")?.keys().filter(|method| *method != "get") {
+        for method in methods
+            .as_object()
+            .context("no methods")?
+            .keys()
+            .filter(|method| *method != "get")
+        {
             let route = format!("{} {path}", method.to_uppercase());
             let mut known = OF_IMAGES
                 .iter()
@@ -267,17 +326,25 @@ async fn every_route_that_writes_takes_effect_once() -> Result<()> {
     }
     for (_, write) in OF_IMAGES {
         problems.extend(api.repeat(&[CREATE, PUT], write, &[PUT_NEWER]).await?);
-        let (before, write) = ([CREATE, CREATE_OTHER, PUT, PUT_OTHER, ALIAS], write.replace('$', "$-live"));
+        let (before, write) = (
+            [CREATE, CREATE_OTHER, PUT, PUT_OTHER, ALIAS],
+            write.replace('$', "$-live"),
+        );
         problems.extend(api.repeat(&before, &write, &[PUT_NEWER, SWITCH]).await?);
     }
     for put in PUTS {
-        let write =
-            put.replace("IMAGE", r#""embedding": [1, 0], "embeddings": {"v": [0, 1]}, "find_duplicates": true"#);
+        let write = put.replace(
+            "IMAGE",
+            r#""embedding": [1, 0], "embeddings": {"v": [0, 1]}, "find_duplicates": true"#,
+        );
         for between in [&[REMOVE, PUT_COPY][..], &[DROP], &[CREATE_WIDER, SWITCH]] {
             problems.extend(api.repeat(&[CREATE, ADD, PUT, ALIAS], &write, between).await?);
         }
     }
-    for Case { before, write, between, .. } in OTHERS {
+    for Case {
+        before, write, between, ..
+    } in OTHERS
+    {
         problems.extend(api.repeat(before, write, between).await?);
         if before.contains(&CREATE) && write.contains("collections/$/") {
             problems.extend(api.repeat(before, write, &[DELETE]).await?);
@@ -291,13 +358,22 @@ async fn other_uses_of_a_key_are_refused(api: &Api) -> Result<()> {
     let (name, key) = (&request_id(), &request_id());
     api.send(CREATE, name, key).await?;
     let (status, answer) = api.send("DELETE collections/$", name, key).await?;
-    ensure!(status == 400 && answer["error"]["fields"][0]["field"] == "Idempotency-Key", "{answer}");
+    ensure!(
+        status == 400 && answer["error"]["fields"][0]["field"] == "Idempotency-Key",
+        "{answer}"
+    );
     // The first answer would tell of an image that is not there.
     api.send(PUT, name, key).await?;
     api.all(&["DELETE collections/$", CREATE], name).await?;
-    ensure!(api.send(PUT, name, key).await?.0 == 400, "a retry reached another collection");
+    ensure!(
+        api.send(PUT, name, key).await?.0 == 400,
+        "a retry reached another collection"
+    );
     for (_, write) in OF_IMAGES {
-        ensure!(api.send(write, name, "not a key").await?.0 == 400, "{write} ignores an invalid key");
+        ensure!(
+            api.send(write, name, "not a key").await?.0 == 400,
+            "{write} ignores an invalid key"
+        );
     }
     Ok(())
 }

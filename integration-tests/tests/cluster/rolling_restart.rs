@@ -68,7 +68,10 @@ async fn write(omma: Omma, load: u64, seed: u64, stop: Arc<AtomicBool>, count: A
 
 async fn search(omma: Omma, load: u64, seed: u64, stop: Arc<AtomicBool>) -> Seen {
     let (mut rng, mut seen) = (generator(seed, 100 + load), Seen::default());
-    let options = SearchOptions { consistency: Consistency::Any, ..SearchOptions::default() };
+    let options = SearchOptions {
+        consistency: Consistency::Any,
+        ..SearchOptions::default()
+    };
     while !stop.load(Ordering::Relaxed) {
         let begun = Instant::now();
         let query = query::embedding(unit_vector(&mut rng, DIMENSION), 5);
@@ -96,7 +99,10 @@ async fn restart_all(cluster: &Cluster, coordinators: usize) -> Result<()> {
         let down = begin.elapsed();
         cluster.restart(node)?;
         cluster.wait_caught_up(CATCH_UP).await?;
-        note!("shard node {node}: ended in {down:.2?}, back after {:.2?}", begin.elapsed());
+        note!(
+            "shard node {node}: ended in {down:.2?}, back after {:.2?}",
+            begin.elapsed()
+        );
     }
     for i in 0..coordinators {
         let begin = Instant::now();
@@ -105,7 +111,10 @@ async fn restart_all(cluster: &Cluster, coordinators: usize) -> Result<()> {
         let down = begin.elapsed();
         process.start()?;
         cluster.wait_ready(CATCH_UP).await?;
-        note!("coordinator {i}: ended in {down:.2?}, back after {:.2?}", begin.elapsed());
+        note!(
+            "coordinator {i}: ended in {down:.2?}, back after {:.2?}",
+            begin.elapsed()
+        );
     }
     Ok(())
 }
@@ -114,7 +123,11 @@ async fn restart_all(cluster: &Cluster, coordinators: usize) -> Result<()> {
 async fn a_rolling_restart_costs_no_search_and_no_write() -> Result<()> {
     let seed = seed("rolling_restart");
     let coordinators = 2;
-    let cluster = Cluster::start(ClusterOptions { coordinators, ..ClusterOptions::named("rolling_restart") }).await?;
+    let cluster = Cluster::start(ClusterOptions {
+        coordinators,
+        ..ClusterOptions::named("rolling_restart")
+    })
+    .await?;
     cluster.client()?.create(COLLECTION, Some(DIMENSION as u32)).await?;
     let (stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let (mut writers, mut searchers) = (JoinSet::new(), JoinSet::new());
@@ -147,10 +160,24 @@ async fn a_rolling_restart_costs_no_search_and_no_write() -> Result<()> {
         searched.failures.len(),
         searched.failures.first()
     );
-    ensure!(written.failures.is_empty(), "{} writes failed: {:?}", written.failures.len(), written.failures.first());
+    ensure!(
+        written.failures.is_empty(),
+        "{} writes failed: {:?}",
+        written.failures.len(),
+        written.failures.first()
+    );
     let status = cluster.wait_converged(CATCH_UP).await?;
     let lost = missing(&cluster, COLLECTION, &written.done).await?;
-    ensure!(lost.is_empty(), "{} acknowledged images are missing: {:?}", lost.len(), lost.first());
-    ensure!(image_count(&status) == written.done.len() as u64, "{} images", image_count(&status));
+    ensure!(
+        lost.is_empty(),
+        "{} acknowledged images are missing: {:?}",
+        lost.len(),
+        lost.first()
+    );
+    ensure!(
+        image_count(&status) == written.done.len() as u64,
+        "{} images",
+        image_count(&status)
+    );
     Ok(())
 }

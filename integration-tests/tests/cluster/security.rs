@@ -20,7 +20,13 @@ async fn a_locked_cluster_serves_its_own_and_nobody_else() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("security").secured()).await?;
     let client = cluster.client()?;
     client.create("c", Some(2)).await?;
-    client.store("c", vec![vector_image("a", vec![1.0, 0.0]), vector_image("b", vec![0.0, 1.0])], PATIENCE).await?;
+    client
+        .store(
+            "c",
+            vec![vector_image("a", vec![1.0, 0.0]), vector_image("b", vec![0.0, 1.0])],
+            PATIENCE,
+        )
+        .await?;
     let found = client.search("c", by_vector(&[1.0, 0.1]), 1).await?;
     ensure!(ids(&found) == ["a"], "{found:?}");
 
@@ -32,7 +38,11 @@ async fn a_locked_cluster_serves_its_own_and_nobody_else() -> Result<()> {
 
 async fn strangers_at_the_public_port(cluster: &Cluster) -> Result<()> {
     let (secured, address) = (cluster.secured()?, cluster.address()?);
-    let plain = Client::to(address)?.status().await.err().context("plaintext was served")?;
+    let plain = Client::to(address)?
+        .status()
+        .await
+        .err()
+        .context("plaintext was served")?;
     ensure!(plain.code() != Code::Ok && reason_of(&plain).is_none(), "{plain:?}");
     let wrong = Client::with_key(secured.channel(address)?, "omma.test.wrong")?;
     let refused = wrong.status().await.err().context("a wrong key was taken")?;
@@ -47,7 +57,11 @@ fn the_audit_log_says_who_did_what(cluster: &Cluster) -> Result<()> {
         ("PutImages", "key:test", "OK"),
         ("GetClusterStatus", "unknown", "UNAUTHENTICATED"),
     ] {
-        let says = |line: &str| [rpc, who, outcome, "audit", "127.0.0.1"].iter().all(|part| line.contains(part));
+        let says = |line: &str| {
+            [rpc, who, outcome, "audit", "127.0.0.1"]
+                .iter()
+                .all(|part| line.contains(part))
+        };
         ensure!(log.lines().any(says), "no line about {rpc} of {who}: {log}");
     }
     Ok(())
@@ -56,23 +70,36 @@ fn the_audit_log_says_who_did_what(cluster: &Cluster) -> Result<()> {
 async fn strangers_at_the_peer_port(cluster: &Cluster) -> Result<()> {
     let (secured, shard) = (cluster.secured()?, cluster.shard_address(0)?);
     // Plaintext is refused.
-    let plain = MetadataServiceClient::new(channel(shard)?).discover(DiscoverRequest {}).await;
+    let plain = MetadataServiceClient::new(channel(shard)?)
+        .discover(DiscoverRequest {})
+        .await;
     ensure!(plain.is_err(), "plaintext was served");
     // TLS without a client certificate is refused.
-    let client = MetadataServiceClient::new(secured.channel(shard)?).discover(DiscoverRequest {}).await;
+    let client = MetadataServiceClient::new(secured.channel(shard)?)
+        .discover(DiscoverRequest {})
+        .await;
     ensure!(client.is_err(), "a client was served");
     // A coordinator may read the metadata, but neither vote nor join.
     let coordinator = secured.peer_channel("coordinator", shard)?;
     let mut metadata = MetadataServiceClient::new(coordinator.clone());
     metadata.get_metadata(GetMetadataRequest::default()).await?;
-    let vote = RaftServiceClient::new(coordinator).vote(VoteRequest::default()).await.err().context("it voted")?;
+    let vote = RaftServiceClient::new(coordinator)
+        .vote(VoteRequest::default())
+        .await
+        .err()
+        .context("it voted")?;
     ensure!(reason_of(&vote) == Some(Reason::PermissionDenied), "{vote:?}");
     refusals_are_logged_up_to_a_limit(cluster, &mut metadata).await?;
     let join = metadata.join(JoinRequest::default()).await.err().context("it joined")?;
     ensure!(reason_of(&join) == Some(Reason::PermissionDenied), "{join:?}");
     // A shard node's certificate is accepted, so another check refuses the empty request.
-    let vote = RaftServiceClient::new(secured.peer_channel("shard", shard)?).vote(VoteRequest::default()).await;
-    ensure!(vote.as_ref().err().and_then(reason_of) != Some(Reason::PermissionDenied), "{vote:?}");
+    let vote = RaftServiceClient::new(secured.peer_channel("shard", shard)?)
+        .vote(VoteRequest::default())
+        .await;
+    ensure!(
+        vote.as_ref().err().and_then(reason_of) != Some(Reason::PermissionDenied),
+        "{vote:?}"
+    );
     Ok(())
 }
 
@@ -83,7 +110,10 @@ async fn refusals_are_logged_up_to_a_limit(cluster: &Cluster, peer: &mut Metadat
         ensure!(peer.join(JoinRequest::default()).await.is_err(), "it joined");
     }
     let log = cluster.shard_process(0)?.log()?;
-    let lines = log.lines().filter(|line| line.contains("certificate does not allow")).count();
+    let lines = log
+        .lines()
+        .filter(|line| line.contains("certificate does not allow"))
+        .count();
     let most = 22 + (20.0 * begin.elapsed().as_secs_f64()) as usize;
     ensure!((10..=most).contains(&lines), "{lines} lines where {most} may be");
     Ok(())

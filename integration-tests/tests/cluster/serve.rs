@@ -25,7 +25,9 @@ fn connections(port: u16) -> Result<usize> {
     let mut found = 0;
     for line in table.lines().skip(1) {
         let fields: Vec<_> = line.split_whitespace().collect();
-        let [_, local, remote, state, ..] = fields.as_slice() else { continue };
+        let [_, local, remote, state, ..] = fields.as_slice() else {
+            continue;
+        };
         found += usize::from(*state == ESTABLISHED && (local.ends_with(&port) || remote.ends_with(&port)));
     }
     Ok(found)
@@ -35,7 +37,11 @@ async fn said(process: &Process, what: &str, times: usize) -> Result<()> {
     let begin = Instant::now();
     while process.log()?.matches(what).count() < times {
         ensure!(process.ended().is_none(), "it ended: {}", process.log_tail(2_000));
-        ensure!(begin.elapsed() < PATIENCE, "it never said {what:?}: {}", process.log_tail(2_000));
+        ensure!(
+            begin.elapsed() < PATIENCE,
+            "it never said {what:?}: {}",
+            process.log_tail(2_000)
+        );
         sleep(Duration::from_millis(20)).await;
     }
     Ok(())
@@ -43,7 +49,9 @@ async fn said(process: &Process, what: &str, times: usize) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_process_serves_stops_and_serves_again() -> Result<()> {
-    let run = target_folder()?.join("cluster-data").join(format!("serve-{}", std::process::id()));
+    let run = target_folder()?
+        .join("cluster-data")
+        .join(format!("serve-{}", std::process::id()));
     std::fs::create_dir_all(&run)?;
     let _watchdog = Watchdog::over(&run)?;
     let (public, inner) = (free_port()?, free_port()?);
@@ -55,9 +63,18 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
         ("--shard-flag", "max-picture-pixels=70000".to_owned()),
         ("--coordinator-flag", "max-k=5".to_owned()),
     ];
-    let arguments = arguments.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]).collect();
+    let arguments = arguments
+        .into_iter()
+        .flat_map(|(flag, value)| [flag.to_owned(), value])
+        .collect();
     let arguments = [vec!["serve".to_owned()], arguments].concat();
-    let process = Process::new("serve".to_owned(), binary("omma")?, arguments, run.join("serve.log"), &run);
+    let process = Process::new(
+        "serve".to_owned(),
+        binary("omma")?,
+        arguments,
+        run.join("serve.log"),
+        &run,
+    );
 
     process.start()?;
     said(&process, "Omma answers at", 1).await?;
@@ -65,20 +82,34 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
     client.create("pictures", None).await?;
     client.create("vectors", Some(DIMENSION as u32)).await?;
     let picture = jpeg(&draw(1, 300, 200), 90)?;
-    client.store("pictures", vec![picture_image("p", picture.clone())], PATIENCE).await?;
-    let vector = |i: usize| (0..DIMENSION).map(|d| if d == i { 1.0 } else { 0.01 }).collect::<Vec<f32>>();
-    let images = (0..DIMENSION).map(|i| vector_image(&format!("v{i}"), vector(i))).collect();
+    client
+        .store("pictures", vec![picture_image("p", picture.clone())], PATIENCE)
+        .await?;
+    let vector = |i: usize| {
+        (0..DIMENSION)
+            .map(|d| if d == i { 1.0 } else { 0.01 })
+            .collect::<Vec<f32>>()
+    };
+    let images = (0..DIMENSION)
+        .map(|i| vector_image(&format!("v{i}"), vector(i)))
+        .collect();
     client.store("vectors", images, PATIENCE).await?;
     finds(&client, &picture, &vector(3)).await?;
     ensure!(connections(public)? > 0, "the table of connections cannot be read");
     // The flags of both servers take effect.
     let large = Target::Picture(jpeg(&draw(1, 400, 300), 90)?);
     for (collection, target, k) in [("vectors", by_vector(&vector(3)), 6), ("pictures", large, 1)] {
-        let refused = client.search(collection, target, k).await.map_err(|status| status.code());
+        let refused = client
+            .search(collection, target, k)
+            .await
+            .map_err(|status| status.code());
         ensure!(refused == Err(Code::InvalidArgument), "{collection}: {refused:?}");
     }
     // The check for the end of the start used a connection, which is closed by now.
-    ensure!(connections(inner)? == 0, "the coordinator is connected to the shard node of its own process");
+    ensure!(
+        connections(inner)? == 0,
+        "the coordinator is connected to the shard node of its own process"
+    );
 
     process.terminate(Duration::from_secs(20))?;
     process.start()?;

@@ -24,11 +24,16 @@ async fn searches_go_over_to_the_new_collection_at_once() -> Result<()> {
     let versions = ["alias-v1", "alias-v2"];
     for name in versions {
         client.create(name, Some(DIMENSION as u32)).await?;
-        client.store(name, vec![vector_image(name, target.clone())], PATIENCE).await?;
+        client
+            .store(name, vec![vector_image(name, target.clone())], PATIENCE)
+            .await?;
     }
     let set = async |collection: &str| {
-        let request =
-            SetAliasRequest { alias: "alias-live".into(), collection: collection.into(), ..Default::default() };
+        let request = SetAliasRequest {
+            alias: "alias-live".into(),
+            collection: collection.into(),
+            ..Default::default()
+        };
         Ok::<_, anyhow::Error>(client.collections().set_alias(request).await?)
     };
     for round in 0..20 {
@@ -37,8 +42,16 @@ async fn searches_go_over_to_the_new_collection_at_once() -> Result<()> {
         let found = client.search("alias-live", by_vector(&target), 3).await?;
         ensure!(ids(&found) == [now], "round {round}: {found:?}");
     }
-    let delete = DeleteCollectionRequest { collection: versions[1].into(), ..Default::default() };
-    let refused = client.collections().delete_collection(delete.clone()).await.err().context("it has an alias")?;
+    let delete = DeleteCollectionRequest {
+        collection: versions[1].into(),
+        ..Default::default()
+    };
+    let refused = client
+        .collections()
+        .delete_collection(delete.clone())
+        .await
+        .err()
+        .context("it has an alias")?;
     ensure!(reason_of(&refused) == Some(Reason::CollectionInUse), "{refused:?}");
     set(versions[0]).await?;
     client.collections().delete_collection(delete).await?;
@@ -64,28 +77,48 @@ async fn images_are_not_found_once_their_time_has_passed() -> Result<()> {
     let target = unit_vector(&mut rng, DIMENSION);
     let until = |seconds: u64| SystemTime::now() + Duration::from_secs(seconds);
     let expiring = |id: &str, until: SystemTime| {
-        let value = AttributeValue { kind: Some(Kind::TimestampValue(Timestamp::from(until))) };
-        NewImage { attributes: BTreeMap::from([("until".to_owned(), value)]), ..vector_image(id, target.clone()) }
+        let value = AttributeValue {
+            kind: Some(Kind::TimestampValue(Timestamp::from(until))),
+        };
+        NewImage {
+            attributes: BTreeMap::from([("until".to_owned(), value)]),
+            ..vector_image(id, target.clone())
+        }
     };
     let soon = until(2);
     let mut images = vec![vector_image("always", target.clone()), expiring("later", until(3600))];
     images.extend((0..30).map(|i| expiring(&format!("soon{i}"), soon)));
     client.store(COLLECTION, images, PATIENCE).await?;
     let count = async || {
-        let request = CountImagesRequest { collection: COLLECTION.into(), ..Default::default() };
+        let request = CountImagesRequest {
+            collection: COLLECTION.into(),
+            ..Default::default()
+        };
         Ok::<_, anyhow::Error>(client.images().count_images(request).await?.into_inner().image_count)
     };
     if SystemTime::now() < soon {
         let counted = count().await?;
-        ensure!(counted == 32 || SystemTime::now() >= soon, "{counted} before their time");
+        ensure!(
+            counted == 32 || SystemTime::now() >= soon,
+            "{counted} before their time"
+        );
     }
     sleep(soon.duration_since(SystemTime::now()).unwrap_or_default() + Duration::from_millis(20)).await;
     ensure!(count().await? == 2, "they are counted");
     let found = client.search(COLLECTION, by_vector(&target), 50).await?;
     ensure!(ids(&found) == ["always", "later"], "{found:?}");
-    ensure!(client.get(COLLECTION, "soon1").await?.is_none(), "it is there by its id");
-    let list = ListImagesRequest { collection: COLLECTION.into(), ..Default::default() };
-    ensure!(client.images().list_images(list).await?.into_inner().images.len() == 2, "they are listed");
+    ensure!(
+        client.get(COLLECTION, "soon1").await?.is_none(),
+        "it is there by its id"
+    );
+    let list = ListImagesRequest {
+        collection: COLLECTION.into(),
+        ..Default::default()
+    };
+    ensure!(
+        client.images().list_images(list).await?.into_inner().images.len() == 2,
+        "they are listed"
+    );
 
     // The collection's count includes expired images until they are deleted.
     let begun = Instant::now();
@@ -103,9 +136,15 @@ async fn a_request_is_remembered_for_the_retry_window() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single("retry_window").shard_flags(&["--retry-window", "2"])).await?;
     let client = cluster.client()?;
     client.create("c", Some(2)).await?;
-    client.store("c", vec![vector_image("first", vec![0.0, 1.0])], PATIENCE).await?;
+    client
+        .store("c", vec![vector_image("first", vec![0.0, 1.0])], PATIENCE)
+        .await?;
     let images = vec![vector_image("a", vec![1.0, 0.0])];
-    let request = PutImagesRequest { collection: "c".into(), images, request_id: request_id() };
+    let request = PutImagesRequest {
+        collection: "c".into(),
+        images,
+        request_id: request_id(),
+    };
     let begun = Instant::now();
     while client.images().put_images(request.clone()).await?.into_inner().results[0].effect() == PutEffect::Created {
         ensure!(begun.elapsed() < PATIENCE, "the request is never forgotten");

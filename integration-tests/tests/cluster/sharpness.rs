@@ -18,15 +18,32 @@ use crate::backup::Backups;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 async fn put(cluster: &Cluster, collection: &str, id: &str, picture: &RgbImage) -> Result<()> {
-    cluster.client()?.store(collection, vec![image_from_picture(id, png(picture)?)], PATIENCE).await?;
+    cluster
+        .client()?
+        .store(collection, vec![image_from_picture(id, png(picture)?)], PATIENCE)
+        .await?;
     Ok(())
 }
 
 /// The ids of the images that satisfy `condition`, the sharpest first.
 async fn ranked(omma: &Omma, collection: &str, condition: &str) -> Result<Vec<String>> {
-    let order = Some(ImageOrder { attribute: "sharpness".into(), descending: true, ..Default::default() });
-    let options = ListOptions { filter: Some(filter::parse(condition)?), order, ..Default::default() };
-    Ok(omma.list_images(collection, &options, "").await?.images.into_iter().map(|image| image.id).collect())
+    let order = Some(ImageOrder {
+        attribute: "sharpness".into(),
+        descending: true,
+        ..Default::default()
+    });
+    let options = ListOptions {
+        filter: Some(filter::parse(condition)?),
+        order,
+        ..Default::default()
+    };
+    Ok(omma
+        .list_images(collection, &options, "")
+        .await?
+        .images
+        .into_iter()
+        .map(|image| image.id)
+        .collect())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -38,12 +55,23 @@ async fn sharpness_is_backfilled_put_filtered_ordered_and_restored() -> Result<(
     put(&cluster, "photos", "sharp", &sharp).await?;
     put(&cluster, "photos", "blurred", &blur(&sharp, 5.0)).await?;
 
-    let added = omma.add_field("photos", Field { source: "sharpness".into(), ..Field::default() }).await?;
+    let added = omma
+        .add_field(
+            "photos",
+            Field {
+                source: "sharpness".into(),
+                ..Field::default()
+            },
+        )
+        .await?;
     let job = cluster.client()?.wait_for_job(added.job_id, PATIENCE).await?;
     ensure!(job.state() == JobState::Done, "{job:?}");
     put(&cluster, "photos", "soft", &blur(&sharp, 1.0)).await?;
     put(&cluster, "photos", "dot", &RgbImage::new(1, 1)).await?;
-    assert_eq!(ranked(&omma, "photos", "sharpness >= 0").await?, ["sharp", "soft", "blurred", "dot"]);
+    assert_eq!(
+        ranked(&omma, "photos", "sharpness >= 0").await?,
+        ["sharp", "soft", "blurred", "dot"]
+    );
     assert_eq!(ranked(&omma, "photos", "sharpness < 0.5").await?, ["blurred", "dot"]);
 
     let over_rest = async |collection: &str| -> Result<Vec<Option<f64>>> {
@@ -51,22 +79,50 @@ async fn sharpness_is_backfilled_put_filtered_ordered_and_restored() -> Result<(
         let (status, body) = admin::get(&http, &path).await?;
         ensure!(status == 200, "{body}");
         let page: Value = serde_json::from_str(&body)?;
-        Ok(page["images"].as_array().into_iter().flatten().map(|image| image["fields"]["sharpness"].as_f64()).collect())
+        Ok(page["images"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|image| image["fields"]["sharpness"].as_f64())
+            .collect())
     };
     let values = over_rest("photos").await?;
-    ensure!(matches!(values[..], [Some(a), Some(b), Some(c)] if a < b && b < c && c <= 1.0), "{values:?}");
+    ensure!(
+        matches!(values[..], [Some(a), Some(b), Some(c)] if a < b && b < c && c <= 1.0),
+        "{values:?}"
+    );
 
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
-    backups.succeed(&cluster, &["backup", "photos", "--to", &backups.place("one")?]).await?;
-    backups.succeed(&cluster, &["restore", "--from", &backups.place("one")?, "--as", "again"]).await?;
+    backups
+        .succeed(&cluster, &["backup", "photos", "--to", &backups.place("one")?])
+        .await?;
+    backups
+        .succeed(
+            &cluster,
+            &["restore", "--from", &backups.place("one")?, "--as", "again"],
+        )
+        .await?;
     assert_eq!(over_rest("again").await?, values);
     put(&cluster, "again", "later", &sharp).await?;
-    ensure!(over_rest("again").await?[2..] == [values[2]; 2], "a put and the backfill differ");
+    ensure!(
+        over_rest("again").await?[2..] == [values[2]; 2],
+        "a put and the backfill differ"
+    );
 
     omma.drop_field("photos", "sharpness").await?;
-    ensure!(ranked(&omma, "photos", "sharpness >= 0").await?.is_empty(), "filters see a dropped field");
-    omma.add_field("photos", Field { source: "sharpness".into(), ..Field::default() }).await?;
+    ensure!(
+        ranked(&omma, "photos", "sharpness >= 0").await?.is_empty(),
+        "filters see a dropped field"
+    );
+    omma.add_field(
+        "photos",
+        Field {
+            source: "sharpness".into(),
+            ..Field::default()
+        },
+    )
+    .await?;
     Ok(())
 }
 
@@ -76,8 +132,11 @@ async fn each_way_to_spoil_a_picture_has_a_field_that_finds_it() -> Result<()> {
     let omma = Omma::connect(cluster.address()?).await?;
     omma.create_collection("photos", None).await?;
     type Spoil = fn(u8) -> u8;
-    let spoiled: [(_, Spoil); 3] =
-        [("darkness", |level| level / 3), ("overexposure", |level| level.saturating_mul(3)), ("emptiness", |_| 128)];
+    let spoiled: [(_, Spoil); 3] = [
+        ("darkness", |level| level / 3),
+        ("overexposure", |level| level.saturating_mul(3)),
+        ("emptiness", |_| 128),
+    ];
     put(&cluster, "photos", "good", &scene(1)).await?;
     for (source, spoil) in spoiled {
         let mut picture = scene(1);
@@ -85,10 +144,32 @@ async fn each_way_to_spoil_a_picture_has_a_field_that_finds_it() -> Result<()> {
         put(&cluster, "photos", source, &picture).await?;
     }
     for (source, _) in spoiled {
-        let added = omma.add_field("photos", Field { source: source.into(), ..Field::default() }).await?;
+        let added = omma
+            .add_field(
+                "photos",
+                Field {
+                    source: source.into(),
+                    ..Field::default()
+                },
+            )
+            .await?;
         cluster.client()?.wait_for_job(added.job_id, PATIENCE).await?;
-        let order = Some(ImageOrder { attribute: source.into(), descending: true, ..Default::default() });
-        let images = omma.list_images("photos", &ListOptions { order, ..Default::default() }, "").await?.images;
+        let order = Some(ImageOrder {
+            attribute: source.into(),
+            descending: true,
+            ..Default::default()
+        });
+        let images = omma
+            .list_images(
+                "photos",
+                &ListOptions {
+                    order,
+                    ..Default::default()
+                },
+                "",
+            )
+            .await?
+            .images;
         ensure!(images.len() == 4 && images[0].id == source, "{source}: {images:?}");
     }
     Ok(())
@@ -108,22 +189,40 @@ async fn a_value_that_is_missing_deletes_nothing_and_makes_no_event() -> Result<
     };
     let job = omma.add_field("photos", field("now", false)).await?.job_id;
     cluster.client()?.wait_for_job(job, PATIENCE).await?;
-    omma.pause_job(omma.add_field("photos", field("later", true)).await?.job_id).await?;
+    omma.pause_job(omma.add_field("photos", field("later", true)).await?.job_id)
+        .await?;
     put(&cluster, "photos", "sharp", &scene(1)).await?;
 
-    let refused = omma.delete_matching("photos", filter::parse("not later >= 0.5")?, |_| {}).await;
+    let refused = omma
+        .delete_matching("photos", filter::parse("not later >= 0.5")?, |_| {})
+        .await;
     ensure!(refused.is_err_and(|error| error.to_string().contains("and exists(later)")));
-    omma.delete_matching("photos", filter::parse("not later >= 0.5 and exists(later)")?, |_| {}).await?;
+    omma.delete_matching("photos", filter::parse("not later >= 0.5 and exists(later)")?, |_| {})
+        .await?;
     omma.get_image("photos", "sharp", &Default::default()).await?;
 
     let watch = async |condition: &str| {
         let (collection, subscription, image_id) = ("photos".into(), "sharp".into(), "sharp".into());
         let filter = Some(filter::parse(condition)?);
-        let request = CreateSubscriptionRequest { collection, subscription, image_id, filter, ..Default::default() };
+        let request = CreateSubscriptionRequest {
+            collection,
+            subscription,
+            image_id,
+            filter,
+            ..Default::default()
+        };
         anyhow::Ok(omma.create_subscription(request).await?)
     };
-    ensure!(watch("later > 0.5").await.is_err_and(|error| error.to_string().contains("after an image is stored")));
+    ensure!(
+        watch("later > 0.5")
+            .await
+            .is_err_and(|error| error.to_string().contains("after an image is stored"))
+    );
     watch("not now < 0.5").await?;
-    ensure!(omma.drop_field("photos", "now").await.is_err_and(|error| error.to_string().contains("subscription")));
+    ensure!(
+        omma.drop_field("photos", "now")
+            .await
+            .is_err_and(|error| error.to_string().contains("subscription"))
+    );
     Ok(())
 }

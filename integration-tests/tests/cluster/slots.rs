@@ -40,7 +40,14 @@ const BATCH: usize = 20;
 pub(crate) async fn set_groups(client: &Client, groups: u32) -> Result<()> {
     retrying("SetGroupCount", REST, || {
         let mut client = client.cluster();
-        async move { client.set_group_count(SetGroupCountRequest { group_count: groups, ..Default::default() }).await }
+        async move {
+            client
+                .set_group_count(SetGroupCountRequest {
+                    group_count: groups,
+                    ..Default::default()
+                })
+                .await
+        }
     })
     .await?;
     Ok(())
@@ -51,11 +58,24 @@ pub(crate) async fn shared(cluster: &Cluster, groups: usize) -> Result<()> {
     let begin = Instant::now();
     cluster
         .wait_until("shared", REST, async |cluster: &Cluster, status| {
-            let moves = cluster.client()?.cluster().list_moves(ListMovesRequest::default()).await?.into_inner();
+            let moves = cluster
+                .client()?
+                .cluster()
+                .list_moves(ListMovesRequest::default())
+                .await?
+                .into_inner();
             ensure!(moves.slot_moves.is_empty(), "{:?}", moves.slot_moves);
-            let slots: Vec<u32> = status.groups.iter().filter(|g| g.group_id != 0).map(|g| g.slot_count).collect();
+            let slots: Vec<u32> = status
+                .groups
+                .iter()
+                .filter(|g| g.group_id != 0)
+                .map(|g| g.slot_count)
+                .collect();
             ensure!(slots.len() == groups && slots.iter().sum::<u32>() == 4096, "{slots:?}");
-            ensure!(slots.iter().max().unwrap_or(&0) - slots.iter().min().unwrap_or(&0) <= 1, "{slots:?}");
+            ensure!(
+                slots.iter().max().unwrap_or(&0) - slots.iter().min().unwrap_or(&0) <= 1,
+                "{slots:?}"
+            );
             Ok(())
         })
         .await?;
@@ -67,7 +87,12 @@ pub(crate) async fn shared(cluster: &Cluster, groups: usize) -> Result<()> {
 async fn settled(cluster: &Cluster) -> Result<()> {
     cluster
         .wait_until("settled", REST, async |cluster: &Cluster, status| {
-            let moves = cluster.client()?.cluster().list_moves(ListMovesRequest::default()).await?.into_inner();
+            let moves = cluster
+                .client()?
+                .cluster()
+                .list_moves(ListMovesRequest::default())
+                .await?
+                .into_inner();
             ensure!(moves.moves.is_empty(), "{:?}", moves.moves);
             let replicas: Vec<u32> = status.nodes.iter().map(|node| node.replica_count).collect();
             ensure!(replicas.iter().all(|count| *count > 0), "{replicas:?}");
@@ -97,7 +122,9 @@ impl Reader {
                     break;
                 }
                 let begin = Instant::now();
-                read(&client, seed, (id, *value), level).await.with_context(|| format!("{id} at {level:?}"))?;
+                read(&client, seed, (id, *value), level)
+                    .await
+                    .with_context(|| format!("{id} at {level:?}"))?;
                 longest = longest.max(begin.elapsed());
                 count.fetch_add(2, Ordering::Relaxed);
                 tokio::time::sleep(Duration::from_millis(5)).await;
@@ -110,14 +137,21 @@ impl Reader {
     async fn finish(self) -> Result<()> {
         self.stop.store(true, Ordering::Relaxed);
         let longest = self.task.await??;
-        note!("{} reads, none failed; the longest two took {longest:.2?}", self.reads.load(Ordering::Relaxed));
+        note!(
+            "{} reads, none failed; the longest two took {longest:.2?}",
+            self.reads.load(Ordering::Relaxed)
+        );
         Ok(())
     }
 }
 
 async fn read(client: &Client, seed: u64, (id, value): (&str, u64), level: Consistency) -> Result<()> {
     let collection = COLLECTION.to_owned();
-    let query = Query { target: Some(by_vector(&values::vector(seed, value))), k: 5, ..Default::default() };
+    let query = Query {
+        target: Some(by_vector(&values::vector(seed, value))),
+        k: 5,
+        ..Default::default()
+    };
     let search = SearchRequest {
         collection: collection.clone(),
         query: Some(query),
@@ -127,8 +161,16 @@ async fn read(client: &Client, seed: u64, (id, value): (&str, u64), level: Consi
     let hits = client.searches().search(search).await?.into_inner().hits;
     let distinct: BTreeSet<_> = hits.iter().map(|hit| &hit.id).collect();
     ensure!(distinct.len() == hits.len(), "an image is a hit twice: {hits:?}");
-    ensure!(hits.first().is_some_and(|hit| hit.id == id), "it is not found: {hits:?}");
-    let get = GetImageRequest { collection, id: id.to_owned(), consistency: level.into(), ..Default::default() };
+    ensure!(
+        hits.first().is_some_and(|hit| hit.id == id),
+        "it is not found: {hits:?}"
+    );
+    let get = GetImageRequest {
+        collection,
+        id: id.to_owned(),
+        consistency: level.into(),
+        ..Default::default()
+    };
     client.images().get_image(get).await?;
     Ok(())
 }
@@ -150,7 +192,11 @@ impl Repeats {
             let id = |i: usize| format!("batch-{batch}-{i}");
             let value = |i: usize, round: usize| (1 << 40) + ((batch * BATCH + i) * 2 + round) as u64;
             let images = |round, to| (0..to).map(|i| values::image(seed, &id(i), value(i, round))).collect();
-            let put = |images| PutImagesRequest { collection: collection.clone(), images, request_id: request_id() };
+            let put = |images| PutImagesRequest {
+                collection: collection.clone(),
+                images,
+                request_id: request_id(),
+            };
             let first = put(images(0, BATCH));
             ensure!(effects(client, &first).await? == [PutEffect::Created; BATCH]);
             let second = put(images(1, BATCH / 2));
@@ -163,7 +209,13 @@ impl Repeats {
                 ..Default::default()
             };
             ensure!(
-                client.images().delete_images(delete.clone()).await?.into_inner().deleted_count == BATCH as u32 / 2
+                client
+                    .images()
+                    .delete_images(delete.clone())
+                    .await?
+                    .into_inner()
+                    .deleted_count
+                    == BATCH as u32 / 2
             );
             puts.push(first);
             puts.push(second);
@@ -176,20 +228,40 @@ impl Repeats {
     /// Sends all writes again. They must get the same answers and have no effect.
     async fn again(&self, client: &Client) -> Result<()> {
         for put in &self.puts {
-            let expected = if put.images.len() == BATCH { PutEffect::Created } else { PutEffect::Replaced };
+            let expected = if put.images.len() == BATCH {
+                PutEffect::Created
+            } else {
+                PutEffect::Replaced
+            };
             let got = effects(client, put).await?;
-            ensure!(got.iter().all(|effect| *effect == expected), "{got:?} instead of {expected:?}");
+            ensure!(
+                got.iter().all(|effect| *effect == expected),
+                "{got:?} instead of {expected:?}"
+            );
         }
         for delete in &self.deletes {
-            let got = client.images().delete_images(delete.clone()).await?.into_inner().deleted_count;
+            let got = client
+                .images()
+                .delete_images(delete.clone())
+                .await?
+                .into_inner()
+                .deleted_count;
             ensure!(got == BATCH as u32 / 2, "{got} deleted");
         }
         for (at, put) in self.puts.iter().enumerate() {
             for (i, image) in put.images.iter().enumerate() {
                 let there = client.get(COLLECTION, &image.id).await?;
-                ensure!(there.is_some() == (i < BATCH / 2), "{} was brought back, or lost", image.id);
+                ensure!(
+                    there.is_some() == (i < BATCH / 2),
+                    "{} was brought back, or lost",
+                    image.id
+                );
                 let same = there.is_none_or(|there| there.attributes == image.attributes);
-                ensure!(same == (at % 2 == 1 || i >= BATCH / 2), "{} is not what was put last", image.id);
+                ensure!(
+                    same == (at % 2 == 1 || i >= BATCH / 2),
+                    "{} is not what was put last",
+                    image.id
+                );
             }
         }
         Ok(())
@@ -203,7 +275,10 @@ async fn effects(client: &Client, put: &PutImagesRequest) -> Result<Vec<PutEffec
 }
 
 async fn start(name: &str) -> Result<(Cluster, Vec<Client>, u64)> {
-    let options = ClusterOptions { coordinators: 2, ..ClusterOptions::named(name) };
+    let options = ClusterOptions {
+        coordinators: 2,
+        ..ClusterOptions::named(name)
+    };
     // The log is short, so that replicas need snapshots after an absence.
     let cluster = Cluster::start(options.shard_flags(&[
         "--snapshot-every",
@@ -214,7 +289,9 @@ async fn start(name: &str) -> Result<(Cluster, Vec<Client>, u64)> {
         "0",
     ]))
     .await?;
-    let clients = (0..cluster.coordinators()).map(|i| cluster.client_of(i)).collect::<Result<Vec<_>>>()?;
+    let clients = (0..cluster.coordinators())
+        .map(|i| cluster.client_of(i))
+        .collect::<Result<Vec<_>>>()?;
     clients[0].create(COLLECTION, Some(values::DIMENSION as u32)).await?;
     Ok((cluster, clients, seed(name)))
 }
@@ -234,10 +311,18 @@ impl Before {
         let measured = recall.measure(cluster, &BTreeMap::new()).await?;
         let still: Vec<_> = (0..300u64).map(|i| (format!("still-{i}"), (1 << 41) + i)).collect();
         for images in still.chunks(100) {
-            let images = images.iter().map(|(id, value)| values::image(seed, id, *value)).collect();
+            let images = images
+                .iter()
+                .map(|(id, value)| values::image(seed, id, *value))
+                .collect();
             client.store(COLLECTION, images, REST).await?;
         }
-        Ok(Self { recall, measured, repeats: Repeats::begin(client, seed).await?, still })
+        Ok(Self {
+            recall,
+            measured,
+            repeats: Repeats::begin(client, seed).await?,
+            still,
+        })
     }
 
     /// Ends the load. Checks that the replicas are equal, the history is linearizable, and the number of images is right.
@@ -252,15 +337,28 @@ impl Before {
         let present = read_all(&clients[0], COLLECTION, &seen).await?;
         seen.history.check()?;
         let violations = seen.violations();
-        ensure!(violations.is_empty(), "{} violations:\n  {}", violations.len(), violations.join("\n  "));
+        ensure!(
+            violations.is_empty(),
+            "{} violations:\n  {}",
+            violations.len(),
+            violations.join("\n  ")
+        );
         let expected = present.len() + Recall::IMAGES + self.still.len() + self.repeats.left.len();
-        ensure!(image_count(&status) == expected as u64, "{} images of {expected}", image_count(&status));
+        ensure!(
+            image_count(&status) == expected as u64,
+            "{} images of {expected}",
+            image_count(&status)
+        );
         any_replica_agrees(&clients[0], COLLECTION, &seen, &present).await?;
         let mut others = present;
         others.extend(self.still.iter().cloned());
         others.extend(self.repeats.left.iter().cloned());
         let measured = self.recall.measure(cluster, &others).await?;
-        ensure!(measured >= self.measured - RECALL_LOSS, "recall@10 was {:.4} and is {measured:.4}", self.measured);
+        ensure!(
+            measured >= self.measured - RECALL_LOSS,
+            "recall@10 was {:.4} and is {measured:.4}",
+            self.measured
+        );
         note!("{:?}, {:?}", seen.history.tally(), seen.counts());
         Ok(())
     }
@@ -273,7 +371,14 @@ async fn leave(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> Result<
         let node = cluster.shard_address(node)?.to_owned();
         retrying("DrainNode", REST, || {
             let (mut client, node) = (client.cluster(), node.clone());
-            async move { client.drain_node(DrainNodeRequest { node, ..Default::default() }).await }
+            async move {
+                client
+                    .drain_node(DrainNodeRequest {
+                        node,
+                        ..Default::default()
+                    })
+                    .await
+            }
         })
         .await?;
     }
@@ -289,7 +394,13 @@ async fn leave(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> Result<
     for node in nodes {
         cluster.kill(node)?;
         let node = cluster.shard_address(node)?.to_owned();
-        client.cluster().remove_node(RemoveNodeRequest { node, ..Default::default() }).await?;
+        client
+            .cluster()
+            .remove_node(RemoveNodeRequest {
+                node,
+                ..Default::default()
+            })
+            .await?;
     }
     note!("two nodes drained and gone after {:.1?}", begin.elapsed());
     Ok(())
@@ -301,8 +412,15 @@ async fn leave(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> Result<
 async fn groups_and_nodes_come_and_go_under_load() -> Result<()> {
     let (mut cluster, clients, seed) = start("slots").await?;
     let before = Before::prepare(&cluster, seed).await?;
-    let load =
-        Load::begin(&clients, &LoadOptions { collection: COLLECTION.to_owned(), seed, clients: 4, pictures: None });
+    let load = Load::begin(
+        &clients,
+        &LoadOptions {
+            collection: COLLECTION.to_owned(),
+            seed,
+            clients: 4,
+            pictures: None,
+        },
+    );
     let reader = Reader::begin(&clients[1], seed, before.still.clone());
     let joined = [cluster.add_node()?, cluster.add_node()?];
     set_groups(&clients[0], 6).await?;
@@ -323,15 +441,27 @@ async fn groups_and_nodes_come_and_go_under_load() -> Result<()> {
 async fn groups_and_nodes_come_while_the_driver_dies() -> Result<()> {
     let (mut cluster, clients, seed) = start("slots_and_nodes").await?;
     let before = Before::prepare(&cluster, seed).await?;
-    let load =
-        Load::begin(&clients, &LoadOptions { collection: COLLECTION.to_owned(), seed, clients: 4, pictures: None });
+    let load = Load::begin(
+        &clients,
+        &LoadOptions {
+            collection: COLLECTION.to_owned(),
+            seed,
+            clients: 4,
+            pictures: None,
+        },
+    );
     cluster.add_node()?;
     cluster.add_node()?;
     set_groups(&clients[0], 6).await?;
     for round in 0..3 {
         cluster
             .wait_until("moving", REST, async |cluster: &Cluster, _| {
-                let moves = cluster.client()?.cluster().list_moves(ListMovesRequest::default()).await?.into_inner();
+                let moves = cluster
+                    .client()?
+                    .cluster()
+                    .list_moves(ListMovesRequest::default())
+                    .await?
+                    .into_inner();
                 ensure!(!moves.slot_moves.is_empty(), "no slots are on their way");
                 Ok(())
             })
@@ -339,7 +469,9 @@ async fn groups_and_nodes_come_while_the_driver_dies() -> Result<()> {
         let status = cluster.status().await?;
         let driver = cluster.node_by_id(&status, status.groups[0].leader_node_id)?;
         cluster.kill(driver)?;
-        load.wait_for(20, REST).await.with_context(|| format!("round {round}"))?;
+        load.wait_for(20, REST)
+            .await
+            .with_context(|| format!("round {round}"))?;
         cluster.restart(driver)?;
         if round == 0 {
             pause(&clients[0]).await?;
@@ -352,7 +484,17 @@ async fn groups_and_nodes_come_while_the_driver_dies() -> Result<()> {
     set_groups(&clients[0], 3).await?;
     shared(&cluster, 3).await?;
     before.repeats.again(&clients[1]).await?;
-    before.check(&cluster, &clients, load, Shape { nodes: 5, ..cluster.shape() }).await
+    before
+        .check(
+            &cluster,
+            &clients,
+            load,
+            Shape {
+                nodes: 5,
+                ..cluster.shape()
+            },
+        )
+        .await
 }
 
 async fn pause(client: &Client) -> Result<()> {

@@ -51,8 +51,12 @@ fn told(seed: u64, report: &Report) -> serde_json::Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn histories_are_linearizable_and_recall_stays() -> Result<()> {
-    let storm =
-        StormOptions { seed: seed("storm"), lasts: Duration::from_secs(10), clients: CLIENTS, only_kills: false };
+    let storm = StormOptions {
+        seed: seed("storm"),
+        lasts: Duration::from_secs(10),
+        clients: CLIENTS,
+        only_kills: false,
+    };
     let report = run(either_index("storm", storm.seed), &storm).await?;
     note!("storm: {}", told(storm.seed, &report));
     Ok(())
@@ -60,8 +64,19 @@ async fn histories_are_linearizable_and_recall_stays() -> Result<()> {
 
 /// As many long storms as `OMMA_STORMS` says.
 fn long_storms(test: &str) -> impl Iterator<Item = StormOptions> {
-    let (storms, first) = (std::env::var("OMMA_STORMS").ok().and_then(|v| v.parse().ok()).unwrap_or(5), seed(test));
-    let storm = |seed| StormOptions { seed, lasts: Duration::from_secs(40), clients: CLIENTS, only_kills: false };
+    let (storms, first) = (
+        std::env::var("OMMA_STORMS")
+            .ok()
+            .and_then(|v| v.parse().ok())
+            .unwrap_or(5),
+        seed(test),
+    );
+    let storm = |seed| StormOptions {
+        seed,
+        lasts: Duration::from_secs(40),
+        clients: CLIENTS,
+        only_kills: false,
+    };
     (0..storms).map(move |i| storm(first.wrapping_add(i)))
 }
 
@@ -80,7 +95,10 @@ async fn many_jobs() -> Result<()> {
 async fn many_subscriptions() -> Result<()> {
     for storm in long_storms("many_subscriptions") {
         let (writes, events) = events::run(cluster_options("many_subscriptions"), &storm).await?;
-        note!("storm with subscriptions: seed {}, {writes} writes, {events} events", storm.seed);
+        note!(
+            "storm with subscriptions: seed {}, {writes} writes, {events} events",
+            storm.seed
+        );
     }
     Ok(())
 }
@@ -94,7 +112,12 @@ async fn many_storms() -> Result<()> {
     let path = target_folder()?.join("storms.jsonl");
     let mut failed = Vec::new();
     for seed in (0..storms).map(|i| first.wrapping_add(i)) {
-        let storm = StormOptions { seed, lasts: Duration::from_secs(seconds), clients: CLIENTS, only_kills: false };
+        let storm = StormOptions {
+            seed,
+            lasts: Duration::from_secs(seconds),
+            clients: CLIENTS,
+            only_kills: false,
+        };
         let line = match run(either_index("many_storms", seed), &storm).await {
             Ok(report) => told(seed, &report),
             Err(error) => {
@@ -114,15 +137,26 @@ async fn many_storms() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "a minute for 50 kills; see the file's head"]
 async fn many_kills() -> Result<()> {
-    let wanted = std::env::var("OMMA_KILLS").ok().and_then(|v| v.parse().ok()).unwrap_or(50);
+    let wanted = std::env::var("OMMA_KILLS")
+        .ok()
+        .and_then(|v| v.parse().ok())
+        .unwrap_or(50);
     let mut seed = seed("many_kills");
     let (mut kills, mut writes) = (0, 0);
     while kills < wanted {
-        let storm = StormOptions { seed, lasts: Duration::from_secs(60), clients: CLIENTS, only_kills: true };
+        let storm = StormOptions {
+            seed,
+            lasts: Duration::from_secs(60),
+            clients: CLIENTS,
+            only_kills: true,
+        };
         let report = run(cluster_options("many_kills"), &storm).await?;
         kills += report.kills;
         writes += report.counts.writes;
-        note!("{kills} kills, {writes} acknowledged writes, none lost; replicas equal after {:.2?}", report.converged);
+        note!(
+            "{kills} kills, {writes} acknowledged writes, none lost; replicas equal after {:.2?}",
+            report.converged
+        );
         seed = seed.wrapping_add(1);
     }
     Ok(())

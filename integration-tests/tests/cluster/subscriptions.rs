@@ -28,11 +28,17 @@ fn events(home: &Home, rest: &str) -> Result<Vec<Value>> {
 async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     let home = Home::start("subscriptions").await?;
     let add = |name: &str| {
-        std::fs::copy(home.folder.join("pictures/2.jpg"), home.folder.join("pictures").join(name))?;
+        std::fs::copy(
+            home.folder.join("pictures/2.jpg"),
+            home.folder.join("pictures").join(name),
+        )?;
         home.says("index pictures", "")
     };
     home.says("index pictures", "")?;
-    home.says("subscription create twos pictures/2.jpg --min-score 0.99", "From now on")?;
+    home.says(
+        "subscription create twos pictures/2.jpg --min-score 0.99",
+        "From now on",
+    )?;
     home.fails("subscription create twos --id 1.jpg", "already")?;
     home.fails("subscription create other --id gone.jpg", "gone.jpg")?;
     home.says("subscription create dogs --text dog --where width>9 --retention 1h", "")?;
@@ -56,14 +62,20 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     home.says("backup photos --to backups", "")?;
     let all = events(&home, "")?;
     let cursor = all[0]["cursor"].as_str().context("no cursor")?;
-    ensure!(all.len() == 2 && events(&home, &format!(" --cursor {cursor}"))? == all[1..], "{all:?}");
+    ensure!(
+        all.len() == 2 && events(&home, &format!(" --cursor {cursor}"))? == all[1..],
+        "{all:?}"
+    );
     ensure!(events(&home, " --only-new")?.is_empty());
     home.fails("collection drop-model photos efficientnet-lite0", "drop that first")?;
 
     home.says("subscription delete twos", "Deleted")?;
     said(&reader, "no subscription").await?;
     home.says("subscription create twos --id 2.jpg", "")?;
-    home.fails(&format!("subscription follow twos --cursor {cursor}"), "begin without it")?;
+    home.fails(
+        &format!("subscription follow twos --cursor {cursor}"),
+        "begin without it",
+    )?;
     Ok(())
 }
 
@@ -77,7 +89,10 @@ async fn regions_that_come_later_count_and_a_reader_does_not_hold_up_a_stop() ->
     home.says("subscription create twos thing.jpg --min-score -1", "")?;
     home.says("collection update photos --regions on", "")?;
     let boxes = vec![omma_common::boxes::from_array([0.0, 0.0, 0.25, 0.25])];
-    let image = NewImage { boxes, ..image_from_picture("scene", jpeg(&wall, 90)?) };
+    let image = NewImage {
+        boxes,
+        ..image_from_picture("scene", jpeg(&wall, 90)?)
+    };
     home.client().await?.put_images("photos", vec![image]).await?;
     let all = events(&home, "")?;
     ensure!(all.len() == 1 && all[0]["box"].is_object(), "{all:?}");
@@ -86,6 +101,10 @@ async fn regions_that_come_later_count_and_a_reader_does_not_hold_up_a_stop() ->
     said(&reader, "scene").await?;
     home.server.signal("TERM")?;
     until(|| Ok(home.server.ended().is_some())).await?;
-    ensure!(!home.server.log()?.contains("still running"), "{}", home.server.log_tail(2_000));
+    ensure!(
+        !home.server.log()?.contains("still running"),
+        "{}",
+        home.server.log_tail(2_000)
+    );
     Ok(())
 }

@@ -27,11 +27,16 @@ const KEYWORDS: [&str; 6] = ["Zorbix", "Zorbixon", "Zorbiz", "Crème brûlée", 
 /// Each keyword is on five of them.
 fn images() -> Result<Vec<NewImage>> {
     let image = |n: usize| {
-        let mut image =
-            image_from_picture(format!("trip-{}/IMG_{:04}.jpg", n % 2, 400 + n), png(&draw(n as u64, 64, 48))?);
-        image.attributes = [("keywords", strings([KEYWORDS[n % 6]])), ("brand", string(format!("Quuxel{n}")))]
-            .map(|(name, value)| (name.to_owned(), value))
-            .into();
+        let mut image = image_from_picture(
+            format!("trip-{}/IMG_{:04}.jpg", n % 2, 400 + n),
+            png(&draw(n as u64, 64, 48))?,
+        );
+        image.attributes = [
+            ("keywords", strings([KEYWORDS[n % 6]])),
+            ("brand", string(format!("Quuxel{n}"))),
+        ]
+        .map(|(name, value)| (name.to_owned(), value))
+        .into();
         Ok(image)
     };
     (0..30).map(image).collect()
@@ -47,14 +52,19 @@ async fn pages(omma: &Omma, collection: &str) -> Result<Vec<(String, f32)>> {
     for text in ["zorbix", "Zorbix ship", "a ship", "jpg", "trip 0417"] {
         let (mut token, first) = (String::new(), all.len());
         loop {
-            let page = omma.search_page(collection, query::text(text, 4), &SearchOptions::default(), &token).await?;
+            let page = omma
+                .search_page(collection, query::text(text, 4), &SearchOptions::default(), &token)
+                .await?;
             all.extend(page.hits.into_iter().map(|hit| (hit.id, hit.score)));
             token = page.next_page_token;
             if token.is_empty() {
                 break;
             }
         }
-        let at_once = hits(omma, collection, query::text(text, 99)).await?.into_iter().map(|hit| (hit.id, hit.score));
+        let at_once = hits(omma, collection, query::text(text, 99))
+            .await?
+            .into_iter()
+            .map(|hit| (hit.id, hit.score));
         ensure!(
             all.len() > first && all[first..].iter().cloned().eq(at_once),
             "the pages of {text:?} differ from one answer"
@@ -70,18 +80,37 @@ async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
         Cluster::start(ClusterOptions::named("texts")),
         Cluster::start(ClusterOptions::single("texts_single"))
     )?;
-    let (omma, other) = (Omma::connect(three.address()?).await?, Omma::connect(one.address()?).await?);
+    let (omma, other) = (
+        Omma::connect(three.address()?).await?,
+        Omma::connect(one.address()?).await?,
+    );
     omma.create_collection("photos", None).await?;
     // What is gone must not count, as it would in the statistics of BM25.
-    let gone = images()?.into_iter().map(|image| NewImage { id: format!("{}.zorbix", image.id), ..image });
-    three.client()?.store("photos", [images()?, gone.collect()].concat(), PATIENCE).await?;
+    let gone = images()?.into_iter().map(|image| NewImage {
+        id: format!("{}.zorbix", image.id),
+        ..image
+    });
+    three
+        .client()?
+        .store("photos", [images()?, gone.collect()].concat(), PATIENCE)
+        .await?;
     three.kill(2)?;
-    omma.delete_matching("photos", filter::parse("id contains 'zorbix'")?, |_| {}).await?;
+    omma.delete_matching("photos", filter::parse("id contains 'zorbix'")?, |_| {})
+        .await?;
     three.restart(2)?;
     three.wait_converged(PATIENCE).await?;
 
-    let words = vec![Word { text: "zorbix".into(), ..Word::default() }];
-    let asked = plan::single(plan::words(Words { words, attributes: words::SEARCHED.map(Into::into).into() }), 99);
+    let words = vec![Word {
+        text: "zorbix".into(),
+        ..Word::default()
+    }];
+    let asked = plan::single(
+        plan::words(Words {
+            words,
+            attributes: words::SEARCHED.map(Into::into).into(),
+        }),
+        99,
+    );
     let first = replicas::answers(&three, 0, "photos", &asked).await?;
     assert_eq!(first.iter().map(|group| group.hits.len()).sum::<usize>(), 15);
     for node in [1, 2] {
@@ -90,8 +119,12 @@ async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
 
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
-    backups.succeed(&three, &["backup", "photos", "--to", &backups.place("one")?]).await?;
-    backups.succeed(&one, &["restore", "--from", &backups.place("one")?]).await?;
+    backups
+        .succeed(&three, &["backup", "photos", "--to", &backups.place("one")?])
+        .await?;
+    backups
+        .succeed(&one, &["restore", "--from", &backups.place("one")?])
+        .await?;
     assert_eq!(pages(&omma, "photos").await?, pages(&other, "photos").await?);
     Ok(())
 }
@@ -105,30 +138,70 @@ async fn better_matches_come_first_and_say_what_has_matched() -> Result<()> {
     let found = async |text: &str| hits(&omma, "named", query::text(text, 99)).await;
 
     let fits = Vec::from_iter(found("zorbix").await?.iter().map(|hit| hit.matches[0].fit()));
-    assert_eq!(fits, [[TextFit::Exact; 5], [TextFit::Prefix; 5], [TextFit::Typo; 5]].concat());
+    assert_eq!(
+        fits,
+        [[TextFit::Exact; 5], [TextFit::Prefix; 5], [TextFit::Typo; 5]].concat()
+    );
     assert_eq!(found("\"zorbix\"").await?.len(), 5);
-    for (text, written) in
-        [("img 0417", "IMG_0417.jpg"), ("CREME brulee", "Crème"), ("東京", "東京タワー"), ("ships", "ship")]
-    {
-        let answer = omma.search("named", query::text(text, 1), &SearchOptions::default()).await?;
-        ensure!(answer.hits[0].matches[0].words[0] == written && answer.unknown_words.is_empty(), "{text}: {answer:?}");
-    }
-    let alike = hits(&omma, "named", Query { min_relevance: Some(0.5), ..query::text("ship", 99) }).await?;
-    ensure!(alike.len() == 5 && alike.iter().all(|hit| hit.matches.len() == 1), "{alike:?}");
-    let seen =
-        hits(&omma, "named", Query { text_weight: Some(0.0), ..query::text("a ship with sails in a storm", 99) })
+    for (text, written) in [
+        ("img 0417", "IMG_0417.jpg"),
+        ("CREME brulee", "Crème"),
+        ("東京", "東京タワー"),
+        ("ships", "ship"),
+    ] {
+        let answer = omma
+            .search("named", query::text(text, 1), &SearchOptions::default())
             .await?;
-    ensure!(seen == found("a ship with sails in a storm").await?, "one word of a sentence has changed the ranking");
+        ensure!(
+            answer.hits[0].matches[0].words[0] == written && answer.unknown_words.is_empty(),
+            "{text}: {answer:?}"
+        );
+    }
+    let alike = hits(
+        &omma,
+        "named",
+        Query {
+            min_relevance: Some(0.5),
+            ..query::text("ship", 99)
+        },
+    )
+    .await?;
+    ensure!(
+        alike.len() == 5 && alike.iter().all(|hit| hit.matches.len() == 1),
+        "{alike:?}"
+    );
+    let seen = hits(
+        &omma,
+        "named",
+        Query {
+            text_weight: Some(0.0),
+            ..query::text("a ship with sails in a storm", 99)
+        },
+    )
+    .await?;
+    ensure!(
+        seen == found("a ship with sails in a storm").await?,
+        "one word of a sentence has changed the ranking"
+    );
 
-    ensure!(found("Quuxel").await?.is_empty(), "an attribute is searched that nobody has named");
+    ensure!(
+        found("Quuxel").await?.is_empty(),
+        "an attribute is searched that nobody has named"
+    );
     omma.update_collection(
         "named",
-        CollectionChanges { text_attributes: Some(vec!["brand".into()]), ..Default::default() },
+        CollectionChanges {
+            text_attributes: Some(vec!["brand".into()]),
+            ..Default::default()
+        },
     )
     .await?;
     assert_eq!(found("Quuxel17").await?[0].id, "trip-1/IMG_0417.jpg");
-    omma.update_attributes("named", vec![attribute_update("trip-1/IMG_0417.jpg", [("brand", string("Vlorp"))])])
-        .await?;
+    omma.update_attributes(
+        "named",
+        vec![attribute_update("trip-1/IMG_0417.jpg", [("brand", string("Vlorp"))])],
+    )
+    .await?;
     ensure!(found("vlorp").await?.len() == 1 && found("Quuxel").await?.len() == 29);
 
     for (condition, count) in [
@@ -138,11 +211,23 @@ async fn better_matches_come_first_and_say_what_has_matched() -> Result<()> {
         ("keywords contains 'zorbix'", 5),
         ("not keywords contains 'BRULEE'", 25),
     ] {
-        let options = ListOptions { filter: Some(filter::text(condition, [])), ..Default::default() };
-        assert_eq!(omma.list_images("named", &options, "").await?.images.len(), count, "{condition}");
+        let options = ListOptions {
+            filter: Some(filter::text(condition, [])),
+            ..Default::default()
+        };
+        assert_eq!(
+            omma.list_images("named", &options, "").await?.images.len(),
+            count,
+            "{condition}"
+        );
     }
     for everything in ["id contains '*'", "id begins with ''", "not brand contains ''"] {
-        ensure!(omma.delete_matching("named", filter::text(everything, []), |_| {}).await.is_err(), "{everything}");
+        ensure!(
+            omma.delete_matching("named", filter::text(everything, []), |_| {})
+                .await
+                .is_err(),
+            "{everything}"
+        );
     }
     Ok(())
 }
@@ -151,12 +236,21 @@ async fn better_matches_come_first_and_say_what_has_matched() -> Result<()> {
 async fn images_without_a_model_are_found_by_their_titles() -> Result<()> {
     let cluster = Cluster::shared().await?;
     let omma = Omma::connect(cluster.address()?).await?;
-    omma.create_collection("titled", Some(VectorSpace { id: "own".into(), dimension: 2 })).await?;
+    omma.create_collection(
+        "titled",
+        Some(VectorSpace {
+            id: "own".into(),
+            dimension: 2,
+        }),
+    )
+    .await?;
     let mut image = omma_client::image_from_embedding("a", vec![1.0, 0.0]);
     image.attributes.insert("title".into(), string("A red kettle"));
     cluster.client()?.store("titled", vec![image], PATIENCE).await?;
     assert_eq!(hits(&omma, "titled", query::text("kettle", 9)).await?.len(), 1);
-    let refused = omma.search("titled", query::text("bicycle", 9), &SearchOptions::default()).await;
+    let refused = omma
+        .search("titled", query::text("bicycle", 9), &SearchOptions::default())
+        .await;
     ensure!(refused.is_err_and(|error| error.reason() == Some(Reason::VectorSpaceMismatch)));
     Ok(())
 }
@@ -164,18 +258,30 @@ async fn images_without_a_model_are_found_by_their_titles() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hidden_copy_is_found_by_a_name_that_only_it_has() -> Result<()> {
     let home = Home::start("hidden_name").await?;
-    std::fs::copy(home.folder.join("pictures/1.jpg"), home.folder.join("pictures/Zorbix.jpg"))?;
+    std::fs::copy(
+        home.folder.join("pictures/1.jpg"),
+        home.folder.join("pictures/Zorbix.jpg"),
+    )?;
     home.says("index pictures", "")?;
     home.says("duplicates", "")?;
     home.says("duplicates hide Zorbix.jpg", "")?;
     let omma = home.client().await?;
-    let filtered = Query { filter: Some(filter::parse("id contains 'zorbix'")?), ..query::text("a ship", 1) };
+    let filtered = Query {
+        filter: Some(filter::parse("id contains 'zorbix'")?),
+        ..query::text("a ship", 1)
+    };
     let by_words = ["zorbix", "zorb", "zorbiz", "zorbix ship", "zorbix.jpg"].map(|text| query::text(text, 1));
     for query in by_words.into_iter().chain([filtered]) {
         let found = hits(&omma, "photos", query.clone()).await?;
-        ensure!(found.first().is_some_and(|hit| hit.id == "Zorbix.jpg"), "{query:?}: {found:?}");
+        ensure!(
+            found.first().is_some_and(|hit| hit.id == "Zorbix.jpg"),
+            "{query:?}: {found:?}"
+        );
     }
-    ensure!(!home.says("search --text jpg -k 99", "1.jpg")?.contains("Zorbix"), "a name that both have shows the copy");
+    ensure!(
+        !home.says("search --text jpg -k 99", "1.jpg")?.contains("Zorbix"),
+        "a name that both have shows the copy"
+    );
     Ok(())
 }
 
@@ -183,23 +289,47 @@ async fn a_hidden_copy_is_found_by_a_name_that_only_it_has() -> Result<()> {
 async fn no_other_meaning_of_a_word_hides_the_image_that_has_it() -> Result<()> {
     let cluster = Cluster::shared().await?;
     let omma = Omma::connect(cluster.address()?).await?;
-    let options = CollectionOptions { text_attributes: vec!["sku".into()], ..Default::default() };
+    let options = CollectionOptions {
+        text_attributes: vec!["sku".into()],
+        ..Default::default()
+    };
     omma.create_collection_with("meanings", options).await?;
     let mut all = images()?;
     all[0].attributes.insert(
         "taken".into(),
-        AttributeValue { kind: parse_timestamp("2019-05-01T00:00:00Z").map(Kind::TimestampValue) },
+        AttributeValue {
+            kind: parse_timestamp("2019-05-01T00:00:00Z").map(Kind::TimestampValue),
+        },
     );
     all[1].id = "Vlorp 2019/scan.png".into();
     all[2].attributes.insert("sku".into(), integer(48213));
-    all[3].attributes.insert("title".into(), string("Black Friday SUMMERSALE"));
+    all[3]
+        .attributes
+        .insert("title".into(), string("Black Friday SUMMERSALE"));
     cluster.client()?.store("meanings", all.clone(), PATIENCE).await?;
-    for (text, at) in [("vlorp 2019", 1), ("vlorp in 2019", 1), ("48213", 2), ("black", 3), ("summer sale", 3)] {
+    for (text, at) in [
+        ("vlorp 2019", 1),
+        ("vlorp in 2019", 1),
+        ("48213", 2),
+        ("black", 3),
+        ("summer sale", 3),
+    ] {
         let found = hits(&omma, "meanings", query::text(text, 1)).await?;
-        ensure!(found.first().is_some_and(|hit| hit.id == all[at].id), "{text}: {found:?}");
+        ensure!(
+            found.first().is_some_and(|hit| hit.id == all[at].id),
+            "{text}: {found:?}"
+        );
     }
-    assert_eq!(hits(&omma, "meanings", query::text("photos from 2019", 9)).await?.len(), 2);
-    let nothing = omma.search("meanings", query::text("quuxel 2019", 9), &SearchOptions::default()).await?;
-    ensure!(nothing.hits.is_empty() && nothing.unknown_attributes.is_empty(), "{nothing:?}");
+    assert_eq!(
+        hits(&omma, "meanings", query::text("photos from 2019", 9)).await?.len(),
+        2
+    );
+    let nothing = omma
+        .search("meanings", query::text("quuxel 2019", 9), &SearchOptions::default())
+        .await?;
+    ensure!(
+        nothing.hits.is_empty() && nothing.unknown_attributes.is_empty(),
+        "{nothing:?}"
+    );
     Ok(())
 }

@@ -53,8 +53,17 @@ async fn store(omma: &Omma) -> Result<()> {
         let embedding = Embeddings::from(unit_vector(&mut rng, dimension)).to_value();
         let thumbnail = thumbnails[(n * 7 % SHAPES) as usize].clone();
         let values = [(made.default_field.as_str(), embedding), ("omma.thumbnail", thumbnail)];
-        let values = values.map(|(field, value)| BackupValue { field: field.into(), value }).into();
-        BackupImage { id: n.to_string(), values, ..Default::default() }
+        let values = values
+            .map(|(field, value)| BackupValue {
+                field: field.into(),
+                value,
+            })
+            .into();
+        BackupImage {
+            id: n.to_string(),
+            values,
+            ..Default::default()
+        }
     };
     let images: Vec<_> = (0..PICTURES).map(&mut image).collect();
     for some in images.chunks(250) {
@@ -65,15 +74,22 @@ async fn store(omma: &Omma) -> Result<()> {
 
 pub(crate) async fn check(browser: &mut Browser, port: u16, omma: &Omma) -> Result<()> {
     store(omma).await?;
-    browser.open(&format!("http://127.0.0.1:{port}/?collection=thousand")).await?;
+    browser
+        .open(&format!("http://127.0.0.1:{port}/?collection=thousand"))
+        .await?;
     let took = browser.wait(FIRST).await?;
-    note!("the first 25 pictures of 1,000 are on the page after {} ms", took.as_f64().unwrap_or_default().round());
+    note!(
+        "the first 25 pictures of 1,000 are on the page after {} ms",
+        took.as_f64().unwrap_or_default().round()
+    );
     let asked = browser.evaluate(ASKED).await?;
     const EXPECTED: &str = "/page/style.css,/page/app.js,/v1/collections/thousand/images,\
                             /v1/collections/thousand/count,/v1/collections,\
                             /v1/collections/thousand,/v1/collections/thousand/get,/v1/collections/thousand/get";
     ensure!(asked == EXPECTED, "before the first pictures: {asked}");
-    browser.open(&format!("http://127.0.0.1:{port}/?collection=thousand&like=0")).await?;
+    browser
+        .open(&format!("http://127.0.0.1:{port}/?collection=thousand&like=0"))
+        .await?;
     browser.wait("document.querySelectorAll('.hit').length > 10").await?;
     browser.evaluate(SCROLL).await?;
     let shift = browser.evaluate(SHIFT).await?;

@@ -25,7 +25,12 @@ const SHARD: &str = "omma-shard";
 
 fn only_child<'s>(spans: &'s [Span], parent: &Span, name: &str) -> Result<&'s Span> {
     let found = children(spans, parent, name);
-    ensure!(found.len() == 1, "{} children {name:?} of {:?}", found.len(), parent.name);
+    ensure!(
+        found.len() == 1,
+        "{} children {name:?} of {:?}",
+        found.len(),
+        parent.name
+    );
     Ok(found[0])
 }
 
@@ -35,21 +40,37 @@ fn child<'s>(spans: &'s [Span], parent: &Span, service: &str, name: &str) -> Res
 }
 
 fn within<'s>(span: &'s Span, parent: &Span, service: &str) -> Result<&'s Span> {
-    ensure!(span.service == service, "{:?} is of {}, not of {service}", span.name, span.service);
+    ensure!(
+        span.service == service,
+        "{:?} is of {}, not of {service}",
+        span.name,
+        span.service
+    );
     let inside = span.start + SLACK_NANOS >= parent.start && span.end <= parent.end + SLACK_NANOS;
-    ensure!(inside && span.start <= span.end, "{:?} is not within {:?}", span.name, parent.name);
+    ensure!(
+        inside && span.start <= span.end,
+        "{:?} is not within {:?}",
+        span.name,
+        parent.name
+    );
     Ok(span)
 }
 
 /// The clients of other tests in this process are traced, too.
 fn is_of_this_cluster(spans: &[Span], span: &Span) -> bool {
-    spans.iter().any(|other| other.trace == span.trace && other.service != CLIENT)
+    spans
+        .iter()
+        .any(|other| other.trace == span.trace && other.service != CLIENT)
 }
 
 fn root<'s>(spans: &'s [Span], name: &str) -> Result<&'s Span> {
-    let roots = spans.iter().filter(|s| s.service == CLIENT && s.name == name && s.parent.is_empty());
+    let roots = spans
+        .iter()
+        .filter(|s| s.service == CLIENT && s.name == name && s.parent.is_empty());
     let roots = roots.filter(|root| is_of_this_cluster(spans, root));
-    roots.max_by_key(|s| s.start).with_context(|| format!("no trace begins with {name:?}"))
+    roots
+        .max_by_key(|s| s.start)
+        .with_context(|| format!("no trace begins with {name:?}"))
 }
 
 fn encoder_works(spans: &[Span], rpc: &Span) -> Result<()> {
@@ -58,8 +79,12 @@ fn encoder_works(spans: &[Span], rpc: &Span) -> Result<()> {
         child(spans, encode, SHARD, step)?;
     }
     // The model runs on the middle of the picture, and on all of it.
-    let count =
-        |step| children(spans, encode, step).into_iter().filter(|run| within(run, encode, SHARD).is_ok()).count();
+    let count = |step| {
+        children(spans, encode, step)
+            .into_iter()
+            .filter(|run| within(run, encode, SHARD).is_ok())
+            .count()
+    };
     for step in ["inference queue", "inference"] {
         let runs = count(step) + count("inference on another node");
         ensure!(runs == 2, "{runs} children {step:?} of \"encode\"");
@@ -77,11 +102,24 @@ fn write_is_whole(spans: &[Span]) -> Result<()> {
     let propose = child(spans, leader, SHARD, "propose")?;
     let append = child(spans, propose, SHARD, "raft append")?;
     // The two followers are a majority, so the write may be answered before the leader's own disk has it.
-    let (queue, fsync) = (only_child(spans, propose, "log queue")?, only_child(spans, propose, "log fsync")?);
-    ensure!(queue.service == SHARD && fsync.service == SHARD, "another process wrote the log");
+    let (queue, fsync) = (
+        only_child(spans, propose, "log queue")?,
+        only_child(spans, propose, "log fsync")?,
+    );
+    ensure!(
+        queue.service == SHARD && fsync.service == SHARD,
+        "another process wrote the log"
+    );
     let apply = child(spans, propose, SHARD, "apply")?;
-    ensure!(append.start <= queue.start && queue.start <= fsync.start && append.start <= apply.start, "out of order");
-    ensure!(fsync.attributes.iter().any(|(name, n)| name == "entries" && n != "0"), "{:?}", fsync.attributes);
+    ensure!(
+        append.start <= queue.start && queue.start <= fsync.start && append.start <= apply.start,
+        "out of order"
+    );
+    ensure!(
+        fsync.attributes.iter().any(|(name, n)| name == "entries" && n != "0"),
+        "{:?}",
+        fsync.attributes
+    );
     Ok(())
 }
 
@@ -89,34 +127,68 @@ fn write_is_whole(spans: &[Span]) -> Result<()> {
 fn search_is_whole(spans: &[Span], groups: usize) -> Result<()> {
     let root = root(spans, SEARCH)?;
     let public = child(spans, root, COORDINATOR, SEARCH)?;
-    let call = child(spans, public, COORDINATOR, "omma.internal.v1.ShardService/EncodePicture")?;
-    encoder_works(spans, child(spans, call, SHARD, "omma.internal.v1.ShardService/EncodePicture")?)?;
+    let call = child(
+        spans,
+        public,
+        COORDINATOR,
+        "omma.internal.v1.ShardService/EncodePicture",
+    )?;
+    encoder_works(
+        spans,
+        child(spans, call, SHARD, "omma.internal.v1.ShardService/EncodePicture")?,
+    )?;
     let mut steps = [0, 0];
-    for method in ["omma.internal.v1.ShardService/SearchGroup", "omma.internal.v1.ShardService/SearchGroups"] {
+    for method in [
+        "omma.internal.v1.ShardService/SearchGroup",
+        "omma.internal.v1.ShardService/SearchGroups",
+    ] {
         for call in children(spans, public, method) {
             let leader = child(spans, within(call, public, COORDINATOR)?, SHARD, method)?;
             steps = [("read barrier", steps[0]), ("search", steps[1])]
                 .map(|(step, n)| n + children(spans, leader, step).len());
         }
     }
-    ensure!(steps[0] >= groups && steps[1] == groups, "{steps:?} of {groups} groups were asked");
+    ensure!(
+        steps[0] >= groups && steps[1] == groups,
+        "{steps:?} of {groups} groups were asked"
+    );
     Ok(())
 }
 
 /// `refused` is the trace of a search in a collection that does not exist.
 fn calls_follow_the_conventions(spans: &[Span], refused: &str) -> Result<()> {
-    for span in spans.iter().filter(|span| span.name.starts_with("omma.") && is_of_this_cluster(spans, span)) {
-        let get = |key: &str| span.attributes.iter().find(|(name, _)| name == key).map_or("", |(_, value)| value);
+    for span in spans
+        .iter()
+        .filter(|span| span.name.starts_with("omma.") && is_of_this_cluster(spans, span))
+    {
+        let get = |key: &str| {
+            span.attributes
+                .iter()
+                .find(|(name, _)| name == key)
+                .map_or("", |(_, value)| value)
+        };
         let is_public = span.name.starts_with("omma.v1.");
         let is_client = span.service == if is_public { CLIENT } else { COORDINATOR };
-        ensure!(get("rpc.system.name") == "grpc" && get("rpc.method") == span.name, "{span:?}");
+        ensure!(
+            get("rpc.system.name") == "grpc" && get("rpc.method") == span.name,
+            "{span:?}"
+        );
         let peer = if is_client { "server" } else { "network.peer" };
         ensure!(
             !get(&format!("{peer}.address")).is_empty() && get(&format!("{peer}.port")).parse::<u16>().is_ok(),
             "{span:?}"
         );
-        let outcome = ["rpc.response.status_code", "omma.reason", "error.type", "omma.collection"].map(get);
-        ensure!(!outcome[0].is_empty() && span.is_error != outcome[2].is_empty(), "{span:?}");
+        let outcome = [
+            "rpc.response.status_code",
+            "omma.reason",
+            "error.type",
+            "omma.collection",
+        ]
+        .map(get);
+        ensure!(
+            !outcome[0].is_empty() && span.is_error != outcome[2].is_empty(),
+            "{span:?}"
+        );
         let expected = match (span.trace == refused, is_client) {
             (true, true) => ["NOT_FOUND", "COLLECTION_NOT_FOUND", "NOT_FOUND", ""],
             (true, false) => ["NOT_FOUND", "COLLECTION_NOT_FOUND", "", "nowhere"],
@@ -147,15 +219,31 @@ async fn one_trace_reaches_from_the_client_to_the_disk() -> Result<()> {
 
     let omma = Omma::connect(cluster.address()?).await?;
     let picture = png(&draw(7, 320, 240))?;
-    let error = omma.search("nowhere", query::picture(picture.clone(), 3), &SearchOptions::default()).await.err();
+    let error = omma
+        .search("nowhere", query::picture(picture.clone(), 3), &SearchOptions::default())
+        .await
+        .err();
     let failed = error.context("there is such a collection")?;
-    let trace_id = failed.metadata("trace_id").map(str::to_owned).context("the error names no trace")?;
+    let trace_id = failed
+        .metadata("trace_id")
+        .map(str::to_owned)
+        .context("the error names no trace")?;
     // The first write and search open connections, so their traces are not typical.
     for id in ["warm", "cat"] {
-        let outcomes =
-            omma.put_images(COLLECTION, vec![image_from_picture(id, png(&draw(id.len() as u64, 320, 240))?)]).await?;
+        let outcomes = omma
+            .put_images(
+                COLLECTION,
+                vec![image_from_picture(id, png(&draw(id.len() as u64, 320, 240))?)],
+            )
+            .await?;
         outcomes[0].result.clone()?;
-        let found = omma.search(COLLECTION, query::picture(picture.clone(), 3), &SearchOptions::default()).await?;
+        let found = omma
+            .search(
+                COLLECTION,
+                query::picture(picture.clone(), 3),
+                &SearchOptions::default(),
+            )
+            .await?;
         ensure!(!found.hits.is_empty(), "nothing was found");
     }
     let groups = cluster.shape().groups;
@@ -174,7 +262,11 @@ async fn one_trace_reaches_from_the_client_to_the_disk() -> Result<()> {
     calls_follow_the_conventions(&spans, &trace_id)?;
     // There were also requests without a trace. They must have no spans.
     let begun_here = |s: &&Span| s.parent.is_empty() && s.service != CLIENT;
-    ensure!(spans.iter().find(begun_here).is_none(), "a server began a trace:\n{}", tree(&spans));
+    ensure!(
+        spans.iter().find(begun_here).is_none(),
+        "a server began a trace:\n{}",
+        tree(&spans)
+    );
     for name in [PUT, SEARCH] {
         let trace = &root(&spans, name)?.trace;
         let own: Vec<Span> = spans.iter().filter(|s| s.trace == *trace).cloned().collect();

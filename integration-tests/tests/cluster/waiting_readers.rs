@@ -31,7 +31,14 @@ pub(crate) async fn await_event(client: &Client, collection: &str, name: &str, v
     client.create_subscription(create).await?;
     let wait = Some(Duration::from_secs(20).try_into()?);
     Ok(tokio::spawn(async move {
-        client.list_events(pb::ListEventsRequest { collection, subscription, wait, ..Default::default() }).await
+        client
+            .list_events(pb::ListEventsRequest {
+                collection,
+                subscription,
+                wait,
+                ..Default::default()
+            })
+            .await
     }))
 }
 
@@ -47,17 +54,29 @@ async fn shows(cluster: &Cluster, name: &str, wanted: usize) -> Result<()> {
 /// The reads of events that shard nodes have served so far, once they have served some more polls.
 async fn reads_after_polls(cluster: &Cluster) -> Result<usize> {
     let calls = async |rpc: &str| {
-        let labels = [("rpc", &*format!("omma.internal.v1.ShardService/{rpc}")), ("code", "OK")];
+        let labels = [
+            ("rpc", &*format!("omma.internal.v1.ShardService/{rpc}")),
+            ("code", "OK"),
+        ];
         anyhow::Ok(sum(&all_samples(cluster).await?, "omma_rpc_requests_total", &labels).unwrap_or(0.0) as usize)
     };
     let enough = calls("PollEvents").await? + 4 * GROUPS;
-    until("polled", async || (calls("PollEvents").await? >= enough).then_some(()).context("too few polls")).await?;
+    until("polled", async || {
+        (calls("PollEvents").await? >= enough)
+            .then_some(())
+            .context("too few polls")
+    })
+    .await?;
     calls("ListGroupEvents").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_reader_with_an_event_is_woken() -> Result<()> {
-    let cluster = Cluster::start(ClusterOptions { groups: GROUPS, ..ClusterOptions::named("waiting_readers") }).await?;
+    let cluster = Cluster::start(ClusterOptions {
+        groups: GROUPS,
+        ..ClusterOptions::named("waiting_readers")
+    })
+    .await?;
     let (client, mut idle) = (cluster.client()?, Vec::new());
     client.create("c", Some(2)).await?;
     for number in 0..IDLE_READERS {
@@ -66,24 +85,39 @@ async fn only_the_reader_with_an_event_is_woken() -> Result<()> {
     let lucky = await_event(&client, "c", "lucky", vec![1.0, 0.0]).await?;
     shows(&cluster, "omma_subscription_readers", IDLE_READERS + 1).await?;
     let before = reads_after_polls(&cluster).await?;
-    client.store("c", vec![vector_image("a", vec![1.0, 0.0])], PATIENCE).await?;
+    client
+        .store("c", vec![vector_image("a", vec![1.0, 0.0])], PATIENCE)
+        .await?;
     ensure!(lucky.await??.get_ref().events.len() == 1, "the reader was not woken");
     let reads = reads_after_polls(&cluster).await? - before;
     ensure!(reads < IDLE_READERS * GROUPS, "one event has caused {reads} reads");
 
     shows(&cluster, "omma_subscriptions", IDLE_READERS + 1).await?;
-    for name in ["omma_collections", "omma_collection_images", "omma_events_delivered_total"] {
+    for name in [
+        "omma_collections",
+        "omma_collection_images",
+        "omma_events_delivered_total",
+    ] {
         shows(&cluster, name, 1).await?;
     }
     client
         .collections()
-        .delete_collection(pb::DeleteCollectionRequest { collection: "c".into(), ..Default::default() })
+        .delete_collection(pb::DeleteCollectionRequest {
+            collection: "c".into(),
+            ..Default::default()
+        })
         .await?;
     for reader in idle {
-        ensure!(reader.await?.is_err_and(|gone| gone.code() == Code::NotFound), "a reader has waited in vain");
+        ensure!(
+            reader.await?.is_err_and(|gone| gone.code() == Code::NotFound),
+            "a reader has waited in vain"
+        );
     }
     let is_gone = async || {
-        let left = all_samples(&cluster).await?.into_iter().find(|sample| sample.labels.contains_key("collection"));
+        let left = all_samples(&cluster)
+            .await?
+            .into_iter()
+            .find(|sample| sample.labels.contains_key("collection"));
         ensure!(left.is_none(), "{left:?} is left");
         Ok(())
     };

@@ -22,7 +22,12 @@ async fn a_wiped_node_returns_as_another_and_nothing_is_lost() -> Result<()> {
     let client = cluster.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
     let before: BTreeSet<u64> = cluster.status().await?.nodes.iter().map(|n| n.node_id).collect();
-    let options = IngestOptions { collection: COLLECTION.to_owned(), dimension: DIMENSION, writers: 4, seed };
+    let options = IngestOptions {
+        collection: COLLECTION.to_owned(),
+        dimension: DIMENSION,
+        writers: 4,
+        seed,
+    };
     let ingest = Ingest::begin(&client, &options);
     ingest.wait_for(100, PATIENCE).await?;
     let victim = usize::try_from(seed % 3)?;
@@ -35,14 +40,21 @@ async fn a_wiped_node_returns_as_another_and_nothing_is_lost() -> Result<()> {
         if let Some(newcomer) = now.difference(&before).next() {
             break *newcomer;
         }
-        ensure!(begin.elapsed() < PATIENCE, "the wiped node did not join again: {now:x?}");
+        ensure!(
+            begin.elapsed() < PATIENCE,
+            "the wiped node did not join again: {now:x?}"
+        );
         tokio::time::sleep(Duration::from_millis(100)).await;
     };
     note!("the wiped node joined as {newcomer:x} after {:.1?}", begin.elapsed());
     ingest.wait_for(200, PATIENCE).await?;
     let acknowledged = ingest.finish().await?;
     for a in &acknowledged {
-        ensure!(client.get(COLLECTION, &a.id).await?.is_some(), "{} is acknowledged and gone", a.id);
+        ensure!(
+            client.get(COLLECTION, &a.id).await?.is_some(),
+            "{} is acknowledged and gone",
+            a.id
+        );
     }
     for a in acknowledged.iter().step_by(acknowledged.len().div_ceil(100)) {
         let found = client.search(COLLECTION, by_vector(&a.vector), 1).await?;

@@ -30,8 +30,13 @@ async fn altered_copies_find_their_original() -> Result<()> {
     let client = client().await?;
     client.create("altered", None).await?;
     let originals: Vec<_> = (0..24).map(|i| draw(i, 320, 240)).collect();
-    let images = originals.iter().enumerate().map(|(i, p)| Ok(picture_image(&format!("p{i}"), jpeg(p, 92)?)));
-    let answer = client.store("altered", images.collect::<Result<_>>()?, PATIENCE).await?;
+    let images = originals
+        .iter()
+        .enumerate()
+        .map(|(i, p)| Ok(picture_image(&format!("p{i}"), jpeg(p, 92)?)));
+    let answer = client
+        .store("altered", images.collect::<Result<_>>()?, PATIENCE)
+        .await?;
     ensure!(effects(&answer).iter().all(|&e| e == PutEffect::Created), "{answer:?}");
     ensure!(client.count("altered").await? == 24);
 
@@ -43,7 +48,10 @@ async fn altered_copies_find_their_original() -> Result<()> {
             ("recompressed", jpeg(original, 60)?),
             ("cropped", png(&crop(original, 0.9))?),
             ("flipped", png(&imageops::flip_horizontal(original))?),
-            ("smaller", png(&imageops::resize(original, 280, 210, imageops::FilterType::Triangle))?),
+            (
+                "smaller",
+                png(&imageops::resize(original, 280, 210, imageops::FilterType::Triangle))?,
+            ),
         ];
         for (how, copy) in copies {
             let found = client.search("altered", Target::Picture(copy), 3).await?;
@@ -51,13 +59,19 @@ async fn altered_copies_find_their_original() -> Result<()> {
             ensure!(is_first || how != "itself", "{how} p{i}: {found:?}");
             copies_sent += 1;
             first += usize::from(is_first);
-            ensure!(found.hits.len() == 3 && found.hits.windows(2).all(|w| w[0].score >= w[1].score), "{found:?}");
+            ensure!(
+                found.hits.len() == 3 && found.hits.windows(2).all(|w| w[0].score >= w[1].score),
+                "{found:?}"
+            );
             ensure!(how != "itself" || found.hits[0].score > 0.999, "{found:?}");
             let timings = found.timings.context("timings")?;
             ensure!(timings.total.is_some() && timings.inference.is_some(), "{timings:?}");
         }
     }
-    ensure!(first * 10 >= copies_sent * 8, "only {first} of {copies_sent} copies found their original first");
+    ensure!(
+        first * 10 >= copies_sent * 8,
+        "only {first} of {copies_sent} copies found their original first"
+    );
     Ok(())
 }
 
@@ -66,7 +80,10 @@ async fn the_neighbours_of_a_stored_image_leave_itself_out() -> Result<()> {
     let client = client().await?;
     client.create("by-id", None).await?;
     let picture = draw(100, 256, 256);
-    let mut images = vec![picture_image("a", png(&picture)?), picture_image("copy", jpeg(&picture, 60)?)];
+    let mut images = vec![
+        picture_image("a", png(&picture)?),
+        picture_image("copy", jpeg(&picture, 60)?),
+    ];
     for i in 0..6 {
         images.push(picture_image(&format!("other-{i}"), png(&draw(200 + i, 256, 256))?));
     }
@@ -95,21 +112,52 @@ async fn attributes_come_back_as_they_were_sent() -> Result<()> {
         ("integer", Kind::IntegerValue(i64::MIN)),
         ("float", Kind::FloatValue(-0.1)),
         ("bool", Kind::BoolValue(false)),
-        ("timestamp", Kind::TimestampValue(prost_types::Timestamp { seconds: 1_700_000_000, nanos: 7 })),
-        ("list", Kind::StringListValue(StringList { values: vec!["a".to_owned(), String::new()] })),
+        (
+            "timestamp",
+            Kind::TimestampValue(prost_types::Timestamp {
+                seconds: 1_700_000_000,
+                nanos: 7,
+            }),
+        ),
+        (
+            "list",
+            Kind::StringListValue(StringList {
+                values: vec!["a".to_owned(), String::new()],
+            }),
+        ),
     ];
-    let attributes: std::collections::BTreeMap<_, _> =
-        kinds.into_iter().map(|(k, v)| (k.to_owned(), AttributeValue { kind: Some(v) })).collect();
-    let image = NewImage { attributes: attributes.clone(), ..vector_image("a", vec![1.0, 0.0, 0.0, 0.0]) };
-    client.store("attributes", vec![image, vector_image("b", vec![0.0, 1.0, 0.0, 0.0])], PATIENCE).await?;
+    let attributes: std::collections::BTreeMap<_, _> = kinds
+        .into_iter()
+        .map(|(k, v)| (k.to_owned(), AttributeValue { kind: Some(v) }))
+        .collect();
+    let image = NewImage {
+        attributes: attributes.clone(),
+        ..vector_image("a", vec![1.0, 0.0, 0.0, 0.0])
+    };
+    client
+        .store(
+            "attributes",
+            vec![image, vector_image("b", vec![0.0, 1.0, 0.0, 0.0])],
+            PATIENCE,
+        )
+        .await?;
 
     ensure!(client.get("attributes", "a").await?.context("a")?.attributes == attributes);
     let found = client.search("attributes", by_vector(&[1.0, 0.1, 0.0, 0.0]), 2).await?;
-    ensure!(ids(&found) == ["a", "b"] && found.hits[0].attributes == attributes, "{found:?}");
+    ensure!(
+        ids(&found) == ["a", "b"] && found.hits[0].attributes == attributes,
+        "{found:?}"
+    );
     ensure!(found.hits[1].attributes.is_empty(), "{found:?}");
 
     // A put replaces them.
-    client.store("attributes", vec![vector_image("a", vec![1.0, 0.0, 0.0, 0.0])], PATIENCE).await?;
+    client
+        .store(
+            "attributes",
+            vec![vector_image("a", vec![1.0, 0.0, 0.0, 0.0])],
+            PATIENCE,
+        )
+        .await?;
     ensure!(client.get("attributes", "a").await?.context("a")?.attributes.is_empty());
     Ok(())
 }
@@ -119,14 +167,24 @@ async fn what_is_deleted_or_replaced_is_not_found() -> Result<()> {
     let client = client().await?;
     client.create("gone", Some(3)).await?;
     let (x, y, z) = (vec![1.0, 0.0, 0.0], vec![0.0, 1.0, 0.0], vec![0.0, 0.0, 1.0]);
-    let answer =
-        client.store("gone", vec![vector_image("a", x.clone()), vector_image("b", y.clone())], PATIENCE).await?;
+    let answer = client
+        .store(
+            "gone",
+            vec![vector_image("a", x.clone()), vector_image("b", y.clone())],
+            PATIENCE,
+        )
+        .await?;
     ensure!(effects(&answer) == [PutEffect::Created; 2]);
 
-    let answer = client.store("gone", vec![vector_image("a", z.clone())], PATIENCE).await?;
+    let answer = client
+        .store("gone", vec![vector_image("a", z.clone())], PATIENCE)
+        .await?;
     ensure!(effects(&answer) == [PutEffect::Replaced]);
     let near_x = client.search("gone", by_vector(&x), 10).await?;
-    ensure!(near_x.hits.iter().all(|h| h.score < 0.01), "the replaced embedding is found: {near_x:?}");
+    ensure!(
+        near_x.hits.iter().all(|h| h.score < 0.01),
+        "the replaced embedding is found: {near_x:?}"
+    );
     ensure!(ids(&client.search("gone", by_vector(&z), 1).await?) == ["a"]);
     ensure!(client.count("gone").await? == 2);
 
@@ -137,7 +195,9 @@ async fn what_is_deleted_or_replaced_is_not_found() -> Result<()> {
     ensure!(client.count("gone").await? == 1);
 
     // A deleted id can be used again.
-    let answer = client.store("gone", vec![vector_image("a", x.clone())], PATIENCE).await?;
+    let answer = client
+        .store("gone", vec![vector_image("a", x.clone())], PATIENCE)
+        .await?;
     ensure!(effects(&answer) == [PutEffect::Created]);
     ensure!(ids(&client.search("gone", by_vector(&x), 1).await?) == ["a"]);
     Ok(())
@@ -175,13 +235,28 @@ async fn a_retry_answers_as_the_first_call_did() -> Result<()> {
     client.delete("retries", &["a", "second"]).await?;
     let late = client.images().put_images(request.clone()).await?.into_inner();
     ensure!(late.results == first.results, "{late:?}");
-    ensure!(client.get("retries", "a").await?.is_none(), "the retry took effect a second time");
+    ensure!(
+        client.get("retries", "a").await?.is_none(),
+        "the retry took effect a second time"
+    );
 
     // Another write with the same request id is refused.
-    let other = vec![vector_image("a", vec![0.0, -1.0]), vector_image("second", vec![-1.0, 0.0])];
-    let refused = client.images().put_images(PutImagesRequest { images: other, ..request }).await;
+    let other = vec![
+        vector_image("a", vec![0.0, -1.0]),
+        vector_image("second", vec![-1.0, 0.0]),
+    ];
+    let refused = client
+        .images()
+        .put_images(PutImagesRequest {
+            images: other,
+            ..request
+        })
+        .await;
     let refusal = Refusal::of(&refused.err().context("another write under the same request id")?)?;
-    ensure!(refusal.reason == Reason::InvalidArgument.name() && refusal.fields == ["request_id"], "{refusal:?}");
+    ensure!(
+        refusal.reason == Reason::InvalidArgument.name() && refusal.fields == ["request_id"],
+        "{refusal:?}"
+    );
     ensure!(client.get("retries", "a").await?.is_none());
 
     let delete = |request_id: &str| DeleteImagesRequest {
@@ -190,7 +265,9 @@ async fn a_retry_answers_as_the_first_call_did() -> Result<()> {
         request_id: request_id.to_owned(),
         ..Default::default()
     };
-    client.store("retries", vec![vector_image("b", vec![1.0, 1.0])], PATIENCE).await?;
+    client
+        .store("retries", vec![vector_image("b", vec![1.0, 1.0])], PATIENCE)
+        .await?;
     let request = delete(&request_id());
     for _ in 0..2 {
         let answer = client.images().delete_images(request.clone()).await?.into_inner();
@@ -199,11 +276,18 @@ async fn a_retry_answers_as_the_first_call_did() -> Result<()> {
 
     let create = CreateCollectionRequest {
         collection: "created-twice".to_owned(),
-        vector_space: Some(VectorSpace { id: "mine".to_owned(), dimension: 2 }),
+        vector_space: Some(VectorSpace {
+            id: "mine".to_owned(),
+            dimension: 2,
+        }),
         request_id: request_id(),
         ..CreateCollectionRequest::default()
     };
-    let first = client.collections().create_collection(create.clone()).await?.into_inner();
+    let first = client
+        .collections()
+        .create_collection(create.clone())
+        .await?
+        .into_inner();
     let again = client.collections().create_collection(create).await?.into_inner();
     ensure!(first == again, "{first:?} {again:?}");
     Ok(())
@@ -228,12 +312,20 @@ async fn a_stream_answers_every_image_and_survives_bad_ones() -> Result<()> {
         });
         if i % 10 == 5 {
             let bad = picture_image(&format!("bad{i}"), bytes::Bytes::from_static(b"this is no picture"));
-            let request = IngestImagesRequest { sequence: 1000 + i, image: Some(bad), ..Default::default() };
+            let request = IngestImagesRequest {
+                sequence: 1000 + i,
+                image: Some(bad),
+                ..Default::default()
+            };
             requests.push(request);
         }
     }
     let sent = requests.len();
-    let mut answers = client.images().ingest_images(tokio_stream::iter(requests)).await?.into_inner();
+    let mut answers = client
+        .images()
+        .ingest_images(tokio_stream::iter(requests))
+        .await?
+        .into_inner();
     let mut sequences = Vec::new();
     let mut tokens = Vec::new();
     while let Some(answer) = answers.next().await {
@@ -250,7 +342,11 @@ async fn a_stream_answers_every_image_and_survives_bad_ones() -> Result<()> {
     }
     sequences.sort_unstable();
     sequences.dedup();
-    ensure!(sequences.len() == sent, "{} of {sent} answered: {sequences:?}", sequences.len());
+    ensure!(
+        sequences.len() == sent,
+        "{} of {sent} answered: {sequences:?}",
+        sequences.len()
+    );
     ensure!(client.count("stream").await? == good);
 
     // A read at CONSISTENCY_SESSION sees every write whose token it sends.
@@ -276,10 +372,16 @@ async fn a_session_reads_its_own_writes_every_time() -> Result<()> {
     client.create("session", Some(16)).await?;
     for i in 0..150 {
         let (id, vector) = (format!("i{i}"), unit_vector(&mut rng, 16));
-        let stored = client.store("session", vec![vector_image(&id, vector.clone())], PATIENCE).await?;
+        let stored = client
+            .store("session", vec![vector_image(&id, vector.clone())], PATIENCE)
+            .await?;
         let request = SearchRequest {
             collection: "session".to_owned(),
-            query: Some(Query { target: Some(by_vector(&vector)), k: 1, ..Default::default() }),
+            query: Some(Query {
+                target: Some(by_vector(&vector)),
+                k: 1,
+                ..Default::default()
+            }),
             consistency: Consistency::Session.into(),
             session_tokens: stored.session_token.into_iter().collect(),
             ..Default::default()
@@ -306,9 +408,15 @@ async fn answers_are_exact_ordered_and_cover_all_groups() -> Result<()> {
     for query in &queries {
         let found = client.search("exact", by_vector(query), 10).await?;
         let coverage = found.coverage.clone().context("coverage")?;
-        ensure!((coverage.groups_asked, coverage.groups_answered) == (3, 3), "{coverage:?}");
+        ensure!(
+            (coverage.groups_asked, coverage.groups_answered) == (3, 3),
+            "{coverage:?}"
+        );
         let best = best_by_brute_force(&stored, query, 10);
-        right += ids(&found).iter().filter(|id| best.iter().any(|(b, _)| b == *id)).count();
+        right += ids(&found)
+            .iter()
+            .filter(|id| best.iter().any(|(b, _)| b == *id))
+            .count();
         wanted += best.len();
         for hit in &found.hits {
             let expected = score_of(&stored, query, &hit.id)?;
@@ -319,15 +427,32 @@ async fn answers_are_exact_ordered_and_cover_all_groups() -> Result<()> {
     ensure!(recall >= 0.99, "recall@10 is {recall}");
 
     // The same queries in one call have the same answers, and an invalid one fails alone.
-    let mut batch: Vec<_> =
-        queries.iter().map(|q| Query { target: Some(by_vector(q)), k: 10, ..Default::default() }).collect();
-    batch.push(Query { target: Some(by_vector(&[1.0; 3])), k: 10, ..Default::default() });
-    let request = BatchSearchRequest { collection: "exact".to_owned(), queries: batch, ..Default::default() };
+    let mut batch: Vec<_> = queries
+        .iter()
+        .map(|q| Query {
+            target: Some(by_vector(q)),
+            k: 10,
+            ..Default::default()
+        })
+        .collect();
+    batch.push(Query {
+        target: Some(by_vector(&[1.0; 3])),
+        k: 10,
+        ..Default::default()
+    });
+    let request = BatchSearchRequest {
+        collection: "exact".to_owned(),
+        queries: batch,
+        ..Default::default()
+    };
     let answers = client.searches().batch_search(request).await?.into_inner().results;
     ensure!(answers.len() == queries.len() + 1);
     for (query, answer) in queries.iter().zip(&answers) {
         let alone = client.search("exact", by_vector(query), 10).await?;
-        ensure!(ids(&alone) == ids(answer.response.as_ref().context("response")?), "{answer:?}");
+        ensure!(
+            ids(&alone) == ids(answer.response.as_ref().context("response")?),
+            "{answer:?}"
+        );
     }
     let last = answers.last().context("last")?;
     ensure!(last.response.is_none());
@@ -335,13 +460,18 @@ async fn answers_are_exact_ordered_and_cover_all_groups() -> Result<()> {
 }
 
 fn score_of(stored: &[(String, Vec<f32>)], query: &[f32], id: &str) -> Result<f32> {
-    let (_, v) = stored.iter().find(|(i, _)| i == id).with_context(|| format!("{id} was never stored"))?;
+    let (_, v) = stored
+        .iter()
+        .find(|(i, _)| i == id)
+        .with_context(|| format!("{id} was never stored"))?;
     Ok(v.iter().zip(query).map(|(a, b)| a * b).sum())
 }
 
 fn best_by_brute_force(stored: &[(String, Vec<f32>)], query: &[f32], k: usize) -> Vec<(String, f32)> {
-    let mut all: Vec<_> =
-        stored.iter().map(|(id, v)| (id.clone(), v.iter().zip(query).map(|(a, b)| a * b).sum::<f32>())).collect();
+    let mut all: Vec<_> = stored
+        .iter()
+        .map(|(id, v)| (id.clone(), v.iter().zip(query).map(|(a, b)| a * b).sum::<f32>()))
+        .collect();
     all.sort_by(|a, b| b.1.total_cmp(&a.1));
     all.truncate(k);
     all
@@ -357,7 +487,12 @@ async fn hits_below_the_least_score_are_left_out() -> Result<()> {
     for (min_score, expected) in [(Some(0.9), 1), (Some(0.0), 2), (Some(-1.0), 3), (None, 3)] {
         let request = SearchRequest {
             collection: "scores".to_owned(),
-            query: Some(Query { target: Some(by_vector(&[1.0, 0.0])), k: 0, min_score, ..Default::default() }),
+            query: Some(Query {
+                target: Some(by_vector(&[1.0, 0.0])),
+                k: 0,
+                min_score,
+                ..Default::default()
+            }),
             ..Default::default()
         };
         let found = client.searches().search(request).await?.into_inner();

@@ -46,14 +46,23 @@ fn with_short_times(rules: &str) -> String {
         Some(_) => format!("{}for: 1s", &line[..line.len() - line.trim_start().len()]),
         None => line.to_owned(),
     };
-    rules.lines().map(line).collect::<Vec<_>>().join("\n").replace("[5m]", "[1m]")
+    rules
+        .lines()
+        .map(line)
+        .collect::<Vec<_>>()
+        .join("\n")
+        .replace("[5m]", "[1m]")
 }
 
 impl Prometheus {
     fn start(targets: &[&str], folder: &Path) -> Result<Self> {
         let rules = std::fs::read_to_string(repository().join("deploy/prometheus/alerts.yaml"))?;
         std::fs::write(folder.join("alerts.yaml"), with_short_times(&rules))?;
-        let targets = targets.iter().map(|t| format!("\"{t}\"")).collect::<Vec<_>>().join(", ");
+        let targets = targets
+            .iter()
+            .map(|t| format!("\"{t}\""))
+            .collect::<Vec<_>>()
+            .join(", ");
         let configuration = format!(
             "global: {{scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s}}\nrule_files: [alerts.yaml]\n\
              scrape_configs: [{{job_name: omma, static_configs: [{{targets: [{targets}]}}]}}]\n"
@@ -85,13 +94,18 @@ impl Prometheus {
         let answer = self.api("/api/v1/alerts").await?;
         let alerts = answer["data"]["alerts"].as_array().context("no alerts in the answer")?;
         let firing = alerts.iter().filter(|a| a["state"] == "firing");
-        Ok(firing.filter_map(|a| a["labels"]["alertname"].as_str()).map(str::to_owned).collect())
+        Ok(firing
+            .filter_map(|a| a["labels"]["alertname"].as_str())
+            .map(str::to_owned)
+            .collect())
     }
 
     /// Number of targets that answer.
     async fn up(&self) -> Result<usize> {
         let answer = self.api("/api/v1/targets").await?;
-        let targets = answer["data"]["activeTargets"].as_array().context("no targets in the answer")?;
+        let targets = answer["data"]["activeTargets"]
+            .as_array()
+            .context("no targets in the answer")?;
         Ok(targets.iter().filter(|t| t["health"] == "up").count())
     }
 
@@ -115,8 +129,16 @@ impl Prometheus {
 fn searches(client: Client, stop: Arc<AtomicBool>) -> JoinHandle<()> {
     tokio::spawn(async move {
         while !stop.load(Ordering::Relaxed) {
-            let query = Query { target: Some(by_vector(&[1.0; DIMENSION])), k: 3, ..Query::default() };
-            let message = SearchRequest { collection: "alerts".to_owned(), query: Some(query), ..Default::default() };
+            let query = Query {
+                target: Some(by_vector(&[1.0; DIMENSION])),
+                k: 3,
+                ..Query::default()
+            };
+            let message = SearchRequest {
+                collection: "alerts".to_owned(),
+                query: Some(query),
+                ..Default::default()
+            };
             let mut request = Request::new(message);
             // A call that the client cancels would not count as an error.
             request.set_timeout(Duration::from_secs(1));
@@ -128,7 +150,9 @@ fn searches(client: Client, stop: Arc<AtomicBool>) -> JoinHandle<()> {
 
 /// Whether Prometheus is installed. Skips the test if not.
 fn is_installed() -> bool {
-    let found = ["prometheus", "promtool"].iter().all(|tool| Command::new(tool).arg("--version").output().is_ok());
+    let found = ["prometheus", "promtool"]
+        .iter()
+        .all(|tool| Command::new(tool).arg("--version").output().is_ok());
     if !found {
         omma_test_support::skip("prometheus");
     }
@@ -155,7 +179,9 @@ async fn alerts_fire_when_a_cluster_breaks() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("alerts")).await?;
     let client = cluster.client()?;
     client.create("alerts", Some(DIMENSION as u32)).await?;
-    let folder: PathBuf = target_folder()?.join("cluster-data").join(format!("prometheus-{}", std::process::id()));
+    let folder: PathBuf = target_folder()?
+        .join("cluster-data")
+        .join(format!("prometheus-{}", std::process::id()));
     std::fs::create_dir_all(&folder)?;
     let ports = cluster.admin_ports();
     let prometheus = Prometheus::start(&ports, &folder)?;
@@ -181,13 +207,19 @@ async fn alerts_fire_when_a_cluster_breaks() -> Result<()> {
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
     cluster.kill(2)?;
-    prometheus.wait_for("two of three killed", &["OmmaGroupWithoutLeader", "OmmaErrors"]).await?;
+    prometheus
+        .wait_for("two of three killed", &["OmmaGroupWithoutLeader", "OmmaErrors"])
+        .await?;
     cluster.kill(0)?;
-    prometheus.wait_for("all three killed", &["OmmaCoordinatorDisconnected"]).await?;
+    prometheus
+        .wait_for("all three killed", &["OmmaCoordinatorDisconnected"])
+        .await?;
     let coordinator = cluster.coordinator_process(0)?;
     coordinator.kill();
     coordinator.start()?;
-    prometheus.wait_for("coordinator restarted", &["OmmaCoordinatorWithoutMap"]).await?;
+    prometheus
+        .wait_for("coordinator restarted", &["OmmaCoordinatorWithoutMap"])
+        .await?;
 
     for node in 0..cluster.nodes() {
         cluster.restart(node)?;
@@ -196,7 +228,11 @@ async fn alerts_fire_when_a_cluster_breaks() -> Result<()> {
     let begin = Instant::now();
     // Some rules use rates, here over a minute.
     while !prometheus.firing().await?.is_empty() {
-        ensure!(begin.elapsed() < PATIENCE, "still firing: {:?}", prometheus.firing().await?);
+        ensure!(
+            begin.elapsed() < PATIENCE,
+            "still firing: {:?}",
+            prometheus.firing().await?
+        );
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     note!("all back: silence after {:.1?}", begin.elapsed());

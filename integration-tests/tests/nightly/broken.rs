@@ -24,7 +24,14 @@ const SEEDS: std::ops::Range<u64> = 1..9;
 fn broken(what: &str, options: ClusterOptions) -> Result<ClusterOptions> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     // `--workspace` reuses the dependencies that are built already. `--bin` leaves the other binaries unchanged.
-    let build = ["build", "--workspace", "--features", "omma-shard/broken", "--bin", "omma-shard-broken"];
+    let build = [
+        "build",
+        "--workspace",
+        "--features",
+        "omma-shard/broken",
+        "--bin",
+        "omma-shard-broken",
+    ];
     let mut command = Command::new(cargo);
     command.args(build).args(build_flags()?).current_dir(repository());
     // Cargo has set these for this test. ring's build script watches them, and would have half of the crates compiled again.
@@ -46,7 +53,12 @@ fn broken(what: &str, options: ClusterOptions) -> Result<ClusterOptions> {
 async fn caught(what: &str, words: &[&str]) -> Result<()> {
     let options = broken(what, cluster_options("broken"))?;
     for seed in SEEDS {
-        let storm = StormOptions { seed, lasts: Duration::from_secs(25), clients: 6, only_kills: false };
+        let storm = StormOptions {
+            seed,
+            lasts: Duration::from_secs(25),
+            clients: 6,
+            only_kills: false,
+        };
         let outcome = match what {
             "stale-vectors" => filling::run(options.clone(), &storm).await.map(drop),
             _ => run(options.clone(), &storm).await.map(drop),
@@ -55,8 +67,14 @@ async fn caught(what: &str, words: &[&str]) -> Result<()> {
             Ok(()) => note!("{what}: not noticed with seed {seed}"),
             Err(error) => {
                 let told = format!("{error:#}");
-                ensure!(words.iter().any(|word| told.contains(word)), "another complaint: {told}");
-                let told: Vec<_> = told.lines().filter(|line| words.iter().any(|word| line.contains(word))).collect();
+                ensure!(
+                    words.iter().any(|word| told.contains(word)),
+                    "another complaint: {told}"
+                );
+                let told: Vec<_> = told
+                    .lines()
+                    .filter(|line| words.iter().any(|word| line.contains(word)))
+                    .collect();
                 note!("{what}: caught with seed {seed}: {}", told.first().unwrap_or(&""));
                 return Ok(());
             }
@@ -94,7 +112,10 @@ async fn a_log_without_fsync_is_caught_by_power_failures() -> Result<()> {
     }
     let options = broken("no-fsync", ClusterOptions::single("broken_power"))?;
     let (acknowledged, lost) = lost_in_power_failures(options, 1, 2).await?;
-    note!("no-fsync: {} of {acknowledged} acknowledged images lost in 2 power failures", lost.len());
+    note!(
+        "no-fsync: {} of {acknowledged} acknowledged images lost in 2 power failures",
+        lost.len()
+    );
     ensure!(!lost.is_empty(), "nothing was lost: the power failures are none");
     Ok(())
 }

@@ -23,7 +23,10 @@ const PATIENCE: Duration = Duration::from_secs(600);
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "measures, for minutes"]
 async fn overwritten_and_deleted_images_free_their_space() -> Result<()> {
-    let (seed, cluster) = (seed("disk_space"), Cluster::start(ClusterOptions::single("disk_space")).await?);
+    let (seed, cluster) = (
+        seed("disk_space"),
+        Cluster::start(ClusterOptions::single("disk_space")).await?,
+    );
     let (client, data) = (cluster.client()?, cluster.data_folder(0)?);
     client.create("c", Some(DIMENSION as u32)).await?;
     note!("| MB | records | graphs | journal | Raft log | data folder |");
@@ -35,18 +38,27 @@ async fn overwritten_and_deleted_images_free_their_space() -> Result<()> {
     let overwritten = after_rest("overwritten ten times", data).await?;
     let ids: Vec<String> = (0..IMAGES).map(|i| format!("v{i}")).collect();
     for ids in ids.chunks(BATCH) {
-        client.delete("c", &ids.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+        client
+            .delete("c", &ids.iter().map(String::as_str).collect::<Vec<_>>())
+            .await?;
     }
     let emptied = after_rest("all deleted", data).await?;
     ensure!(overwritten.folder <= 2 * once.folder, "{once:?} and {overwritten:?}");
-    ensure!(overwritten.collection <= 2 * once.collection, "{once:?} and {overwritten:?}");
+    ensure!(
+        overwritten.collection <= 2 * once.collection,
+        "{once:?} and {overwritten:?}"
+    );
     ensure!(emptied.collection < MOST_LEFT, "{emptied:?}");
     Ok(())
 }
 
 async fn write_all(client: &Client, seed: u64, round: usize) -> Result<()> {
-    let image =
-        |i| vector_image(&format!("v{i}"), unit_vector(&mut generator(seed, (round * IMAGES + i) as u64), DIMENSION));
+    let image = |i| {
+        vector_image(
+            &format!("v{i}"),
+            unit_vector(&mut generator(seed, (round * IMAGES + i) as u64), DIMENSION),
+        )
+    };
     let batch = |first| client.store("c", (first..first + BATCH).map(image).collect(), PATIENCE);
     let stored = futures::stream::iter((0..IMAGES).step_by(BATCH).map(batch)).buffer_unordered(4);
     stored.try_for_each(async |_| Ok(())).await
@@ -69,7 +81,10 @@ async fn after_rest(name: &str, data: &Path) -> Result<Space> {
     let cells =
         [records, graphs, state - records - graphs, log, state + log].map(|bytes| format!("{:.1}", bytes as f64 / 1e6));
     note!("| {name} | {} |", cells.join(" | "));
-    Ok(Space { collection: records + graphs, folder: state + log })
+    Ok(Space {
+        collection: records + graphs,
+        folder: state + log,
+    })
 }
 
 /// Bytes that the files below `folder` take on the disk.

@@ -25,12 +25,19 @@ async fn leaders_stay_while_nobody_dies() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("elections")).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(8)).await?;
-    let writers =
-        IngestOptions { collection: COLLECTION.to_owned(), dimension: 8, writers: 8, seed: seed("elections") };
+    let writers = IngestOptions {
+        collection: COLLECTION.to_owned(),
+        dimension: 8,
+        writers: 8,
+        seed: seed("elections"),
+    };
     let ingest = Ingest::begin(&client, &writers);
     let (before, count) = (terms(&cluster.status().await?), ingest.count());
     tokio::time::sleep(watch).await;
     let (after, done) = (terms(&cluster.status().await?), ingest.count() - count);
-    note!("{} elections of 4 groups in {watch:.0?} of load ({done} writes), with nobody harmed", after - before);
+    note!(
+        "{} elections of 4 groups in {watch:.0?} of load ({done} writes), with nobody harmed",
+        after - before
+    );
     ingest.finish().await.map(drop)
 }

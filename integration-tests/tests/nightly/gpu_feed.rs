@@ -20,8 +20,14 @@ const LEAST_BUSY: f64 = 0.9;
 async fn ingest(cluster: &Cluster, collection: &str, count: usize) -> Result<()> {
     let (client, picture) = (cluster.client()?, jpeg(&draw(1, 256, 256), 80)?);
     client.create(collection, None).await?;
-    let batch = |first: usize| (first..first + 32).map(|n| picture_image(&n.to_string(), picture.clone())).collect();
-    let calls = (0..count).step_by(32).map(|first| client.store(collection, batch(first), PATIENCE));
+    let batch = |first: usize| {
+        (first..first + 32)
+            .map(|n| picture_image(&n.to_string(), picture.clone()))
+            .collect()
+    };
+    let calls = (0..count)
+        .step_by(32)
+        .map(|first| client.store(collection, batch(first), PATIENCE));
     stream::iter(calls).buffer_unordered(8).map_ok(drop).try_collect().await
 }
 
@@ -39,12 +45,18 @@ async fn busy(cluster: &Cluster, what: &str, work: impl Future<Output = Result<(
     let (before, begun) = (counters().await?, Instant::now());
     work.await?;
     let (after, seconds) = (counters().await?, begun.elapsed().as_secs_f64());
-    let (batches, pictures) =
-        ((after.batches - before.batches) as f64, (after.images_encoded - before.images_encoded) as f64);
+    let (batches, pictures) = (
+        (after.batches - before.batches) as f64,
+        (after.images_encoded - before.images_encoded) as f64,
+    );
     // The built-in model runs twice on each picture.
     let views = 2.0 * pictures;
     let busy = batches * BATCH_TIME.as_secs_f64() / seconds;
-    note!("{what}: busy {busy:.2}, {:.0} views a second, {:.1} in a batch", views / seconds, views / batches);
+    note!(
+        "{what}: busy {busy:.2}, {:.0} views a second, {:.1} in a batch",
+        views / seconds,
+        views / batches
+    );
     Ok(busy)
 }
 
@@ -52,14 +64,27 @@ async fn busy(cluster: &Cluster, what: &str, work: impl Future<Output = Result<(
 #[ignore = "a minute; measures"]
 async fn a_gpu_is_kept_busy_by_an_ingest_and_by_a_job() -> Result<()> {
     let environment = vec![("OMMA_SIMULATED_GPU".to_owned(), BATCH_TIME.as_millis().to_string())];
-    let options = ClusterOptions { environment, ..ClusterOptions::single("gpu_feed") };
+    let options = ClusterOptions {
+        environment,
+        ..ClusterOptions::single("gpu_feed")
+    };
     let cluster = Cluster::start(options.shard_flags(&["--device", "auto"])).await?;
     let in_ingest = busy(&cluster, "ingest", ingest(&cluster, "pictures", 4000)).await?;
-    Omma::connect(cluster.address()?).await?.load_model(MODEL, &[], |_| {}).await?;
+    Omma::connect(cluster.address()?)
+        .await?
+        .load_model(MODEL, &[], |_| {})
+        .await?;
     let client = cluster.client()?;
-    let job =
-        async { client.wait_for_job(client.add_model("pictures", MODEL, false).await?, PATIENCE).await.map(drop) };
-    ensure!(busy(&cluster, "job", job).await?.min(in_ingest) >= LEAST_BUSY, "it is busy less than {LEAST_BUSY}");
+    let job = async {
+        client
+            .wait_for_job(client.add_model("pictures", MODEL, false).await?, PATIENCE)
+            .await
+            .map(drop)
+    };
+    ensure!(
+        busy(&cluster, "job", job).await?.min(in_ingest) >= LEAST_BUSY,
+        "it is busy less than {LEAST_BUSY}"
+    );
     Ok(())
 }
 
@@ -71,7 +96,10 @@ async fn equal_nodes_keep_their_pictures_until_an_encoder_node_joins() -> Result
         let counters = async || {
             let ports = &cluster.admin_ports()[..cluster.nodes()];
             let here = sum(ports, "omma_encoder_batch_pictures_sum", &[]).await?;
-            anyhow::Ok((here, sum(ports, "omma_encoder_offloaded_total", &[("outcome", "done")]).await?))
+            anyhow::Ok((
+                here,
+                sum(ports, "omma_encoder_offloaded_total", &[("outcome", "done")]).await?,
+            ))
         };
         let (before, begun) = (counters().await?, Instant::now());
         ingest(&cluster, collection, count).await?;
@@ -81,9 +109,15 @@ async fn equal_nodes_keep_their_pictures_until_an_encoder_node_joins() -> Result
         note!("{collection}: {rate:.0} pictures a second; {sent:.2} offloaded; {here:.2} run on shard nodes");
         anyhow::Ok((here, sent))
     };
-    ensure!(share("alone", 960).await?.1 < 0.1, "equal nodes send each other pictures");
+    ensure!(
+        share("alone", 960).await?.1 < 0.1,
+        "equal nodes send each other pictures"
+    );
     let _encoder = cluster.start_encoder(0, &BATCH_TIME.as_millis().to_string())?;
     share("warming-up", 320).await?;
-    ensure!(share("helped", 1920).await?.0 < 0.3, "the encoder node does less than 0.7 of the work");
+    ensure!(
+        share("helped", 1920).await?.0 < 0.3,
+        "the encoder node does less than 0.7 of the work"
+    );
     Ok(())
 }

@@ -19,11 +19,16 @@ const ROUNDS: usize = 5;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "encodes 3,000 photos several times: minutes; see the file's head"]
 async fn omma_index_beside_the_bare_encoder() -> Result<()> {
-    let Some(photos) = shared_data("photos") else { return Ok(()) };
+    let Some(photos) = shared_data("photos") else {
+        return Ok(());
+    };
     let cluster = Cluster::start(ClusterOptions::single("index_rate")).await?;
     let address = cluster.address()?.to_owned();
     let ratios = tokio::task::spawn_blocking(move || measure(&photos, &address)).await??;
-    note!("omma index at {:.2} of the bare encoder (median of {ROUNDS} rounds)", ratios[ROUNDS / 2]);
+    note!(
+        "omma index at {:.2} of the bare encoder (median of {ROUNDS} rounds)",
+        ratios[ROUNDS / 2]
+    );
     Ok(())
 }
 
@@ -67,18 +72,27 @@ fn files(folder: &Path) -> Result<Vec<String>> {
 /// Pictures per second of the example `embed`.
 fn bare_encoder(list: &Path, out: &Path) -> Result<f64> {
     let example = profile_folder()?.join("examples/embed");
-    ensure!(example.is_file(), "{} is missing: see the head of this file", example.display());
+    ensure!(
+        example.is_file(),
+        "{} is missing: see the head of this file",
+        example.display()
+    );
     let run = Command::new(example).arg(out).arg("--list").arg(list).output()?;
     let said = String::from_utf8_lossy(&run.stderr).into_owned();
     ensure!(run.status.success(), "{said}");
-    let rate = said.lines().find_map(|line| line.strip_suffix(" a second")?.rsplit(' ').next()?.parse().ok());
+    let rate = said
+        .lines()
+        .find_map(|line| line.strip_suffix(" a second")?.rsplit(' ').next()?.parse().ok());
     rate.with_context(|| format!("no rate in {said}"))
 }
 
 /// Images per second, from the report of `omma index`.
 fn omma_index(photos: &Path, address: &str, collection: &str) -> Result<f64> {
     let mut command = Command::new(binary("omma")?);
-    command.arg("index").arg(photos).args(["--collection", collection, "--json", "--endpoint"]);
+    command
+        .arg("index")
+        .arg(photos)
+        .args(["--collection", collection, "--json", "--endpoint"]);
     let run = command.arg(format!("http://{address}")).output()?;
     ensure!(run.status.success(), "{}", String::from_utf8_lossy(&run.stderr));
     let report: serde_json::Value = serde_json::from_slice(&run.stdout)?;

@@ -57,24 +57,36 @@ async fn beside_searches<T>(
         anyhow::Ok(())
     };
     let clients = CLIENTS_PER_CORE * std::thread::available_parallelism()?.get();
-    let (searched, result) = tokio::join!(try_join_all((0..clients).map(search)), work.inspect(|_| ended.set(true)));
+    let (searched, result) = tokio::join!(
+        try_join_all((0..clients).map(search)),
+        work.inspect(|_| ended.set(true))
+    );
     searched?;
     let mut times = times.take();
     times.sort_unstable();
-    Ok((result, times.len() as f64 / begun.elapsed().as_secs_f64(), percentile(&times, 99)))
+    Ok((
+        result,
+        times.len() as f64 / begun.elapsed().as_secs_f64(),
+        percentile(&times, 99),
+    ))
 }
 
 #[tokio::test]
 #[ignore = "two minutes; measures"]
 async fn a_job_keeps_a_fifth_of_its_rate_and_searches_take_at_most_twice_as_long() -> Result<()> {
-    note!("load of the machine before: {}", std::fs::read_to_string("/proc/loadavg")?.trim());
+    note!(
+        "load of the machine before: {}",
+        std::fs::read_to_string("/proc/loadavg")?.trim()
+    );
     let cluster = Cluster::start(ClusterOptions::single("job_share")).await?;
     let (omma, client) = (Omma::connect(cluster.address()?).await?, cluster.client()?);
     let (picture, mut rng) = (jpeg(&draw(1, 400, 300), 90)?, generator(1, 0));
     for (collection, dimension) in [("pictures", None), ("picture", None), ("embedding", Some(512))] {
         client.create(collection, dimension).await?;
     }
-    client.store("picture", vec![picture_image("known", picture.clone())], PATIENCE).await?;
+    client
+        .store("picture", vec![picture_image("known", picture.clone())], PATIENCE)
+        .await?;
     for batch in 0..16 {
         let images = (0..256).map(|n| vector_image(&format!("{batch}-{n}"), unit_vector(&mut rng, 512)));
         client.store("embedding", images.collect(), PATIENCE).await?;
@@ -90,7 +102,10 @@ async fn a_job_keeps_a_fifth_of_its_rate_and_searches_take_at_most_twice_as_long
     note!("the job alone: {idle:.1} images a second");
     note!("| searches by | a second | p99 | ratio | the job's images a second | share |");
     note!("|---|---|---|---|---|---|");
-    for (by, target) in [("picture", Target::Picture(picture)), ("embedding", by_vector(&unit_vector(&mut rng, 512)))] {
+    for (by, target) in [
+        ("picture", Target::Picture(picture)),
+        ("embedding", by_vector(&unit_vector(&mut rng, 512))),
+    ] {
         omma.load_model(MODEL, &[], |_| {}).await?;
         let ((), rate_alone, p99_alone) =
             beside_searches(&client, by, &target, tokio::time::sleep(SEARCH_TIME)).await?;
@@ -102,6 +117,9 @@ async fn a_job_keeps_a_fifth_of_its_rate_and_searches_take_at_most_twice_as_long
         );
         is_kept &= busy / idle >= LEAST_SHARE && ratio <= MOST_SLOWDOWN;
     }
-    ensure!(is_kept, "a share is below {LEAST_SHARE}, or a ratio above {MOST_SLOWDOWN}");
+    ensure!(
+        is_kept,
+        "a share is below {LEAST_SHARE}, or a ratio above {MOST_SLOWDOWN}"
+    );
     Ok(())
 }

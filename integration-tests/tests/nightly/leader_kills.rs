@@ -47,7 +47,11 @@ struct Searches {
 async fn search(client: Client, seed: u64, counts: Arc<Searches>) {
     let mut rng = generator(seed, 77);
     while !counts.stop.load(Ordering::Relaxed) {
-        let query = Query { target: Some(by_vector(&unit_vector(&mut rng, DIMENSION))), k: 10, ..Default::default() };
+        let query = Query {
+            target: Some(by_vector(&unit_vector(&mut rng, DIMENSION))),
+            k: 10,
+            ..Default::default()
+        };
         let request = SearchRequest {
             collection: COLLECTION.to_owned(),
             query: Some(query),
@@ -62,7 +66,9 @@ async fn search(client: Client, seed: u64, counts: Arc<Searches>) {
                 counts.failed.fetch_add(1, Ordering::Relaxed)
             }
         };
-        counts.longest_micros.fetch_max(begin.elapsed().as_micros() as u64, Ordering::Relaxed);
+        counts
+            .longest_micros
+            .fetch_max(begin.elapsed().as_micros() as u64, Ordering::Relaxed);
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -77,7 +83,10 @@ async fn first_write(client: &Client, metadata: &Metadata, group: u32, kill: u64
     while begin.elapsed() < PATIENCE {
         let message = PutImagesRequest {
             collection: COLLECTION.to_owned(),
-            images: vec![vector_image(&ids.next().context("ids never end")?, vec![1.0; DIMENSION])],
+            images: vec![vector_image(
+                &ids.next().context("ids never end")?,
+                vec![1.0; DIMENSION],
+            )],
             request_id: request_id(),
         };
         let client = client.clone();
@@ -85,7 +94,12 @@ async fn first_write(client: &Client, metadata: &Metadata, group: u32, kill: u64
             let mut request = Request::new(message);
             request.set_timeout(PATIENCE);
             let answer = client.images().put_images(request).await?.into_inner();
-            anyhow::Ok(answer.results.iter().all(|r| r.error.as_ref().is_none_or(|e| e.code == 0)))
+            anyhow::Ok(
+                answer
+                    .results
+                    .iter()
+                    .all(|r| r.error.as_ref().is_none_or(|e| e.code == 0)),
+            )
         });
         let next = tokio::time::sleep(Duration::from_millis(20));
         tokio::pin!(next);
@@ -108,13 +122,21 @@ fn percentile(sorted: &[Duration], percent: usize) -> Duration {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "some seconds for each kill; see the file's head"]
 async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
-    let kills: u64 = std::env::var("OMMA_KILLS").ok().and_then(|v| v.parse().ok()).unwrap_or(50);
+    let kills: u64 = std::env::var("OMMA_KILLS")
+        .ok()
+        .and_then(|v| v.parse().ok())
+        .unwrap_or(50);
     let seed = seed("leader_kills");
     let cluster = Cluster::start(ClusterOptions::named("leader_kills")).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
     let metadata = metadata_of(&cluster, 0).await?;
-    let options = IngestOptions { collection: COLLECTION.to_owned(), dimension: DIMENSION, writers: 4, seed };
+    let options = IngestOptions {
+        collection: COLLECTION.to_owned(),
+        dimension: DIMENSION,
+        writers: 4,
+        seed,
+    };
     let ingest = Ingest::begin(&client, &options);
     let counts = Arc::new(Searches::default());
     let searching = tokio::spawn(search(cluster.client()?, seed, counts.clone()));
@@ -124,7 +146,12 @@ async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
         ingest.wait_for(50, PATIENCE).await?;
         let group = rng.random_range(1..=GROUPS);
         let status = cluster.wait_caught_up(PATIENCE * 2).await?;
-        let leader = status.groups.iter().find(|g| g.group_id == group).context("no such group")?.leader_node_id;
+        let leader = status
+            .groups
+            .iter()
+            .find(|g| g.group_id == group)
+            .context("no such group")?
+            .leader_node_id;
         let node = cluster.node_by_id(&status, leader)?;
         let begin = Instant::now();
         cluster.kill(node)?;
@@ -138,7 +165,10 @@ async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
 
     gaps.sort();
     let (median, worst) = (percentile(&gaps, 50), percentile(&gaps, 100));
-    let (answered, failed) = (counts.answered.load(Ordering::Relaxed), counts.failed.load(Ordering::Relaxed));
+    let (answered, failed) = (
+        counts.answered.load(Ordering::Relaxed),
+        counts.failed.load(Ordering::Relaxed),
+    );
     note!(
         "{kills} kills of a leader: writes resumed after {median:.2?} (median), {:.2?} (90 %), \
          {worst:.2?} (longest)",
@@ -154,8 +184,15 @@ async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
         "any_longest_ms": longest.as_millis() as u64,
     });
     let path = target_folder()?.join("leader-kills.jsonl");
-    writeln!(std::fs::OpenOptions::new().create(true).append(true).open(path)?, "{line}")?;
-    ensure!(failed == 0, "{failed} of {} searches at level ANY failed", answered + failed);
+    writeln!(
+        std::fs::OpenOptions::new().create(true).append(true).open(path)?,
+        "{line}"
+    )?;
+    ensure!(
+        failed == 0,
+        "{failed} of {} searches at level ANY failed",
+        answered + failed
+    );
     ensure!(percentile(&gaps, 89) < PROMISED_PAUSE, "writes paused for {gaps:.2?}");
     Ok(())
 }

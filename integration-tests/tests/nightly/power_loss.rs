@@ -18,10 +18,16 @@ async fn what_was_acknowledged_survives_power_failures() -> Result<()> {
     if !can_mount() {
         return Ok(());
     }
-    let failures = std::env::var("OMMA_POWER_FAILURES").ok().and_then(|text| text.parse().ok()).unwrap_or(FAILURES);
+    let failures = std::env::var("OMMA_POWER_FAILURES")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(FAILURES);
     let seed = seed("power_loss");
     let (acknowledged, lost) = lost_in_power_failures(ClusterOptions::single("power_loss"), seed, failures).await?;
-    note!("{failures} power failures: {acknowledged} acknowledged, {} lost", lost.len());
+    note!(
+        "{failures} power failures: {acknowledged} acknowledged, {} lost",
+        lost.len()
+    );
     anyhow::ensure!(lost.is_empty(), "lost: {lost:?}");
     Ok(())
 }

@@ -73,7 +73,11 @@ impl Searches {
 async fn search(client: &Client, vector: Vec<f32>) -> bool {
     let mut request = Request::new(SearchRequest {
         collection: COLLECTION.to_owned(),
-        query: Some(Query { target: Some(by_vector(&vector)), k: 10, ..Default::default() }),
+        query: Some(Query {
+            target: Some(by_vector(&vector)),
+            k: 10,
+            ..Default::default()
+        }),
         consistency: Consistency::Any.into(),
         ..Default::default()
     });
@@ -110,16 +114,35 @@ impl Watched {
         sleep(SETTLED).await;
         let before: Vec<usize> = self.kubelets.iter().map(|k| k.seen().len()).collect();
         let clients = (0..COORDINATORS).map(|i| self.cluster.client_of(i));
-        let coordinators = self.kubelets[NODES..].iter().cloned().zip(clients.collect::<Result<Vec<_>>>()?).collect();
+        let coordinators = self.kubelets[NODES..]
+            .iter()
+            .cloned()
+            .zip(clients.collect::<Result<Vec<_>>>()?)
+            .collect();
         let searches = Searches::begin(coordinators, self.seed);
         inject(&self.cluster).await?;
         sleep(long).await;
         searches.stop.store(true, Ordering::Relaxed);
-        let seen: Vec<Changes> = self.kubelets.iter().zip(&before).map(|(k, n)| k.seen().split_off(*n)).collect();
-        let (answered, failed) = (searches.answered.load(Ordering::Relaxed), searches.failed.load(Ordering::Relaxed));
+        let seen: Vec<Changes> = self
+            .kubelets
+            .iter()
+            .zip(&before)
+            .map(|(k, n)| k.seen().split_off(*n))
+            .collect();
+        let (answered, failed) = (
+            searches.answered.load(Ordering::Relaxed),
+            searches.failed.load(Ordering::Relaxed),
+        );
         ensure!(answered > 0, "{what}: no search was answered");
-        note!("| {what} | {} | {failed} of {} |", describe(&seen, SETTLED), answered + failed);
-        Ok(seen.into_iter().map(|s| s.into_iter().map(|(_, what)| what).collect()).collect())
+        note!(
+            "| {what} | {} | {failed} of {} |",
+            describe(&seen, SETTLED),
+            answered + failed
+        );
+        Ok(seen
+            .into_iter()
+            .map(|s| s.into_iter().map(|(_, what)| what).collect())
+            .collect())
     }
 
     async fn wait_recovered(&self) -> Result<()> {
@@ -138,12 +161,18 @@ fn describe(seen: &[Changes], begin: Duration) -> String {
             KubeletEvent::Killed(why) => format!("killed after {at} s ({why})"),
         }
     };
-    let names = (0..NODES).map(|i| format!("node {i}")).chain((0..COORDINATORS).map(|i| format!("coordinator {i}")));
+    let names = (0..NODES)
+        .map(|i| format!("node {i}"))
+        .chain((0..COORDINATORS).map(|i| format!("coordinator {i}")));
     let changed = names.zip(seen).filter(|(_, changes)| !changes.is_empty());
     let lines: Vec<String> = changed
         .map(|(name, changes)| format!("{name}: {}", changes.iter().map(one).collect::<Vec<_>>().join(", ")))
         .collect();
-    if lines.is_empty() { "no change".to_owned() } else { lines.join("; ") }
+    if lines.is_empty() {
+        "no change".to_owned()
+    } else {
+        lines.join("; ")
+    }
 }
 
 async fn fill(client: &Client, seed: u64, n: usize) -> Result<()> {
@@ -155,7 +184,10 @@ async fn fill(client: &Client, seed: u64, n: usize) -> Result<()> {
             .collect();
         client.store(COLLECTION, images, PATIENCE).await
     });
-    futures::stream::iter(batches).buffer_unordered(4).try_for_each(|_| async { Ok(()) }).await
+    futures::stream::iter(batches)
+        .buffer_unordered(4)
+        .try_for_each(|_| async { Ok(()) })
+        .await
 }
 
 /// Checks that there were no reactions to any process, except those in `except`.
@@ -169,15 +201,26 @@ fn check_no_reactions(what: &str, seen: &[Vec<KubeletEvent>], except: &[usize]) 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "ten minutes; see the file's head"]
 async fn no_healthy_process_is_killed_and_no_useless_one_gets_traffic() -> Result<()> {
-    let n = std::env::var("OMMA_TEST_VECTORS").ok().and_then(|v| v.parse().ok()).unwrap_or(100_000);
+    let n = std::env::var("OMMA_TEST_VECTORS")
+        .ok()
+        .and_then(|v| v.parse().ok())
+        .unwrap_or(100_000);
     let seed = seed("probes");
-    let options = ClusterOptions { proxied: true, coordinators: COORDINATORS, ..ClusterOptions::named("probes") };
+    let options = ClusterOptions {
+        proxied: true,
+        coordinators: COORDINATORS,
+        ..ClusterOptions::named("probes")
+    };
     let cluster = Cluster::start(options).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
     fill(&client, seed, n).await?;
     cluster.wait_converged(PATIENCE).await?;
-    let mut watched = Watched { cluster, kubelets: Vec::new(), seed };
+    let mut watched = Watched {
+        cluster,
+        kubelets: Vec::new(),
+        seed,
+    };
     note!("| what happens | what Kubernetes would have seen | failed searches at `ANY` |");
     note!("|---|---|---|");
 
@@ -204,7 +247,10 @@ async fn start(watched: &mut Watched, n: usize) -> Result<()> {
     let took = begun.elapsed();
     sleep(SETTLED).await;
     let seen: Vec<Changes> = watched.kubelets.iter().map(|kubelet| kubelet.seen()).collect();
-    note!("| all nodes start, with {n} vectors (converged after {took:.1?}) | {} | |", describe(&seen, Duration::ZERO));
+    note!(
+        "| all nodes start, with {n} vectors (converged after {took:.1?}) | {} | |",
+        describe(&seen, Duration::ZERO)
+    );
     for (process, seen) in seen.iter().enumerate() {
         let in_order = matches!(&seen[..], [(_, KubeletEvent::Started), (_, KubeletEvent::Ready)]);
         ensure!(in_order, "process {process} did not just start and get ready: {seen:?}");
@@ -214,12 +260,21 @@ async fn start(watched: &mut Watched, n: usize) -> Result<()> {
 
 async fn leader_loss(watched: &mut Watched) -> Result<()> {
     let status = watched.cluster.wait_caught_up(PATIENCE).await?;
-    let leader = status.groups.iter().find(|g| g.group_id == 1).context("no group 1")?.leader_node_id;
+    let leader = status
+        .groups
+        .iter()
+        .find(|g| g.group_id == 1)
+        .context("no group 1")?
+        .leader_node_id;
     let node = watched.cluster.node_by_id(&status, leader)?;
     let what = format!("node {node}, which leads, dies");
     let seen = watched.row(&what, LONG / 2, async |cluster| cluster.kill(node)).await?;
     check_no_reactions(&what, &seen, &[node])?;
-    ensure!(matches!(&*seen[node], [KubeletEvent::NotReady(_)]), "a dead process gets traffic: {:?}", seen[node]);
+    ensure!(
+        matches!(&*seen[node], [KubeletEvent::NotReady(_)]),
+        "a dead process gets traffic: {:?}",
+        seen[node]
+    );
     watched.cluster.restart(node)?;
     watched.wait_recovered().await
 }
@@ -237,8 +292,15 @@ fn cut_off(cluster: &Cluster, one: Party, others: &[Party]) -> Result<()> {
 /// themselves that they do not.
 async fn partition(watched: &mut Watched) -> Result<()> {
     let what = "node 1 is cut off from all others";
-    let others = [Party::Shard(0), Party::Shard(2), Party::Coordinator(0), Party::Coordinator(1)];
-    let seen = watched.row(what, LONG, async |cluster| cut_off(cluster, Party::Shard(1), &others)).await?;
+    let others = [
+        Party::Shard(0),
+        Party::Shard(2),
+        Party::Coordinator(0),
+        Party::Coordinator(1),
+    ];
+    let seen = watched
+        .row(what, LONG, async |cluster| cut_off(cluster, Party::Shard(1), &others))
+        .await?;
     check_no_reactions(what, &seen, &[])?;
     watched.cluster.network()?.heal();
     watched.wait_recovered().await

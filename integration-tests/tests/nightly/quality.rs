@@ -20,13 +20,21 @@ PYTHONPATH=client/python "$bin/python" integration-tests/python/quality.py "$@""
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "encodes 2,100 photos: minutes; see the file's head"]
 async fn as_good_as_brute_force() -> Result<()> {
-    let Some(labels) = shared_data("labels.csv") else { return Ok(()) };
+    let Some(labels) = shared_data("labels.csv") else {
+        return Ok(());
+    };
     let cluster = Cluster::start(ClusterOptions::named("quality")).await?;
     let mut command = Command::new("bash");
-    command.args(["-ec", SCRIPT, "quality", cluster.address()?]).arg(labels.with_file_name(""));
+    command
+        .args(["-ec", SCRIPT, "quality", cluster.address()?])
+        .arg(labels.with_file_name(""));
     let output = tokio::task::spawn_blocking(move || command.current_dir(repository()).output()).await??;
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    ensure!(output.status.success() && said.contains("all checks passed"), "{}: {said}", output.status);
+    ensure!(
+        output.status.success() && said.contains("all checks passed"),
+        "{}: {said}",
+        output.status
+    );
     note!("{said}");
     Ok(())
 }

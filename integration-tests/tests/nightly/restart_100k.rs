@@ -31,7 +31,10 @@ const RESTART: Duration = Duration::from_secs(600);
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds a graph of 100,000 vectors: many minutes; see the file's head"]
 async fn restart_with_100_000_vectors() -> Result<()> {
-    let n: usize = std::env::var("OMMA_TEST_VECTORS").ok().and_then(|v| v.parse().ok()).unwrap_or(100_000);
+    let n: usize = std::env::var("OMMA_TEST_VECTORS")
+        .ok()
+        .and_then(|v| v.parse().ok())
+        .unwrap_or(100_000);
     let seed = seed("restart_100k");
     let cluster = Cluster::start(ClusterOptions::single("restart_100k")).await?;
     let client = cluster.client()?;
@@ -41,7 +44,10 @@ async fn restart_with_100_000_vectors() -> Result<()> {
     ingest(&client, seed, n).await?;
     note!("{n} vectors acknowledged in {:.1?}", begin.elapsed());
     let drained = wait_checkpointed(&cluster).await?;
-    note!("in the graph and checkpointed {:.1?} after the first write: {drained:?}", begin.elapsed());
+    note!(
+        "in the graph and checkpointed {:.1?} after the first write: {drained:?}",
+        begin.elapsed()
+    );
 
     cluster.kill(0)?;
     note!("{}", restart_cost(cluster.data_folder(0)?, &[])?);
@@ -62,12 +68,21 @@ async fn restart_with_100_000_vectors() -> Result<()> {
     note!("{} of 1000 were not found at once: the graph had lost them", lost.len());
     let begin = Instant::now();
     while !find_all(&client, seed, lost.iter().copied()).await?.is_empty() {
-        ensure!(begin.elapsed() < RESTART, "still not found after {RESTART:?}: some of {lost:?}");
+        ensure!(
+            begin.elapsed() < RESTART,
+            "still not found after {RESTART:?}: some of {lost:?}"
+        );
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    note!("they were {:.1?} later: an audit of the graph had come by", begin.elapsed());
+    note!(
+        "they were {:.1?} later: an audit of the graph had come by",
+        begin.elapsed()
+    );
     cluster.kill(0)?;
-    note!("without a checkpoint:\n{}", restart_cost(cluster.data_folder(0)?, &["--rebuild"])?);
+    note!(
+        "without a checkpoint:\n{}",
+        restart_cost(cluster.data_folder(0)?, &["--rebuild"])?
+    );
     Ok(())
 }
 
@@ -92,7 +107,10 @@ async fn ingest(client: &Client, seed: u64, n: usize) -> Result<()> {
         let images = (b * BATCH..n.min((b + 1) * BATCH)).map(|i| vector_image(&format!("v{i}"), vector_of(seed, i)));
         client.store(COLLECTION, images.collect(), DRAIN).await.map(drop)
     });
-    futures::stream::iter(batches).buffer_unordered(IN_FLIGHT).try_collect().await
+    futures::stream::iter(batches)
+        .buffer_unordered(IN_FLIGHT)
+        .try_collect()
+        .await
 }
 
 /// Waits until all images are in the graph, and no new checkpoint is written for 10 s.
@@ -121,8 +139,16 @@ async fn wait_checkpointed(cluster: &Cluster) -> Result<ReplicaStatus> {
 /// Runs the example `restart_cost` on the data of a stopped node. Returns its output.
 fn restart_cost(data: &Path, flags: &[&str]) -> Result<String> {
     let example = profile_folder()?.join("examples/restart_cost");
-    ensure!(example.is_file(), "{} is missing: see the head of this file", example.display());
-    let run = Command::new(example).arg(data.join("state")).arg("1").args(flags).output()?;
+    ensure!(
+        example.is_file(),
+        "{} is missing: see the head of this file",
+        example.display()
+    );
+    let run = Command::new(example)
+        .arg(data.join("state"))
+        .arg("1")
+        .args(flags)
+        .output()?;
     ensure!(run.status.success(), "{}", String::from_utf8_lossy(&run.stderr));
     Ok(String::from_utf8_lossy(&run.stdout).into_owned())
 }

@@ -21,41 +21,72 @@ const PATIENCE: Duration = Duration::from_secs(900);
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "measures, for minutes"]
 async fn an_update_costs_at_most_a_fifth_of_storing_an_embedding() -> Result<()> {
-    let (seed, cluster) = (seed("update_cost"), &Cluster::start(ClusterOptions::single("update_cost")).await?);
+    let (seed, cluster) = (
+        seed("update_cost"),
+        &Cluster::start(ClusterOptions::single("update_cost")).await?,
+    );
     let (client, omma) = (cluster.client()?, &Omma::connect(cluster.address()?).await?);
     client.create("c", Some(DIMENSION as u32)).await?;
     let image = |i: usize| NewImage {
-        attributes: [("price".into(), integer(i as i64 % 997)), ("kind".into(), string("hat"))].into(),
+        attributes: [
+            ("price".into(), integer(i as i64 % 997)),
+            ("kind".into(), string("hat")),
+        ]
+        .into(),
         ..vector_image(&i.to_string(), unit_vector(&mut generator(seed, i as u64), DIMENSION))
     };
     let images = Vec::from_iter((0..IMAGES).map(image));
     note!("| {IMAGES} images | seconds until acknowledged | the servers' CPU seconds until then | and until indexed |");
     let puts = stream::iter(images.chunks(250)).map(|some| client.store("c", some.to_vec(), PATIENCE));
-    let stored =
-        cost(cluster, "storing embeddings", puts.buffer_unordered(AT_ONCE).try_for_each(async |_| Ok(()))).await?;
+    let stored = cost(
+        cluster,
+        "storing embeddings",
+        puts.buffer_unordered(AT_ONCE).try_for_each(async |_| Ok(())),
+    )
+    .await?;
     let graphs = graph_metrics(cluster).await?;
 
     // Not in the order in which they were stored.
-    let update =
-        |i: usize| attribute_update((i * 7919 % IMAGES).to_string(), [("price", integer(1000 + i as i64 % 997))]);
+    let update = |i: usize| {
+        attribute_update(
+            (i * 7919 % IMAGES).to_string(),
+            [("price", integer(1000 + i as i64 % 997))],
+        )
+    };
     let batches =
         stream::iter((0..IMAGES).step_by(1000).map(Ok)).try_for_each_concurrent(AT_ONCE, |first| async move {
-            for outcome in omma.update_attributes("c", (first..first + 1000).map(update).collect()).await? {
+            for outcome in omma
+                .update_attributes("c", (first..first + 1000).map(update).collect())
+                .await?
+            {
                 ensure!(outcome.result? == PutEffect::Replaced);
             }
             Ok(())
         });
     let by_ids = cost(cluster, "a new price, by ids", batches).await?;
     let job = async {
-        let (filter, set) = (Some(filter::parse("price >= 1000")?), [("price".into(), integer(5))].into());
-        let request = UpdateMatchingImagesRequest { collection: "c".into(), filter, set, ..Default::default() };
-        let job = client.wait_for_job(omma.start_update(request).await?.job_id, PATIENCE).await?;
+        let (filter, set) = (
+            Some(filter::parse("price >= 1000")?),
+            [("price".into(), integer(5))].into(),
+        );
+        let request = UpdateMatchingImagesRequest {
+            collection: "c".into(),
+            filter,
+            set,
+            ..Default::default()
+        };
+        let job = client
+            .wait_for_job(omma.start_update(request).await?.job_id, PATIENCE)
+            .await?;
         ensure!(job.done_count == IMAGES as u64, "{job:?}");
         Ok(())
     };
     let by_filter = cost(cluster, "a new price, by a filter", job).await?;
     ensure!(graph_metrics(cluster).await? == graphs, "a vector index has changed");
-    ensure!(5.0 * by_ids.max(by_filter) <= stored, "{by_ids:.1} and {by_filter:.1} against {stored:.1} CPU seconds");
+    ensure!(
+        5.0 * by_ids.max(by_filter) <= stored,
+        "{by_ids:.1} and {by_filter:.1} against {stored:.1} CPU seconds"
+    );
     Ok(())
 }
 
@@ -76,7 +107,11 @@ async fn cost(cluster: &Cluster, name: &str, work: impl Future<Output = Result<(
 }
 
 async fn graph_metrics(cluster: &Cluster) -> Result<Vec<f64>> {
-    let names = ["omma_index_graph_images", "omma_index_tombstones", "omma_index_rebuilds_total"];
+    let names = [
+        "omma_index_graph_images",
+        "omma_index_tombstones",
+        "omma_index_rebuilds_total",
+    ];
     futures::future::try_join_all(names.map(|name| metric(cluster, name))).await
 }
 

@@ -42,11 +42,22 @@ fn name(rng: &mut StdRng) -> String {
 fn title(seed: u64, n: u64) -> (usize, String) {
     let rng = &mut generator(seed, n);
     let ((at, thing), (_, kind)) = (pick(THINGS, rng), pick(KINDS, rng));
-    (at, format!("{} {kind} {thing}, {} {}", name(rng), name(rng), rng.random_range(10_000..100_000)))
+    (
+        at,
+        format!(
+            "{} {kind} {thing}, {} {}",
+            name(rng),
+            name(rng),
+            rng.random_range(10_000..100_000)
+        ),
+    )
 }
 
 async fn fill(cluster: &Cluster, omma: &Omma, seed: u64, count: u64) -> Result<()> {
-    let inputs = THINGS.split(' ').map(|thing| EmbedInput { text: thing.into(), ..Default::default() });
+    let inputs = THINGS.split(' ').map(|thing| EmbedInput {
+        text: thing.into(),
+        ..Default::default()
+    });
     let mut things = Vec::new();
     for result in omma.embed("c", inputs.collect(), "").await?.1 {
         things.push(result?.embedding.context("no embedding")?.values);
@@ -54,8 +65,10 @@ async fn fill(cluster: &Cluster, omma: &Omma, seed: u64, count: u64) -> Result<(
     let looks = Vec::from_iter((0..1000).map(|n| unit_vector(&mut generator(!seed, n), things[0].len())));
     let image = |n: u64| {
         let ((thing, title), rng) = (title(seed, n), &mut generator(seed ^ 1, n));
-        let ([a, b, c], share) =
-            ([(); 3].map(|()| &looks[rng.random_range(0..looks.len())]), rng.random_range(0.1..0.6));
+        let ([a, b, c], share) = (
+            [(); 3].map(|()| &looks[rng.random_range(0..looks.len())]),
+            rng.random_range(0.1..0.6),
+        );
         let values = (0..a.len()).map(|at| share * things[thing][at] + a[at] + 0.6 * b[at] + 0.4 * c[at]);
         let mut image = image_from_embedding(format!("shop/{}/IMG_{n:07}.jpg", n % 500), values.collect());
         image.attributes.insert("title".into(), string(title));
@@ -77,20 +90,37 @@ async fn fill(cluster: &Cluster, omma: &Omma, seed: u64, count: u64) -> Result<(
 #[ignore = "measures, for a quarter of an hour"]
 async fn looking_at_titles_costs_at_most_half_as_much_again() -> Result<()> {
     let count = std::env::var("OMMA_IMAGES").map_or(Ok(1_000_000), |count| count.parse())?;
-    let (seed, cluster) = (seed("words_cost"), &Cluster::start(ClusterOptions::single("words_cost")).await?);
+    let (seed, cluster) = (
+        seed("words_cost"),
+        &Cluster::start(ClusterOptions::single("words_cost")).await?,
+    );
     let omma = &Omma::connect(cluster.address()?).await?;
     omma.load_model(MODEL, &[], |_| {}).await?;
-    let fields = vec![Field { model: MODEL.into(), ..Field::default() }];
-    omma.create_collection_with("c", CollectionOptions { fields, ..Default::default() }).await?;
+    let fields = vec![Field {
+        model: MODEL.into(),
+        ..Field::default()
+    }];
+    omma.create_collection_with(
+        "c",
+        CollectionOptions {
+            fields,
+            ..Default::default()
+        },
+    )
+    .await?;
     fill(cluster, omma, seed, count).await?;
 
     let kinds: [(&str, Text); 6] = [
         ("a thing", |title| title[2].into()),
         ("a kind of thing", |title| title[1..3].join(" ")),
         ("a name and a thing", |title| format!("{} {}", title[0], title[2])),
-        ("that with a typing error", |title| format!("{} {}", &title[0][1..], title[2])),
+        ("that with a typing error", |title| {
+            format!("{} {}", &title[0][1..], title[2])
+        }),
         ("a whole title", |title| title.join(" ")),
-        ("a sentence", |title| format!("a {} in the garden behind a house", title[2])),
+        ("a sentence", |title| {
+            format!("a {} in the garden behind a house", title[2])
+        }),
     ];
     note!("| {count} images, searched by | CPU ms without titles | with them |");
     let mut sums = [0.0; 2];
@@ -100,7 +130,10 @@ async fn looking_at_titles_costs_at_most_half_as_much_again() -> Result<()> {
             let before = metric(cluster, "omma_process_cpu_seconds_total").await?;
             for n in 0..50 {
                 let text = text(&Vec::from_iter(title(seed, round * 50 + n).1.split(' ')));
-                let query = Query { text_weight: Some(weight), ..query::text(text, 10) };
+                let query = Query {
+                    text_weight: Some(weight),
+                    ..query::text(text, 10)
+                };
                 ensure!(omma.search("c", query, &SearchOptions::default()).await?.hits.len() == 10);
             }
             own[at] += 10.0 * (metric(cluster, "omma_process_cpu_seconds_total").await? - before);

@@ -19,7 +19,11 @@ pub fn derive(config: &mut Config, files: &FileDescriptorSet) {
         let path = format!(".omma.v1.{}", enumeration.name());
         config.enum_attribute(path, format!("{derive}\n#[serde(rename_all = \"snake_case\")]"));
     }
-    let messages: BTreeMap<_, _> = files.iter().flat_map(|file| &file.message_type).map(|m| (m.name(), m)).collect();
+    let messages: BTreeMap<_, _> = files
+        .iter()
+        .flat_map(|file| &file.message_type)
+        .map(|m| (m.name(), m))
+        .collect();
     let (read, written) = (reachable(&messages, "Request"), reachable(&messages, "Response"));
     for name in read.union(&written) {
         let (path, is_read) = (format!(".omma.v1.{name}"), read.contains(name));
@@ -28,7 +32,10 @@ pub fn derive(config: &mut Config, files: &FileDescriptorSet) {
             config.message_attribute(&path, "#[derive(serde::Serialize)]");
         }
         if is_read {
-            config.message_attribute(&path, "#[derive(serde::Deserialize)]\n#[serde(default, deny_unknown_fields)]");
+            config.message_attribute(
+                &path,
+                "#[derive(serde::Deserialize)]\n#[serde(default, deny_unknown_fields)]",
+            );
         }
         for field in &messages[name].field {
             for attribute in attributes(name, field, is_read) {
@@ -91,12 +98,18 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
     let omitted = match name {
         _ if message.ends_with("Request") => None,
         _ if field.proto3_optional() || (field.r#type() == Type::Message && !is_list) => Some("Option::is_none"),
-        "carry_over" | "missing_counts" | "scores" | "seed_id" | "verified" | "weights" => Some("crate::json::is_default"),
+        "carry_over" | "missing_counts" | "scores" | "seed_id" | "verified" | "weights" => {
+            Some("crate::json::is_default")
+        }
         "attributes" | "image_deleted" if message == "Event" => Some("crate::json::is_default"),
         "duplicates" | "dropped_fields" if message == "PutResult" => Some("crate::json::is_default"),
-        "gated" | "lines" | "matches" | "mistyped_attributes" | "recalls" | "text_attributes" => Some("crate::json::is_default"),
+        "gated" | "lines" | "matches" | "mistyped_attributes" | "recalls" | "text_attributes" => {
+            Some("crate::json::is_default")
+        }
         "fields" if kind == "FieldsEntry" => Some("crate::json::is_default"),
-        "effect" | "embeddings" | "needs_picture" | "thumbnail" | "unknown_attributes" => Some("crate::json::is_default"),
+        "effect" | "embeddings" | "needs_picture" | "thumbnail" | "unknown_attributes" => {
+            Some("crate::json::is_default")
+        }
         _ => None,
     };
     [form, omitted.map(omitted_if)].into_iter().flatten().collect()

@@ -101,7 +101,9 @@ impl<'de> Visitor<'de> for AttributeVisitor {
             return Err(A::Error::custom("an object has one entry, time"));
         };
         let moment = parse_timestamp(&text).filter(|_| key == "time");
-        moment.map(timestamp).ok_or_else(|| A::Error::custom("a time is written {\"time\": \"2024-05-01T12:00:00Z\"}"))
+        moment
+            .map(timestamp)
+            .ok_or_else(|| A::Error::custom("a time is written {\"time\": \"2024-05-01T12:00:00Z\"}"))
     }
 }
 
@@ -111,13 +113,27 @@ mod tests {
 
     #[test]
     fn attributes_come_back_as_they_went_in() {
-        for text in
-            [r#""red""#, "5", "-5", "0.5", "3.0", "true", r#"["cat","dog"]"#, r#"{"time":"2024-05-01T12:00:00Z"}"#]
-        {
+        for text in [
+            r#""red""#,
+            "5",
+            "-5",
+            "0.5",
+            "3.0",
+            "true",
+            r#"["cat","dog"]"#,
+            r#"{"time":"2024-05-01T12:00:00Z"}"#,
+        ] {
             let attribute: AttributeValue = serde_json::from_str(text).unwrap();
             assert_eq!(serde_json::to_string(&attribute).unwrap(), text);
         }
-        for bad in ["null", "[1]", r#"{"time":"now"}"#, r#"{"date":"2024-05-01"}"#, "{}", "9223372036854775808"] {
+        for bad in [
+            "null",
+            "[1]",
+            r#"{"time":"now"}"#,
+            r#"{"date":"2024-05-01"}"#,
+            "{}",
+            "9223372036854775808",
+        ] {
             assert!(serde_json::from_str::<AttributeValue>(bad).is_err(), "{bad}");
         }
     }

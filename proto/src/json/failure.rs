@@ -33,9 +33,17 @@ impl From<&Status> for Failure {
             code.push(letter.to_ascii_uppercase());
         }
         let fields = details.bad_request().into_iter().flat_map(|bad| &bad.field_violations);
-        let fields = fields.map(|bad| FieldFailure { field: bad.field.clone(), description: bad.description.clone() });
+        let fields = fields.map(|bad| FieldFailure {
+            field: bad.field.clone(),
+            description: bad.description.clone(),
+        });
         let reason = details.error_info().map(|info| info.reason.clone()).unwrap_or_default();
-        Self { code, reason, message: status.message.clone(), fields: fields.collect() }
+        Self {
+            code,
+            reason,
+            message: status.message.clone(),
+            fields: fields.collect(),
+        }
     }
 }
 
@@ -57,12 +65,17 @@ impl Failure {
         {
             self.message = rename(field) + rest;
         }
-        self.fields.iter_mut().for_each(|failure| failure.field = rename(&failure.field));
+        self.fields
+            .iter_mut()
+            .for_each(|failure| failure.field = rename(&failure.field));
         self
     }
 
     pub fn serialize<S: Serializer>(status: &Option<Status>, to: S) -> Result<S::Ok, S::Error> {
-        status.as_ref().map(|status| Self::from(status).with_json_names()).serialize(to)
+        status
+            .as_ref()
+            .map(|status| Self::from(status).with_json_names())
+            .serialize(to)
     }
 }
 

@@ -23,7 +23,10 @@ impl JsonSchema for Filter {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let (filters, value) = (generator.subschema_for::<Vec<Self>>(), generator.subschema_for::<AttributeValue>());
+        let (filters, value) = (
+            generator.subschema_for::<Vec<Self>>(),
+            generator.subschema_for::<AttributeValue>(),
+        );
         json_schema!({
             "description": "A text, or an object with one of text, ids, all_of, any_of and not. Parameters are for each $name of its text.",
             "anyOf": [
@@ -55,12 +58,20 @@ impl Serialize for Filter {
                 to.serialize_str(text)
             }
             Some(Condition::Text(text)) => {
-                let single = self.parameters.iter().map(|(name, value)| (name, Parameter::One(value.clone())));
-                let lists =
-                    self.list_parameters.iter().map(|(name, list)| (name, Parameter::List(list.values.clone())));
+                let single = self
+                    .parameters
+                    .iter()
+                    .map(|(name, value)| (name, Parameter::One(value.clone())));
+                let lists = self
+                    .list_parameters
+                    .iter()
+                    .map(|(name, list)| (name, Parameter::List(list.values.clone())));
                 let mut object = to.serialize_map(Some(2))?;
                 object.serialize_entry("text", text)?;
-                object.serialize_entry("parameters", &std::collections::BTreeMap::from_iter(single.chain(lists)))?;
+                object.serialize_entry(
+                    "parameters",
+                    &std::collections::BTreeMap::from_iter(single.chain(lists)),
+                )?;
                 object.end()
             }
             Some(Condition::Ids(list)) => to.collect_map([("ids", &list.ids)]),
@@ -90,7 +101,9 @@ impl<'de, V: Visitor<'de>> DeserializeSeed<'de> for Counted<'_, V> {
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<V::Value, D::Error> {
         if self.0.replace(self.0.get() + 1) >= MOST_PARTS {
-            return Err(D::Error::custom(format!("a filter has more than {MOST_PARTS} parts and values")));
+            return Err(D::Error::custom(format!(
+                "a filter has more than {MOST_PARTS} parts and values"
+            )));
         }
         from.deserialize_any(self.1)
     }
@@ -130,7 +143,9 @@ impl<'de> Visitor<'de> for FilterVisitor<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Filter, A::Error> {
         let (mut filter, part) = (Filter::default(), Counted(self.0, self));
         let list = |object: &mut A| {
-            object.next_value_seed(Counted(self.0, ListVisitor(part))).map(|filters| FilterList { filters })
+            object
+                .next_value_seed(Counted(self.0, ListVisitor(part)))
+                .map(|filters| FilterList { filters })
         };
         while let Some(name) = object.next_key::<String>()? {
             filter.condition = Some(match (name.as_str(), &filter.condition) {
@@ -139,11 +154,17 @@ impl<'de> Visitor<'de> for FilterVisitor<'_> {
                     continue;
                 }
                 ("text", None) => Condition::Text(object.next_value()?),
-                ("ids", None) => Condition::Ids(IdCondition { ids: object.next_value::<Ids>()?.0 }),
+                ("ids", None) => Condition::Ids(IdCondition {
+                    ids: object.next_value::<Ids>()?.0,
+                }),
                 ("all_of", None) => Condition::AllOf(list(&mut object)?),
                 ("any_of", None) => Condition::AnyOf(list(&mut object)?),
                 ("not", None) => Condition::Not(Box::new(object.next_value_seed(part)?)),
-                _ => return Err(A::Error::custom(format!("\"{name:.40}\" does not belong here; expected {FORM}"))),
+                _ => {
+                    return Err(A::Error::custom(format!(
+                        "\"{name:.40}\" does not belong here; expected {FORM}"
+                    )));
+                }
             });
         }
         Ok(filter)
@@ -188,14 +209,22 @@ impl<'de> Visitor<'de> for ParameterVisitor<'_> {
         f.write_str("a value like an attribute's, or a list of such values")
     }
 
-    as_an_attribute!(visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_f64(f64), visit_str(&str));
+    as_an_attribute!(
+        visit_bool(bool),
+        visit_i64(i64),
+        visit_u64(u64),
+        visit_f64(f64),
+        visit_str(&str)
+    );
 
     fn visit_map<A: MapAccess<'de>>(self, time: A) -> Result<Parameter, A::Error> {
         AttributeVisitor.visit_map(time).map(Parameter::One)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Parameter, A::Error> {
-        ListVisitor(Counted(self.0, AttributeVisitor)).visit_seq(list).map(Parameter::List)
+        ListVisitor(Counted(self.0, AttributeVisitor))
+            .visit_seq(list)
+            .map(Parameter::List)
     }
 }
 
@@ -212,7 +241,11 @@ mod tests {
         let given = json!({ "all_of": [text, { "not": { "ids": ["a"] } }, { "any_of": ["b = 1"] }] });
         assert_eq!(json!(Filter::deserialize(&given).unwrap()), given);
         let half = json!({ "text": "a", "parameters": { "l": vec![1; MOST_PARTS / 2] } });
-        for bad in [json!({ "text": "a", "ids": [] }), json!({ "allOf": [] }), json!({ "any_of": [half, half] })] {
+        for bad in [
+            json!({ "text": "a", "ids": [] }),
+            json!({ "allOf": [] }),
+            json!({ "any_of": [half, half] }),
+        ] {
             assert!(Filter::deserialize(&bad).is_err());
         }
     }

@@ -55,7 +55,9 @@ impl Serialize for Embedding {
 
 impl<'de> Deserialize<'de> for Embedding {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        Ok(Self { values: Vec::deserialize(from)? })
+        Ok(Self {
+            values: Vec::deserialize(from)?,
+        })
     }
 }
 
@@ -69,7 +71,9 @@ impl Serialize for SessionToken {
 
 impl<'de> Deserialize<'de> for SessionToken {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        Ok(Self { value: Base64::deserialize(from)? })
+        Ok(Self {
+            value: Base64::deserialize(from)?,
+        })
     }
 }
 
@@ -97,18 +101,41 @@ mod tests {
 
     #[test]
     fn answers_have_names_for_enums_and_texts_for_what_numbers_cannot_hold() {
-        let replica = ReplicaStatus { node_id: u64::MAX, digest: vec![1, 255], ..Default::default() };
-        let group =
-            GroupStatus { agreement: Agreement::CatchingUp.into(), replicas: vec![replica], ..Default::default() };
-        let (group, took) = (json!(group), Some(prost_types::Duration { seconds: 1, nanos: 500_000_000 }));
+        let replica = ReplicaStatus {
+            node_id: u64::MAX,
+            digest: vec![1, 255],
+            ..Default::default()
+        };
+        let group = GroupStatus {
+            agreement: Agreement::CatchingUp.into(),
+            replicas: vec![replica],
+            ..Default::default()
+        };
+        let (group, took) = (
+            json!(group),
+            Some(prost_types::Duration {
+                seconds: 1,
+                nanos: 500_000_000,
+            }),
+        );
         assert_eq!(group["agreement"], "catching_up");
         assert_eq!(
             [&group["replicas"][0]["node_id"], &group["replicas"][0]["digest"]],
             ["18446744073709551615", "01ff"]
         );
-        assert_eq!(json!(SearchTimings { total: took, ..Default::default() }), json!({ "total": 1.5 }));
+        assert_eq!(
+            json!(SearchTimings {
+                total: took,
+                ..Default::default()
+            }),
+            json!({ "total": 1.5 })
+        );
         let embeddings = [("own".into(), Embedding { values: vec![0.5] })].into();
-        let image = Image { id: "a".into(), embeddings, ..Default::default() };
+        let image = Image {
+            id: "a".into(),
+            embeddings,
+            ..Default::default()
+        };
         let expected = json!({ "id": "a", "attributes": {}, "file_attributes": {}, "content_digest": "", "etag": "", "embeddings": { "own": [0.5] } });
         assert_eq!(json!(GetImageResponse { image: Some(image) }), expected);
     }
@@ -117,10 +144,19 @@ mod tests {
     fn what_a_backup_returns_can_be_restored() {
         let image = BackupImage {
             id: "a".into(),
-            values: vec![BackupValue { field: "own".into(), value: vec![0, 0, 128, 191].into() }],
+            values: vec![BackupValue {
+                field: "own".into(),
+                value: vec![0, 0, 128, 191].into(),
+            }],
             content_digest: vec![7, 255],
-            create_time: Some(prost_types::Timestamp { seconds: 5, nanos: 1000 }),
+            create_time: Some(prost_types::Timestamp {
+                seconds: 5,
+                nanos: 1000,
+            }),
         };
-        assert_eq!(serde_json::from_str::<BackupImage>(&json!(image).to_string()).unwrap(), image);
+        assert_eq!(
+            serde_json::from_str::<BackupImage>(&json!(image).to_string()).unwrap(),
+            image
+        );
     }
 }

@@ -34,7 +34,10 @@ impl Hex {
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
         parsed(from, "hexadecimal digits", |text| {
-            (0..text.len()).step_by(2).map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok()).collect()
+            (0..text.len())
+                .step_by(2)
+                .map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok())
+                .collect()
         })
     }
 }
@@ -69,13 +72,17 @@ schema!(Seconds, { "type": "number", "format": "double" });
 
 impl Seconds {
     pub fn serialize<S: Serializer>(duration: &Option<Duration>, to: S) -> Result<S::Ok, S::Error> {
-        duration.map(|d| d.seconds as f64 + f64::from(d.nanos) / 1e9).serialize(to)
+        duration
+            .map(|d| d.seconds as f64 + f64::from(d.nanos) / 1e9)
+            .serialize(to)
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
         let duration = std::time::Duration::try_from_secs_f64(f64::deserialize(from)?).ok();
         let duration = duration.and_then(|duration| duration.try_into().ok());
-        duration.map(Some).ok_or_else(|| serde::de::Error::custom("expected a number of seconds"))
+        duration
+            .map(Some)
+            .ok_or_else(|| serde::de::Error::custom("expected a number of seconds"))
     }
 }
 

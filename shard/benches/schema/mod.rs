@@ -15,8 +15,15 @@ pub(crate) fn one_vector(dimension: usize) -> StoredSchema {
         name: "embedding".into(),
         kind: FieldKind::Vector.into(),
         source: source::SUPPLIED.into(),
-        vector_space: Some(VectorSpace { id: "space".into(), dimension: dimension as u32 }),
+        vector_space: Some(VectorSpace {
+            id: "space".into(),
+            dimension: dimension as u32,
+        }),
         ..Field::default()
     };
-    stored::of(&GroupRequestHeader { fields: vec![field], last_field_id: FIELD, ..GroupRequestHeader::default() })
+    stored::of(&GroupRequestHeader {
+        fields: vec![field],
+        last_field_id: FIELD,
+        ..GroupRequestHeader::default()
+    })
 }

@@ -26,7 +26,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
     let out = PathBuf::from(arguments.next().ok_or(USAGE)?);
     let library = omma_common::fetch::onnxruntime()?;
-    let mut config = EncoderConfig { device: Device::Cpu, runtime_library: Some(library), ..EncoderConfig::default() };
+    let mut config = EncoderConfig {
+        device: Device::Cpu,
+        runtime_library: Some(library),
+        ..EncoderConfig::default()
+    };
     let (mut pictures, mut texts) = (Vec::new(), None);
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
@@ -42,8 +46,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let encoder = Encoder::start(config)?;
     eprintln!("{:?}", encoder.default_model().info());
     let (runtime, model) = (tokio::runtime::Runtime::new()?, encoder.default_model());
-    let Some(texts) = texts else { return runtime.block_on(embed(&encoder, pictures, &out)) };
-    let rows = texts.lines().map(|text| runtime.block_on(model.embed_text(text, 0, Deadline::after(PATIENCE))));
+    let Some(texts) = texts else {
+        return runtime.block_on(embed(&encoder, pictures, &out));
+    };
+    let rows = texts
+        .lines()
+        .map(|text| runtime.block_on(model.embed_text(text, 0, Deadline::after(PATIENCE))));
     let rows = rows.map(|text| Ok(text?.embedding.ok_or("a text names no known thing")?));
     let rows = rows.collect::<Result<Vec<_>, Box<dyn std::error::Error>>>()?;
     Ok(write_npy(&out, &rows, model.info().dimension as usize)?)
@@ -58,7 +66,13 @@ async fn embed(encoder: &Encoder, pictures: Vec<String>, out: &Path) -> Result<(
                 Ok(bytes) => {
                     let deadline = Deadline::after(PATIENCE);
                     encoder
-                        .encode(Bytes::from(bytes), from_ref(encoder.default_model()), Flow::COMMON, deadline, false)
+                        .encode(
+                            Bytes::from(bytes),
+                            from_ref(encoder.default_model()),
+                            Flow::COMMON,
+                            deadline,
+                            false,
+                        )
                         .await
                         .map_err(|e| e.to_string())
                 }
@@ -70,7 +84,13 @@ async fn embed(encoder: &Encoder, pictures: Vec<String>, out: &Path) -> Result<(
     while let Some((path, result)) = answers.next().await {
         match result {
             Ok(encoded) => {
-                rows.push(encoded.embeddings.into_iter().flat_map(|all| all.whole).collect::<Vec<_>>());
+                rows.push(
+                    encoded
+                        .embeddings
+                        .into_iter()
+                        .flat_map(|all| all.whole)
+                        .collect::<Vec<_>>(),
+                );
                 names.push(path);
             }
             Err(error) => errors.push(format!("{path}\t{error}")),
@@ -88,8 +108,11 @@ async fn embed(encoder: &Encoder, pictures: Vec<String>, out: &Path) -> Result<(
 /// NumPy's format, version 1.0: magic, header padded to a multiple of 64 bytes, numbers.
 fn write_npy(path: &Path, rows: &[Vec<f32>], dimension: usize) -> io::Result<()> {
     let mut file = BufWriter::new(fs::File::create(path)?);
-    let mut header =
-        format!("{{'descr': '<f4', 'fortran_order': False, 'shape': ({}, {dimension}), }}", rows.len()).into_bytes();
+    let mut header = format!(
+        "{{'descr': '<f4', 'fortran_order': False, 'shape': ({}, {dimension}), }}",
+        rows.len()
+    )
+    .into_bytes();
     header.resize((header.len() + 11).next_multiple_of(64) - 11, b' ');
     header.push(b'\n');
     file.write_all(b"\x93NUMPY\x01\x00")?;

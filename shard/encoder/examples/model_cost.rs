@@ -19,16 +19,31 @@ async fn main() -> Result<()> {
     let [_, folder, precision] =
         <[String; 3]>::try_from(Vec::from_iter(std::env::args())).map_err(|_| "see the source")?;
     let queries: Value = serde_json::from_reader(std::io::stdin())?;
-    let (model, runtime_library) = (ModelSource::Directory(folder.into()), Some(omma_common::fetch::onnxruntime()?));
+    let (model, runtime_library) = (
+        ModelSource::Directory(folder.into()),
+        Some(omma_common::fetch::onnxruntime()?),
+    );
     let precision = Some(precision.parse()?);
-    let config = EncoderConfig { model, precision, runtime_library, device: Device::Cpu, ..EncoderConfig::default() };
+    let config = EncoderConfig {
+        model,
+        precision,
+        runtime_library,
+        device: Device::Cpu,
+        ..EncoderConfig::default()
+    };
     let (begun, cpu) = (Instant::now(), cpu_seconds());
     let encoder = Encoder::start(config)?;
     let start = json!({ "seconds": begun.elapsed().as_secs_f64(), "cpu_seconds": cpu_seconds() - cpu });
     let deadline = || Deadline::after(Duration::from_secs(60));
     let pictures = measure(&queries["pictures"], async |path| {
         Ok(encoder
-            .encode(std::fs::read(path)?.into(), from_ref(encoder.default_model()), Flow::COMMON, deadline(), false)
+            .encode(
+                std::fs::read(path)?.into(),
+                from_ref(encoder.default_model()),
+                Flow::COMMON,
+                deadline(),
+                false,
+            )
             .await?
             .embeddings
             .remove(0)
@@ -36,13 +51,24 @@ async fn main() -> Result<()> {
     });
     let pictures = pictures.await?;
     let texts = measure(&queries["texts"], async |text| {
-        Ok(encoder.default_model().embed_text(text, 0, deadline()).await?.embedding.ok_or("no known word")?)
+        Ok(encoder
+            .default_model()
+            .embed_text(text, 0, deadline())
+            .await?
+            .embedding
+            .ok_or("no known word")?)
     })
     .await?;
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let memory: Vec<_> = status.lines().filter(|line| line.starts_with("VmRSS") || line.starts_with("VmHWM")).collect();
+    let memory: Vec<_> = status
+        .lines()
+        .filter(|line| line.starts_with("VmRSS") || line.starts_with("VmHWM"))
+        .collect();
     let space = &encoder.default_model().info().space_id;
-    println!("{}", json!({ "space": space, "start": start, "memory": memory, "pictures": pictures, "texts": texts }));
+    println!(
+        "{}",
+        json!({ "space": space, "start": start, "memory": memory, "pictures": pictures, "texts": texts })
+    );
     Ok(())
 }
 

@@ -115,7 +115,13 @@ impl Comparer {
         client: u64,
         deadline: Deadline,
     ) -> Result<Vec<Option<BoundingBox>>, ApiError> {
-        let candidates = thumbnails.into_iter().map(|thumbnail| Candidate { thumbnail, is_first: false }).collect();
+        let candidates = thumbnails
+            .into_iter()
+            .map(|thumbnail| Candidate {
+                thumbnail,
+                is_first: false,
+            })
+            .collect();
         let found = self.call(part, candidates, Look::Locate, client, deadline).await?;
         Ok(found.into_iter().map(|found| found.ok()??.relation.r#box).collect())
     }
@@ -132,9 +138,25 @@ impl Comparer {
         let bytes = thumbnail.len() + candidates.iter().map(|one| one.thumbnail.len()).sum::<usize>();
         self.queue.forget(|call| call.answer.is_closed());
         // However large a call is, it can be admitted, and leaves room for another.
-        let _places = [self.calls.take(flow, 1)?, self.bytes.take(flow, bytes.min(MAX_WAITING_BYTES / 4))?];
-        self.queue.push(flow.into(), deadline, Call { thumbnail, candidates, look, deadline, answer, _places });
-        let answered = tokio::time::timeout_at(deadline.instant(), answered).await.map_err(|_| late())?;
+        let _places = [
+            self.calls.take(flow, 1)?,
+            self.bytes.take(flow, bytes.min(MAX_WAITING_BYTES / 4))?,
+        ];
+        self.queue.push(
+            flow.into(),
+            deadline,
+            Call {
+                thumbnail,
+                candidates,
+                look,
+                deadline,
+                answer,
+                _places,
+            },
+        );
+        let answered = tokio::time::timeout_at(deadline.instant(), answered)
+            .await
+            .map_err(|_| late())?;
         answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the node is stopping")))
     }
 }
@@ -152,7 +174,9 @@ fn serve(queue: &FairQueue<Call>, in_background: bool) {
     let mut sandbox = Sandbox::new(Clock::Processor);
     queue.serve(|flow, call| {
         if !call.answer.is_closed() {
-            let core = in_background.then(|| job_share::take_cores(flow.client, 1, call.deadline)).transpose();
+            let core = in_background
+                .then(|| job_share::take_cores(flow.client, 1, call.deadline))
+                .transpose();
             let answer = core.and_then(|_core| run(&mut sandbox, &call));
             let _ = call.answer.send(answer);
         }
@@ -175,18 +199,28 @@ fn run(sandbox: &mut Sandbox<Compare>, call: &Call) -> Answer {
         Ok((replies, _)) => replies.into_iter(),
         Err(Failure::Cancelled) => return Err(late()),
         Err(failure @ Failure::NotStarted(_)) => {
-            return Err(ApiError::new(Reason::Internal, format!("a process for comparing pictures {failure}")));
+            return Err(ApiError::new(
+                Reason::Internal,
+                format!("a process for comparing pictures {failure}"),
+            ));
         }
         Err(failure) => {
             if let Some(LogPermit { skipped }) = FAILURES.try_acquire() {
                 tracing::warn!(skipped, "a process that compares pictures {failure}");
             }
             if matches!(failure, Failure::Killed(_)) {
-                return Err(ApiError::new(Reason::WorkerKilled, format!("a process for comparing pictures {failure}")));
+                return Err(ApiError::new(
+                    Reason::WorkerKilled,
+                    format!("a process for comparing pictures {failure}"),
+                ));
             }
             // A hostile thumbnail must not stop a job for good.
             Vec::new().into_iter()
         }
     };
-    Ok(call.candidates.iter().map(|_| Ok(replies.next().ok_or(NotCompared)??.and_then(Reply::checked))).collect())
+    Ok(call
+        .candidates
+        .iter()
+        .map(|_| Ok(replies.next().ok_or(NotCompared)??.and_then(Reply::checked)))
+        .collect())
 }

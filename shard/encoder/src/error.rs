@@ -15,20 +15,35 @@ pub(super) type Problem = Box<dyn std::error::Error + Send + Sync>;
 /// Why a picture was not decoded.
 pub(super) fn not_decoded(error: DecodeError) -> ApiError {
     // The words are those of a child process.
-    let message: String = error.to_string().chars().filter(|c| !c.is_control()).take(MAX_MESSAGE_CHARACTERS).collect();
+    let message: String = error
+        .to_string()
+        .chars()
+        .filter(|c| !c.is_control())
+        .take(MAX_MESSAGE_CHARACTERS)
+        .collect();
     match error {
         DecodeError::Invalid(_) => ApiError::new(Reason::InvalidPicture, message),
         DecodeError::Unsupported(_) | DecodeError::Cancelled => ApiError::new(Reason::UnsupportedPicture, message),
         DecodeError::TooLarge { limit: None, .. } => ApiError::new(Reason::PictureTooLarge, message),
-        DecodeError::TooLarge { limit: Some((limit, value)), .. } => {
-            let name = if limit == Limit::Pixels { "max-picture-pixels" } else { "picture side" };
+        DecodeError::TooLarge {
+            limit: Some((limit, value)),
+            ..
+        } => {
+            let name = if limit == Limit::Pixels {
+                "max-picture-pixels"
+            } else {
+                "picture side"
+            };
             ApiError::new(Reason::PictureTooLarge, message).with_limit(name, value)
         }
     }
 }
 
 pub(super) fn late() -> ApiError {
-    ApiError::new(Reason::DeadlineExceeded, "the picture was not encoded before the deadline")
+    ApiError::new(
+        Reason::DeadlineExceeded,
+        "the picture was not encoded before the deadline",
+    )
 }
 
 pub(super) fn no_thread(error: io::Error) -> ApiError {
@@ -55,17 +70,29 @@ mod tests {
 
     #[test]
     fn errors_of_decoding_keep_their_kind_message_and_limit() {
-        let too_large = |limit| DecodeError::TooLarge { message: "why".to_owned(), limit };
+        let too_large = |limit| DecodeError::TooLarge {
+            message: "why".to_owned(),
+            limit,
+        };
         for (error, reason) in [
             (DecodeError::Invalid("why".to_owned()), Reason::InvalidPicture),
             (DecodeError::Unsupported("why".to_owned()), Reason::UnsupportedPicture),
             (too_large(None), Reason::PictureTooLarge),
         ] {
             let error = not_decoded(error);
-            assert_eq!((error.reason, error.message.as_str(), error.metadata.len()), (reason, "why", 0));
+            assert_eq!(
+                (error.reason, error.message.as_str(), error.metadata.len()),
+                (reason, "why", 0)
+            );
         }
         let error = not_decoded(too_large(Some((Limit::Pixels, 10_000))));
         assert_eq!(error.reason, Reason::PictureTooLarge);
-        assert_eq!(error.metadata, [("limit_name", "max-picture-pixels".to_owned()), ("limit", "10000".to_owned())]);
+        assert_eq!(
+            error.metadata,
+            [
+                ("limit_name", "max-picture-pixels".to_owned()),
+                ("limit", "10000".to_owned())
+            ]
+        );
     }
 }

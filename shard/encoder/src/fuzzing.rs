@@ -12,7 +12,14 @@ use super::model::{Model, ModelSource};
 const MAX_PIXELS: u64 = 1 << 18;
 
 fn decode(bytes: &[u8], needed: u32) -> Option<Picture> {
-    Decode { max_pixels: MAX_PIXELS, needed, page: 0, reserve: &mut |_| Ok(()) }.examine(bytes).ok()
+    Decode {
+        max_pixels: MAX_PIXELS,
+        needed,
+        page: 0,
+        reserve: &mut |_| Ok(()),
+    }
+    .examine(bytes)
+    .ok()
 }
 
 /// Decodes and preprocesses `bytes` for the built-in model. The input for the model must be finite.
@@ -21,16 +28,21 @@ fn decode(bytes: &[u8], needed: u32) -> Option<Picture> {
 /// If it is not.
 pub fn picture(bytes: &[u8]) {
     static MODEL: LazyLock<Option<Model>> = LazyLock::new(|| Model::read(&ModelSource::BuiltIn).ok());
-    let Some(model) = MODEL.as_ref() else { panic!("the built-in model cannot be read") };
+    let Some(model) = MODEL.as_ref() else {
+        panic!("the built-in model cannot be read")
+    };
     let Some(picture) = decode(bytes, u32::MAX) else { return };
     let pixels = &picture.pixels;
     assert!(u64::from(pixels.width()) * u64::from(pixels.height()) <= MAX_PIXELS);
     let views = Framing::Views.views(&model.preprocessing, pixels.dimensions());
     // The last one touches the far edges.
     for view in views.first().into_iter().chain(views.last()) {
-        let seen = model.preprocessing.pixels(&picture, *view, &mut Resizer::new()).unwrap_or_else(|problem| {
-            panic!("{} x {} pixels: {problem}", pixels.width(), pixels.height());
-        });
+        let seen = model
+            .preprocessing
+            .pixels(&picture, *view, &mut Resizer::new())
+            .unwrap_or_else(|problem| {
+                panic!("{} x {} pixels: {problem}", pixels.width(), pixels.height());
+            });
         let mut numbers = Vec::new();
         model.preprocessing.normalise(&seen, &mut numbers);
         assert!(numbers.iter().all(|x| x.is_finite()));

@@ -152,10 +152,20 @@ impl Encoder {
         let requests = Pipeline::start(config.clone(), Purpose::Requests, Arc::clone(&budget))?;
         // The pictures of jobs are thumbnails, and they limit their number themselves.
         let queue = config.queue.max(EncoderConfig::default().queue);
-        let for_jobs = EncoderConfig { queue, waiting_bytes: 2 * DEFAULT_MAX_PICTURE_BYTES, ..config.clone() };
+        let for_jobs = EncoderConfig {
+            queue,
+            waiting_bytes: 2 * DEFAULT_MAX_PICTURE_BYTES,
+            ..config.clone()
+        };
         let jobs = Pipeline::start(for_jobs, Purpose::Jobs, budget)?;
         let default_model = LoadedModel::open(model, &runtime, &config, [&requests, &jobs])?;
-        Ok(Self(Arc::new(Inner { config, runtime, default_model, requests, jobs })))
+        Ok(Self(Arc::new(Inner {
+            config,
+            runtime,
+            default_model,
+            requests,
+            jobs,
+        })))
     }
 
     /// The model that it was started with.
@@ -168,7 +178,16 @@ impl Encoder {
     /// # Errors
     /// If the model cannot be used.
     pub fn load(&self, source: &ModelSource) -> Result<LoadedModel, ApiError> {
-        let (Inner { config, runtime, default_model, requests, jobs }, model) = (&*self.0, Model::read(source)?);
+        let (
+            Inner {
+                config,
+                runtime,
+                default_model,
+                requests,
+                jobs,
+            },
+            model,
+        ) = (&*self.0, Model::read(source)?);
         if model.is_same_space(&default_model.0.model) {
             return Ok(default_model.clone());
         }
@@ -187,7 +206,11 @@ impl Encoder {
         // The sizes come first, since reading a model takes memory itself.
         let may_be_default = Footprint::of(&config.model, config).is_ok_and(|own| own.pictures == footprint.pictures);
         let is_default = may_be_default && Model::read(source)?.is_same_space(&self.default_model().0.model);
-        Ok(if is_default { 0 } else { footprint.peak(cores(), config.workers) })
+        Ok(if is_default {
+            0
+        } else {
+            footprint.peak(cores(), config.workers)
+        })
     }
 
     /// Number of pictures of requests in the encoder, and its limit.
@@ -236,11 +259,23 @@ impl Encoder {
         thumbnail: bool,
     ) -> Result<Encoded, ApiError> {
         let span = telemetry::child(|| tracing::debug_span!("encode", bytes = picture.len()));
-        let (models, framings) =
-            models.iter().map(|model| (Arc::clone(&model.0.for_requests.queue), model.1.clone())).unzip();
-        let order =
-            Order { framings, options: Options { crop: crop.map(boxes::to_array), thumbnail, ..Options::default() } };
-        self.0.requests.encode(picture, models, flow, deadline, order).instrument(span).await
+        let (models, framings) = models
+            .iter()
+            .map(|model| (Arc::clone(&model.0.for_requests.queue), model.1.clone()))
+            .unzip();
+        let order = Order {
+            framings,
+            options: Options {
+                crop: crop.map(boxes::to_array),
+                thumbnail,
+                ..Options::default()
+            },
+        };
+        self.0
+            .requests
+            .encode(picture, models, flow, deadline, order)
+            .instrument(span)
+            .await
     }
 
     /// Embeds `picture` for a job of `tenant`, at a lower priority. Jobs have threads, a queue and sessions of
@@ -256,11 +291,23 @@ impl Encoder {
         deadline: Deadline,
     ) -> Result<Embeddings, ApiError> {
         let models = vec![Arc::clone(&model.0.for_jobs.queue)];
-        let order = Order { framings: vec![model.1.clone()], options: Options::default() };
+        let order = Order {
+            framings: vec![model.1.clone()],
+            options: Options::default(),
+        };
         Ok(self
             .0
             .jobs
-            .encode(picture, models, Flow { client: tenant, urgent: false }, deadline, order)
+            .encode(
+                picture,
+                models,
+                Flow {
+                    client: tenant,
+                    urgent: false,
+                },
+                deadline,
+                order,
+            )
             .await?
             .embeddings
             .pop()
@@ -279,9 +326,18 @@ impl Encoder {
         is_of_job: bool,
         deadline: Deadline,
     ) -> Result<RgbImage, ApiError> {
-        let order = Order { framings: Vec::new(), options: Options { pixels: true, ..Options::default() } };
+        let order = Order {
+            framings: Vec::new(),
+            options: Options {
+                pixels: true,
+                ..Options::default()
+            },
+        };
         let pipeline = if is_of_job { &self.0.jobs } else { &self.0.requests };
-        Ok(pipeline.encode(thumbnail, Vec::new(), flow, deadline, order).await?.pixels)
+        Ok(pipeline
+            .encode(thumbnail, Vec::new(), flow, deadline, order)
+            .await?
+            .pixels)
     }
 
     /// Decodes any picture of a request, and reduces it to at most four million pixels.
@@ -289,9 +345,20 @@ impl Encoder {
     /// # Errors
     /// As [`Encoder::encode`].
     pub async fn large_pixels(&self, picture: Bytes, flow: Flow, deadline: Deadline) -> Result<RgbImage, ApiError> {
-        let order =
-            Order { framings: Vec::new(), options: Options { pixels: true, is_large: true, ..Options::default() } };
-        Ok(self.0.requests.encode(picture, Vec::new(), flow, deadline, order).await?.pixels)
+        let order = Order {
+            framings: Vec::new(),
+            options: Options {
+                pixels: true,
+                is_large: true,
+                ..Options::default()
+            },
+        };
+        Ok(self
+            .0
+            .requests
+            .encode(picture, Vec::new(), flow, deadline, order)
+            .await?
+            .pixels)
     }
 
     /// What opens other models than those of embeddings, with the same runtime.

@@ -83,8 +83,13 @@ impl LoadedModel {
             Self::open_on_this_thread(model, runtime, config, pipelines)
         };
         std::thread::scope(|scope| {
-            let opening = std::thread::Builder::new().name("omma-model".to_owned()).spawn_scoped(scope, open);
-            opening.map_err(no_thread)?.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            let opening = std::thread::Builder::new()
+                .name("omma-model".to_owned())
+                .spawn_scoped(scope, open);
+            opening
+                .map_err(no_thread)?
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         })
     }
 
@@ -96,8 +101,14 @@ impl LoadedModel {
     ) -> Result<Self, ApiError> {
         let (workers, threads) = share_cores(cores(), config.workers, matches!(model.graph, OnnxGraph::Built(..)));
         // Texts stay on the CPU: they come one at a time, in any length, and are cached.
-        let precision = config.precision.filter(|own| *own != Precision::Float16 || config.device == Device::Cpu);
-        let how = Execution { device: Device::Cpu, threads, precision };
+        let precision = config
+            .precision
+            .filter(|own| *own != Precision::Float16 || config.device == Device::Cpu);
+        let how = Execution {
+            device: Device::Cpu,
+            threads,
+            precision,
+        };
         let (mut first, dimension, texts) = open_towers(runtime, &model, how)?;
         let batch_or = |usual| match config.max_batch {
             _ if first.input.one_at_a_time => 1,
@@ -105,15 +116,32 @@ impl LoadedModel {
             given => given,
         };
         let (gpu_batch, cpu_batch) = (batch_or(CUDA_BATCH), batch_or(1));
-        let device = if config.device == Device::Auto { Device::Cuda(0) } else { config.device };
-        let mut gpu =
-            open_gpu(runtime, &model, Execution { device, precision: config.precision, ..how }, first.shape, gpu_batch);
+        let device = if config.device == Device::Auto {
+            Device::Cuda(0)
+        } else {
+            config.device
+        };
+        let mut gpu = open_gpu(
+            runtime,
+            &model,
+            Execution {
+                device,
+                precision: config.precision,
+                ..how
+            },
+            first.shape,
+            gpu_batch,
+        );
         let info = EncoderInfo {
             space_id: model.space_id(&first.readout.canonical(), dimension),
             dimension,
             gpu: gpu.as_ref().map(|(_, test)| *test).map_err(Problem::to_string),
             runtime: runtime.path.display().to_string(),
-            text_tower: if let TextEncoder::Tower(tower) = &texts { tower.name.clone() } else { String::new() },
+            text_tower: if let TextEncoder::Tower(tower) = &texts {
+                tower.name.clone()
+            } else {
+                String::new()
+            },
             takes_words: !matches!(texts, TextEncoder::Missing(_)),
             model: model.name.clone(),
             calibration: Calibration::of(&model).map_err(|problem| unusable_model(&model.name, problem))?,
@@ -123,25 +151,58 @@ impl LoadedModel {
         let max_batch = if shared_cores { cpu_batch } else { gpu_batch };
         let tried = KnownAnswer::of(&mut first, &preprocessing).map_err(|problem| unusable_model(&model.name, problem));
         let (known_answer, latency) = tried.map(|(known, took)| (known, took.as_secs_f64()))?;
-        let speed_on_cpu = Speed { latency, interval: latency / workers as f64 };
-        let on_gpu =
-            gpu.as_mut().ok().and_then(|(gpu, test)| Speed::of(gpu.as_mut(), preprocessing.bytes(), test.batch).ok());
+        let speed_on_cpu = Speed {
+            latency,
+            interval: latency / workers as f64,
+        };
+        let on_gpu = gpu
+            .as_mut()
+            .ok()
+            .and_then(|(gpu, test)| Speed::of(gpu.as_mut(), preprocessing.bytes(), test.batch).ok());
         let (speed, dimension) = (on_gpu.unwrap_or(speed_on_cpu), dimension as usize);
-        let setup = ModelSetup { preprocessing, dimension, max_batch, shared_cores, threads, speed };
+        let setup = ModelSetup {
+            preprocessing,
+            dimension,
+            max_batch,
+            shared_cores,
+            threads,
+            speed,
+        };
         let model = Arc::new(model);
-        let lazy = |how| Box::new(LazySession { runtime: runtime.clone(), model: model.clone(), how, open: None }) as _;
+        let lazy = |how| {
+            Box::new(LazySession {
+                runtime: runtime.clone(),
+                model: model.clone(),
+                how,
+                open: None,
+            }) as _
+        };
         let (gpu, sessions) = match gpu {
             Ok((session, test)) => {
                 let gpu = SharedGpu::new([model.name.clone(), device.to_string()], session, max_batch, test.batch);
-                let on_cpu = Execution { threads: cores().div_ceil(CUDA_WORKERS), ..how };
-                let guard = |_| Box::new(Guard { gpu: gpu.clone(), cpu: lazy(on_cpu) }) as Box<dyn Infer>;
-                (Some((device, gpu.clone())), [(); 2].map(|()| Vec::from_iter((0..CUDA_WORKERS).map(guard))))
+                let on_cpu = Execution {
+                    threads: cores().div_ceil(CUDA_WORKERS),
+                    ..how
+                };
+                let guard = |_| {
+                    Box::new(Guard {
+                        gpu: gpu.clone(),
+                        cpu: lazy(on_cpu),
+                    }) as Box<dyn Infer>
+                };
+                (
+                    Some((device, gpu.clone())),
+                    [(); 2].map(|()| Vec::from_iter((0..CUDA_WORKERS).map(guard))),
+                )
             }
             Err(_) => {
                 let open = std::iter::once(first).chain(open_others(runtime, &model, how, workers)?);
                 (
                     None,
-                    [open.map(|session| Box::new(session) as _).collect(), (0..workers).map(|_| lazy(how)).collect()],
+                    [
+                        open.map(|session| Box::new(session) as _).collect(),
+                        (0..workers).map(|_| lazy(how)).collect(),
+                    ],
                 )
             }
         };
@@ -149,14 +210,27 @@ impl LoadedModel {
         let for_requests = Workers::start(requests, setup.clone(), of_requests)?;
         let for_jobs = Workers::start(jobs, setup, of_jobs)?;
         Ok(Self(
-            Arc::new(Loaded { info, model, for_requests, for_jobs, texts, gpu, known_answer, speed_on_cpu }),
+            Arc::new(Loaded {
+                info,
+                model,
+                for_requests,
+                for_jobs,
+                texts,
+                gpu,
+                known_answer,
+                speed_on_cpu,
+            }),
             Framing::Published,
         ))
     }
 
     /// The device that encodes its pictures now. That is the CPU again while a GPU fails.
     pub fn device(&self) -> Device {
-        self.0.gpu.as_ref().filter(|(_, gpu)| gpu.failure().is_none()).map_or(Device::Cpu, |(device, _)| *device)
+        self.0
+            .gpu
+            .as_ref()
+            .filter(|(_, gpu)| gpu.failure().is_none())
+            .map_or(Device::Cpu, |(device, _)| *device)
     }
 
     /// Why the CPU has taken over from a GPU that had passed its test, if it has.
@@ -194,20 +268,28 @@ impl Drop for Loaded {
     /// Frees the memory on another thread: that takes long, and an async task may have held the last clone.
     fn drop(&mut self) {
         let threads = [self.for_requests.stop(), self.for_jobs.stop()];
-        let (texts, gpu) =
-            (std::mem::replace(&mut self.texts, TextEncoder::Missing(no_encoder(String::new()))), self.gpu.take());
+        let (texts, gpu) = (
+            std::mem::replace(&mut self.texts, TextEncoder::Missing(no_encoder(String::new()))),
+            self.gpu.take(),
+        );
         // Without a thread, the closure is dropped here, and the model with it.
-        let _ = std::thread::Builder::new().name("omma-unload".to_owned()).spawn(move || {
-            drop((texts, gpu));
-            threads.into_iter().flatten().for_each(|thread| drop(thread.join()));
-            os::return_free_memory();
-        });
+        let _ = std::thread::Builder::new()
+            .name("omma-unload".to_owned())
+            .spawn(move || {
+                drop((texts, gpu));
+                threads.into_iter().flatten().for_each(|thread| drop(thread.join()));
+                os::return_free_memory();
+            });
     }
 }
 
 /// The number of sessions on a CPU, and the threads of each. `workers`: the number that was asked for, or 0.
 pub(crate) fn share_cores(cores: usize, workers: usize, is_transformer: bool) -> (usize, usize) {
-    let usual = if is_transformer { cores.div_ceil(CORES_PER_TRANSFORMER) } else { cores };
+    let usual = if is_transformer {
+        cores.div_ceil(CORES_PER_TRANSFORMER)
+    } else {
+        cores
+    };
     let workers = if workers == 0 { usual } else { workers };
     (workers, if is_transformer { (cores / workers).max(1) } else { 1 })
 }
@@ -221,7 +303,9 @@ fn open_towers(
 ) -> Result<(PictureSession, u32, TextEncoder), ApiError> {
     let open_texts = move |shares_graph| text::open_tower(runtime, model, how, shares_graph);
     std::thread::scope(|scope| {
-        let texts = std::thread::Builder::new().spawn_scoped(scope, move || open_texts(false)).map_err(no_thread)?;
+        let texts = std::thread::Builder::new()
+            .spawn_scoped(scope, move || open_texts(false))
+            .map_err(no_thread)?;
         let mut first = PictureSession::open(runtime, model, how)?;
         let dimension = first.probe().map_err(|problem| unusable_model(&model.name, problem))?;
         let tower = texts.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
@@ -249,7 +333,17 @@ fn open_gpu(
         return Err(NO_CUDA.into());
     }
     let open = |device, precision| -> Result<Box<dyn Infer>, Problem> {
-        let open = |device, precision| PictureSession::open(runtime, model, Execution { device, precision, ..how });
+        let open = |device, precision| {
+            PictureSession::open(
+                runtime,
+                model,
+                Execution {
+                    device,
+                    precision,
+                    ..how
+                },
+            )
+        };
         let session: Box<dyn Infer> = match Simulation::of_this_process() {
             _ if device == Device::Cpu => return Ok(Box::new(open(device, precision)?)),
             Some(simulation) => simulation.open(Box::new(open(Device::Cpu, None)?))?,
@@ -258,18 +352,36 @@ fn open_gpu(
         Ok(Box::new(WithCanary::new(session, shape, max_batch == 1)))
     };
     let precisions = gpu::precisions(matches!(model.graph, OnnxGraph::Built(..)), how.precision)?;
-    Candidate { open: &open, precisions, shape, max_batch }.open_on(how.device)
+    Candidate {
+        open: &open,
+        precisions,
+        shape,
+        max_batch,
+    }
+    .open_on(how.device)
 }
 
 /// Logs where a model runs. Fails if that is not the GPU that was `asked` for.
 fn report(info: &EncoderInfo, asked: Device, tried: Device) -> Result<(), ApiError> {
-    let EncoderInfo { model, space_id: space, runtime, text_tower, .. } = info;
+    let EncoderInfo {
+        model,
+        space_id: space,
+        runtime,
+        text_tower,
+        ..
+    } = info;
     match (&info.gpu, asked) {
         (Err(problem), Device::Cuda(_)) => {
-            return Err(no_encoder(format!("the model {model} cannot run on {asked}: {problem}")));
+            return Err(no_encoder(format!(
+                "the model {model} cannot run on {asked}: {problem}"
+            )));
         }
         (Err(problem), Device::Auto) => {
-            tracing::warn!(model, problem, "the GPU cannot be used, so the CPU encodes; `omma model test` says more");
+            tracing::warn!(
+                model,
+                problem,
+                "the GPU cannot be used, so the CPU encodes; `omma model test` says more"
+            );
         }
         _ => {}
     }

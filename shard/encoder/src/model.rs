@@ -138,7 +138,10 @@ impl Model {
             )));
         }
         files::check_intact(directory)?;
-        let name = directory.canonicalize().ok().and_then(|p| Some(p.file_name()?.to_string_lossy().into_owned()));
+        let name = directory
+            .canonicalize()
+            .ok()
+            .and_then(|p| Some(p.file_name()?.to_string_lossy().into_owned()));
         let name = name.unwrap_or_else(|| directory.display().to_string());
         let (graph, preprocessing) = match layout::graph(directory) {
             Ok(graph) => (OnnxGraph::File(graph), layout::preprocessing(directory)?),
@@ -146,7 +149,10 @@ impl Model {
                 let transformer = Transformer::open(directory).map_err(|e| unusable_model(&name, e))?;
                 let (transformer, preprocessing) = (transformer.ok_or(no_export)?, layout::preprocessing(directory)?);
                 let (width, height) = preprocessing.output().unwrap_or_default();
-                (OnnxGraph::Built(transformer, Tower::Pictures(width, height)), preprocessing)
+                (
+                    OnnxGraph::Built(transformer, Tower::Pictures(width, height)),
+                    preprocessing,
+                )
             }
         };
         Ok(Self {
@@ -214,7 +220,10 @@ mod tests {
             (named("efficientnet-lite0"), named("efficientnet-lite0-512")),
             (ModelSource::BuiltIn, ModelSource::BuiltInCompact)
         );
-        assert_eq!(named("./efficientnet-lite0"), ModelSource::Directory("./efficientnet-lite0".into()));
+        assert_eq!(
+            named("./efficientnet-lite0"),
+            ModelSource::Directory("./efficientnet-lite0".into())
+        );
     }
 
     #[test]
@@ -242,8 +251,16 @@ mod tests {
         assert!(read().to_string().contains("has no model.onnx"), "{}", read());
         std::fs::create_dir(folder.path().join("onnx")).unwrap();
         std::fs::write(folder.path().join("onnx/vision_model.onnx"), BUILT_IN).unwrap();
-        assert!(read().to_string().contains("has no preprocessor_config.json"), "{}", read());
+        assert!(
+            read().to_string().contains("has no preprocessor_config.json"),
+            "{}",
+            read()
+        );
         std::fs::write(folder.path().join(CONFIG), "{}").unwrap();
-        assert!(read().to_string().contains("preprocessor_config.json has no size"), "{}", read());
+        assert!(
+            read().to_string().contains("preprocessor_config.json has no size"),
+            "{}",
+            read()
+        );
     }
 }

@@ -32,19 +32,35 @@ impl KnownAnswer {
         let (pixels, mut numbers) = (Bytes::from_iter((0..planes.len()).map(byte)), Vec::new());
         steps.normalise(&pixels, &mut numbers);
         let begun = Instant::now();
-        Ok((Self { pixels, embedding: session.run(&numbers, 1)?.pop().unwrap_or_default() }, begun.elapsed()))
+        Ok((
+            Self {
+                pixels,
+                embedding: session.run(&numbers, 1)?.pop().unwrap_or_default(),
+            },
+            begun.elapsed(),
+        ))
     }
 }
 
 impl LoadedModel {
     fn queue(&self, is_of_job: bool) -> &Arc<ModelQueue> {
-        if is_of_job { &self.0.for_jobs.queue } else { &self.0.for_requests.queue }
+        if is_of_job {
+            &self.0.for_jobs.queue
+        } else {
+            &self.0.for_requests.queue
+        }
     }
 
     /// A test for a helper.
     pub fn test_picture(&self, deadline: Deadline) -> Inference {
         let pixels = self.0.known_answer.pixels.clone();
-        Inference { pixels, flow: Flow::COMMON, is_of_job: false, is_last_view: true, deadline }
+        Inference {
+            pixels,
+            flow: Flow::COMMON,
+            is_of_job: false,
+            is_last_view: true,
+            deadline,
+        }
     }
 
     /// Checks a helper's `embedding` of the [`LoadedModel::test_picture`].
@@ -53,7 +69,11 @@ impl LoadedModel {
     /// With its cosine to the right one.
     pub fn check_test(&self, embedding: Vec<f32>) -> Result<(), f32> {
         let agreement = cosine(embedding, self.0.known_answer.embedding.clone());
-        if agreement >= MIN_AGREEMENT { Ok(()) } else { Err(agreement) }
+        if agreement >= MIN_AGREEMENT {
+            Ok(())
+        } else {
+            Err(agreement)
+        }
     }
 
     /// Lets `send` have those pictures of jobs, or of requests, that a node with this `load` would finish first. It must not block.
@@ -63,7 +83,9 @@ impl LoadedModel {
 
     /// Whether `helper` was added to this very model, and not to one that was loaded earlier.
     pub fn has_helper(&self, helper: &Helper) -> bool {
-        [false, true].into_iter().any(|is_of_job| helper.serves(self.queue(is_of_job)))
+        [false, true]
+            .into_iter()
+            .any(|is_of_job| helper.serves(self.queue(is_of_job)))
     }
 
     /// How busy it is on this node with the pictures of jobs, or of requests.
@@ -74,10 +96,16 @@ impl LoadedModel {
     /// The highest rate that it has kept up on this node, without decoding. A model that crops needs two runs to see a whole picture.
     pub fn pictures_per_second(&self) -> f64 {
         let interval = match self.gpu_failure() {
-            None => self.queue(false).best_speed().interval.min(self.queue(true).best_speed().interval),
+            None => self
+                .queue(false)
+                .best_speed()
+                .interval
+                .min(self.queue(true).best_speed().interval),
             Some(_) => self.0.speed_on_cpu.interval,
         };
-        (interval * Framing::Whole.views(&self.0.model.preprocessing, (1, 1)).len() as f64).max(1e-6).recip()
+        (interval * Framing::Whole.views(&self.0.model.preprocessing, (1, 1)).len() as f64)
+            .max(1e-6)
+            .recip()
     }
 
     /// How many pictures of a job must be under way to keep this node and its helpers busy.
@@ -92,8 +120,14 @@ impl Encoder {
     /// # Errors
     /// If the pixels do not fit the model; else as [`Encoder::encode`].
     pub async fn infer(&self, inference: Inference, model: &LoadedModel) -> Result<Vec<f32>, ApiError> {
-        let (pipeline, queue) =
-            (if inference.is_of_job { &self.0.jobs } else { &self.0.requests }, model.queue(inference.is_of_job));
+        let (pipeline, queue) = (
+            if inference.is_of_job {
+                &self.0.jobs
+            } else {
+                &self.0.requests
+            },
+            model.queue(inference.is_of_job),
+        );
         pipeline.infer(inference, queue).await
     }
 }

@@ -107,7 +107,10 @@ impl std::ops::Add for EncoderCounters {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
-        Self { images: self.images + other.images, batches: self.batches + other.batches }
+        Self {
+            images: self.images + other.images,
+            batches: self.batches + other.batches,
+        }
     }
 }
 
@@ -121,7 +124,11 @@ pub(super) struct Pipeline {
 impl Pipeline {
     /// Starts `decode_threads` + 1 threads that decode. `config` has the number in use, not 0.
     pub(super) fn start(config: EncoderConfig, purpose: Purpose, budget: Arc<Budget>) -> Result<Self, ApiError> {
-        let pictures = Places::new(config.queue.max(1), "pictures in its encoder", Some("max-encoder-queue"));
+        let pictures = Places::new(
+            config.queue.max(1),
+            "pictures in its encoder",
+            Some("max-encoder-queue"),
+        );
         let flag = (purpose == Purpose::Requests).then_some("memory-limit-mib");
         let waiting_bytes = Places::new(config.waiting_bytes, "bytes of waiting pictures", flag);
         let decode_threads = config.decode_threads;
@@ -137,7 +144,11 @@ impl Pipeline {
             config,
             counters: Counters::default(),
         });
-        let pipeline = Self { shared: Arc::clone(&shared), pictures, waiting_bytes };
+        let pipeline = Self {
+            shared: Arc::clone(&shared),
+            pictures,
+            waiting_bytes,
+        };
         for number in 0..=decode_threads {
             let shared = Arc::clone(&shared);
             spawn(format!("{name}-{number}"), move || shared.decode_loop())?;
@@ -156,10 +167,17 @@ impl Pipeline {
 
     /// Estimated time to encode the pictures that wait in `flow`.
     pub(super) fn backlog(&self, flow: Flow) -> Duration {
-        self.shared.to_decode.sum(|first, length| match first.ticket.lane.flow == flow {
-            true => first.ticket.models.iter().map(|model| model.wait_estimate.wait(flow, length)).sum(),
-            false => Duration::ZERO,
-        })
+        self.shared
+            .to_decode
+            .sum(|first, length| match first.ticket.lane.flow == flow {
+                true => first
+                    .ticket
+                    .models
+                    .iter()
+                    .map(|model| model.wait_estimate.wait(flow, length))
+                    .sum(),
+                false => Duration::ZERO,
+            })
     }
 
     pub(super) async fn encode(
@@ -192,7 +210,10 @@ impl Pipeline {
         deadline: Deadline,
         order: Order,
     ) -> Result<Encoded, ApiError> {
-        let lane = Lane { flow, models: models.iter().fold(0, |lane, model| model.lane.wrapping_add(lane)) };
+        let lane = Lane {
+            flow,
+            models: models.iter().fold(0, |lane, model| model.lane.wrapping_add(lane)),
+        };
         let limit = self.shared.config.max_picture_bytes;
         match picture.len() {
             0 => return Err(ApiError::new(Reason::InvalidPicture, "the picture is empty")),
@@ -208,38 +229,109 @@ impl Pipeline {
         }
         let queue = &self.shared.to_decode;
         queue.forget(|waiting| waiting.ticket.answer.is_closed());
-        let wait = || models.iter().map(|model| model.wait_estimate.wait(flow, queue.ahead(lane, deadline))).sum();
+        let wait = || {
+            models
+                .iter()
+                .map(|model| model.wait_estimate.wait(flow, queue.ahead(lane, deadline)))
+                .sum()
+        };
         let work = || models.iter().map(|model| model.wait_estimate.work(flow)).sum();
-        let latest_start = flow.urgent.then(|| LatestStart::admit(deadline, wait(), work())).transpose()?;
-        let (_place, _bytes) = (self.pictures.take(flow, 1)?, self.waiting_bytes.take(flow, picture.len())?);
+        let latest_start = flow
+            .urgent
+            .then(|| LatestStart::admit(deadline, wait(), work()))
+            .transpose()?;
+        let (_place, _bytes) = (
+            self.pictures.take(flow, 1)?,
+            self.waiting_bytes.take(flow, picture.len())?,
+        );
         let (answer, answered) = oneshot::channel();
-        let (_announced, queued_at) = (models.iter().map(|model| model.announce(flow)).collect(), Instant::now());
-        let ticket = Ticket { lane, models, answer, deadline, order, trace: TracePoint::here(), _place };
-        queue.push(lane, deadline, Undecoded { picture, ticket, queued_at, latest_start, _bytes, _announced });
+        let (_announced, queued_at) = (
+            models.iter().map(|model| model.announce(flow)).collect(),
+            Instant::now(),
+        );
+        let ticket = Ticket {
+            lane,
+            models,
+            answer,
+            deadline,
+            order,
+            trace: TracePoint::here(),
+            _place,
+        };
+        queue.push(
+            lane,
+            deadline,
+            Undecoded {
+                picture,
+                ticket,
+                queued_at,
+                latest_start,
+                _bytes,
+                _announced,
+            },
+        );
         wait_for(answered, deadline).await
     }
 
     /// Runs `model` on this node, on one view that is decoded already.
     pub(super) async fn infer(&self, inference: Inference, model: &Arc<ModelQueue>) -> Result<Vec<f32>, ApiError> {
-        let Inference { pixels, flow, is_last_view, deadline, .. } = inference;
+        let Inference {
+            pixels,
+            flow,
+            is_last_view,
+            deadline,
+            ..
+        } = inference;
         if pixels.len() != model.setup.preprocessing.bytes() {
             return Err(ApiError::field("pixels", "do not have the size that the model takes"));
         }
-        let (lane, _place) = (Lane { flow, models: model.lane }, self.pictures.take(flow, 1)?);
-        let ((answer, answered), order) =
-            (oneshot::channel(), Order { framings: Vec::new(), options: Options::default() });
+        let (lane, _place) = (
+            Lane {
+                flow,
+                models: model.lane,
+            },
+            self.pictures.take(flow, 1)?,
+        );
+        let ((answer, answered), order) = (
+            oneshot::channel(),
+            Order {
+                framings: Vec::new(),
+                options: Options::default(),
+            },
+        );
         let models = vec![Arc::clone(model)];
         model.dispatch(Decoded {
-            inputs: [Input { model: 0, view: View::Published, pixels }].into(),
+            inputs: [Input {
+                model: 0,
+                view: View::Published,
+                pixels,
+            }]
+            .into(),
             spent: Duration::ZERO,
-            encoded: Encoded { embeddings: vec![Embeddings::default()], ..Encoded::default() },
-            ticket: Ticket { lane, models, answer, deadline, order, trace: TracePoint::here(), _place },
+            encoded: Encoded {
+                embeddings: vec![Embeddings::default()],
+                ..Encoded::default()
+            },
+            ticket: Ticket {
+                lane,
+                models,
+                answer,
+                deadline,
+                order,
+                trace: TracePoint::here(),
+                _place,
+            },
             queued_at: Instant::now(),
             _turn: None,
             stays_here: true,
             is_counted: is_last_view,
         });
-        Ok(wait_for(answered, deadline).await?.embeddings.pop().unwrap_or_default().whole)
+        Ok(wait_for(answered, deadline)
+            .await?
+            .embeddings
+            .pop()
+            .unwrap_or_default()
+            .whole)
     }
 }
 
@@ -247,7 +339,9 @@ async fn wait_for(
     answer: oneshot::Receiver<Result<Encoded, ApiError>>,
     deadline: Deadline,
 ) -> Result<Encoded, ApiError> {
-    let answered = tokio::time::timeout_at(deadline.instant(), answer).await.map_err(|_| late())?;
+    let answered = tokio::time::timeout_at(deadline.instant(), answer)
+        .await
+        .map_err(|_| late())?;
     answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the encoder has stopped")))
 }
 

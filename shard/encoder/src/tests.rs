@@ -14,14 +14,21 @@ use super::*;
 pub(super) fn encoder() -> &'static Encoder {
     static ENCODER: OnceLock<Encoder> = OnceLock::new();
     ENCODER.get_or_init(|| {
-        let config = EncoderConfig { device: Device::Cpu, workers: 2, ..config() };
+        let config = EncoderConfig {
+            device: Device::Cpu,
+            workers: 2,
+            ..config()
+        };
         Encoder::start(config).unwrap()
     })
 }
 
 pub(super) fn config() -> EncoderConfig {
     let library = omma_common::fetch::onnxruntime().unwrap();
-    EncoderConfig { runtime_library: Some(library), ..EncoderConfig::default() }
+    EncoderConfig {
+        runtime_library: Some(library),
+        ..EncoderConfig::default()
+    }
 }
 
 pub(super) fn deadline() -> Deadline {
@@ -32,13 +39,20 @@ impl Encoder {
     /// The embedding of a picture by the default model.
     pub(crate) async fn embed(&self, picture: Bytes) -> Result<Vec<f32>, ApiError> {
         let models = [self.default_model().clone()];
-        Ok(self.encode(picture, &models, Flow::COMMON, deadline(), false).await?.embeddings.remove(0).whole)
+        Ok(self
+            .encode(picture, &models, Flow::COMMON, deadline(), false)
+            .await?
+            .embeddings
+            .remove(0)
+            .whole)
     }
 }
 
 fn picture(seed: u32, format: ImageFormat) -> Bytes {
     let blot = |x: u32, y: u32, k: u32| (((x * k / 7) ^ (y * (k + seed) / 5)) % 256) as u8;
-    let image = RgbImage::from_fn(300, 200, |x, y| image::Rgb([blot(x, y, 3), blot(x, y, 5), blot(x, y, 2)]));
+    let image = RgbImage::from_fn(300, 200, |x, y| {
+        image::Rgb([blot(x, y, 3), blot(x, y, 5), blot(x, y, 2)])
+    });
     let mut out = std::io::Cursor::new(Vec::new());
     image.write_to(&mut out, format).unwrap();
     out.into_inner().into()
@@ -54,7 +68,11 @@ async fn the_same_picture_is_near_and_another_is_not() {
     let png = encode(picture(1, ImageFormat::Png)).await;
     assert_eq!(png.len(), 1280);
     assert!((cosine(&png, &png) - 1.0).abs() < 1e-5);
-    assert_eq!(png, encode(picture(1, ImageFormat::Png)).await, "the same bytes, the same numbers");
+    assert_eq!(
+        png,
+        encode(picture(1, ImageFormat::Png)).await,
+        "the same bytes, the same numbers"
+    );
     assert!(cosine(&png, &encode(picture(1, ImageFormat::Bmp)).await) > 0.99999);
     let other = cosine(&png, &encode(picture(9, ImageFormat::Png)).await);
     assert!(other < 0.99, "{other}");
@@ -75,10 +93,17 @@ async fn similar_pictures_are_near_each_other() {
     let black = encode(icon(0, &disc)).await;
     let opaque = RgbImage::from_fn(100, 100, |x, y| image::Rgb([if disc(x, y) { 0 } else { 255 }; 3]));
     assert!(cosine(&black, &encode(opaque.into()).await) > 0.9999);
-    let others = [encode(icon(0, &|x, _| x / 10 % 2 == 0)).await, encode(icon(255, &|x, _| x / 10 % 2 == 0)).await];
+    let others = [
+        encode(icon(0, &|x, _| x / 10 % 2 == 0)).await,
+        encode(icon(255, &|x, _| x / 10 % 2 == 0)).await,
+    ];
     let white = encode(icon(255, &disc)).await;
     assert!(cosine(&black, &white) > 0.6, "{}", cosine(&black, &white));
-    assert!(others.iter().all(|other| cosine(&black, other) < 0.5 && cosine(&white, other) < 0.5));
+    assert!(
+        others
+            .iter()
+            .all(|other| cosine(&black, other) < 0.5 && cosine(&white, other) < 0.5)
+    );
     let plain = |gray: u8| encode(RgbImage::from_pixel(50, 40, image::Rgb([gray; 3])).into());
     let gray = plain(128).await;
     assert!(cosine(&gray, &plain(120).await) > 0.99 && cosine(&gray, &plain(255).await) > 0.9);
@@ -98,23 +123,44 @@ const COMPACT_SPACE: &str = "omma-enc-6c3fb94810e82fb2";
 #[tokio::test]
 async fn the_compact_model_has_a_space_of_its_own() {
     encoder();
-    let compact = EncoderConfig { model: ModelSource::BuiltInCompact, device: Device::Cpu, workers: 1, ..config() };
+    let compact = EncoderConfig {
+        model: ModelSource::BuiltInCompact,
+        device: Device::Cpu,
+        workers: 1,
+        ..config()
+    };
     let compact = Encoder::start(compact).unwrap();
     assert_eq!(
-        (compact.default_model().info().space_id.as_str(), compact.default_model().info().dimension),
+        (
+            compact.default_model().info().space_id.as_str(),
+            compact.default_model().info().dimension
+        ),
         (COMPACT_SPACE, 512)
     );
     let (mut near, mut far) = (Vec::new(), Vec::new());
     for encoder in [encoder(), &compact] {
         let encode = |seed, format| encoder.embed(picture(seed, format));
-        let (png, bmp) = (encode(1, ImageFormat::Png).await.unwrap(), encode(1, ImageFormat::Bmp).await.unwrap());
+        let (png, bmp) = (
+            encode(1, ImageFormat::Png).await.unwrap(),
+            encode(1, ImageFormat::Bmp).await.unwrap(),
+        );
         near.push(cosine(&png, &bmp));
         far.push(cosine(&png, &encode(9, ImageFormat::Png).await.unwrap()));
     }
-    assert!(near.iter().all(|near| *near > 0.9999) && far[1] < far[0], "{near:?} {far:?}");
+    assert!(
+        near.iter().all(|near| *near > 0.9999) && far[1] < far[0],
+        "{near:?} {far:?}"
+    );
     let compact = &compact;
-    let embed =
-        |text| async move { compact.default_model().embed_text(text, 0, deadline()).await.unwrap().embedding.unwrap() };
+    let embed = |text| async move {
+        compact
+            .default_model()
+            .embed_text(text, 0, deadline())
+            .await
+            .unwrap()
+            .embedding
+            .unwrap()
+    };
     let (dog, puppy, ship) = (embed("a dog").await, embed("a puppy").await, embed("a ship").await);
     assert!(dog.len() == 512 && cosine(&dog, &puppy) > cosine(&dog, &ship));
 }
@@ -124,20 +170,41 @@ fn a_model_directory_gives_the_same_space() {
     encoder();
     let directory = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("models/efficientnet-lite0");
     let model = ModelSource::Directory(directory);
-    let copy = Encoder::start(EncoderConfig { model, device: Device::Cpu, workers: 1, ..config() }).unwrap();
-    assert_eq!(copy.default_model().info().space_id, encoder().default_model().info().space_id);
+    let copy = Encoder::start(EncoderConfig {
+        model,
+        device: Device::Cpu,
+        workers: 1,
+        ..config()
+    })
+    .unwrap();
+    assert_eq!(
+        copy.default_model().info().space_id,
+        encoder().default_model().info().space_id
+    );
 }
 
 #[tokio::test]
 async fn the_built_in_model_knows_words_and_others_need_a_text_tower() {
-    let found = encoder().default_model().embed_text("a dog", 0, deadline()).await.unwrap();
+    let found = encoder()
+        .default_model()
+        .embed_text("a dog", 0, deadline())
+        .await
+        .unwrap();
     assert_eq!((found.embedding.unwrap().len(), found.unknown.len()), (1280, 0));
     let long = "dog ".repeat(250);
     assert!(encoder().default_model().embed_text(&long, 0, deadline()).await.is_ok());
-    let error = encoder().default_model().embed_text(&(long + "."), 0, deadline()).await.unwrap_err();
+    let error = encoder()
+        .default_model()
+        .embed_text(&(long + "."), 0, deadline())
+        .await
+        .unwrap_err();
     assert_eq!(error.message, "the text has 1001 bytes; at most 1000 are accepted");
     let other = start("batch1.onnx").unwrap();
-    let error = other.default_model().embed_text("a dog", 0, deadline()).await.unwrap_err();
+    let error = other
+        .default_model()
+        .embed_text("a dog", 0, deadline())
+        .await
+        .unwrap_err();
     assert!(
         error.message.contains("has no text tower") && other.default_model().info().text_tower.is_empty(),
         "{error}"
@@ -147,9 +214,24 @@ async fn the_built_in_model_knows_words_and_others_need_a_text_tower() {
 #[test]
 fn unavailable_devices() {
     encoder();
-    let auto = Encoder::start(EncoderConfig { device: Device::Auto, workers: 1, ..config() }).unwrap();
-    assert_eq!(auto.default_model().device(), Device::Cpu, "the library of the CPU package has no CUDA");
-    let cuda = Encoder::start(EncoderConfig { device: Device::Cuda(0), workers: 1, ..config() }).err().unwrap();
+    let auto = Encoder::start(EncoderConfig {
+        device: Device::Auto,
+        workers: 1,
+        ..config()
+    })
+    .unwrap();
+    assert_eq!(
+        auto.default_model().device(),
+        Device::Cpu,
+        "the library of the CPU package has no CUDA"
+    );
+    let cuda = Encoder::start(EncoderConfig {
+        device: Device::Cuda(0),
+        workers: 1,
+        ..config()
+    })
+    .err()
+    .unwrap();
     assert!(cuda.message.contains("cannot run on cuda:0"), "{cuda}");
 }
 
@@ -159,16 +241,30 @@ fn invalid_graphs() {
     let folder = tempfile::tempdir().unwrap();
     let source = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("models/efficientnet-lite0");
     std::fs::write(folder.path().join("model.onnx"), "not a graph").unwrap();
-    std::fs::copy(source.join("preprocessor_config.json"), folder.path().join("preprocessor_config.json")).unwrap();
+    std::fs::copy(
+        source.join("preprocessor_config.json"),
+        folder.path().join("preprocessor_config.json"),
+    )
+    .unwrap();
     let start = || {
         let model = ModelSource::Directory(folder.path().to_owned());
-        Encoder::start(EncoderConfig { model, device: Device::Cpu, ..config() }).err().unwrap()
+        Encoder::start(EncoderConfig {
+            model,
+            device: Device::Cpu,
+            ..config()
+        })
+        .err()
+        .unwrap()
     };
     assert!(start().message.contains("cannot be used"), "{}", start());
     // The right graph with the preprocessing of another size.
     std::fs::copy(source.join("model.onnx"), folder.path().join("model.onnx")).unwrap();
     let json = std::fs::read_to_string(source.join("preprocessor_config.json")).unwrap();
-    std::fs::write(folder.path().join("preprocessor_config.json"), json.replace("224", "192")).unwrap();
+    std::fs::write(
+        folder.path().join("preprocessor_config.json"),
+        json.replace("224", "192"),
+    )
+    .unwrap();
     let error = start().to_string();
     assert!(error.contains("[batch, 3, 192, 192]"), "{error}");
 }
@@ -188,7 +284,13 @@ fn start(graph: &str) -> Result<Encoder, ApiError> {
     encoder();
     let folder = fixture(graph);
     let model = ModelSource::Directory(folder.path().to_owned());
-    Encoder::start(EncoderConfig { model, device: Device::Cpu, workers: 1, max_batch: 8, ..config() })
+    Encoder::start(EncoderConfig {
+        model,
+        device: Device::Cpu,
+        workers: 1,
+        max_batch: 8,
+        ..config()
+    })
 }
 
 /// A picture of 8 x 8 pixels with red in the first row and green everywhere.
@@ -217,7 +319,10 @@ async fn each_kind_of_output_is_read() {
 
 #[test]
 fn errors_of_unusable_models() {
-    for (graph, why) in [("classes.onnx", "no output is an embedding"), ("batch4.onnx", "batches of 4")] {
+    for (graph, why) in [
+        ("classes.onnx", "no output is an embedding"),
+        ("batch4.onnx", "batches of 4"),
+    ] {
         let error = start(graph).err().unwrap();
         assert!(error.message.contains(why), "{graph}: {error}");
     }

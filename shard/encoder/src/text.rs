@@ -32,14 +32,22 @@ impl TextEncoder {
                 Ok(tower) => Self::Tower(Box::new(tower)),
                 Err(problem) => {
                     let problem = problem.to_string();
-                    tracing::warn!(model = name, problem, "the text tower cannot be used: no search by words");
+                    tracing::warn!(
+                        model = name,
+                        problem,
+                        "the text tower cannot be used: no search by words"
+                    );
                     Self::Missing(no_encoder(format!(
                         "pictures cannot be found by words: the text tower of the model {name} cannot be used: {problem}"
                     )))
                 }
             };
         }
-        match model.is_built_in().then(|| Words::built_in(model.projection.clone())).flatten() {
+        match model
+            .is_built_in()
+            .then(|| Words::built_in(model.projection.clone()))
+            .flatten()
+        {
             Some(words) => Self::Words(words),
             None => Self::Missing(no_encoder(format!(
                 "the model {name} has no text tower, so pictures cannot be found by words. Search with a picture, or add a \
@@ -51,7 +59,10 @@ impl TextEncoder {
 
     pub(super) async fn embed(&self, text: &str, tenant: u64, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
         if text.len() > MAX_TEXT_BYTES {
-            let message = format!("the text has {} bytes; at most {MAX_TEXT_BYTES} are accepted", text.len());
+            let message = format!(
+                "the text has {} bytes; at most {MAX_TEXT_BYTES} are accepted",
+                text.len()
+            );
             return Err(ApiError::new(Reason::InvalidArgument, message));
         }
         match self {
@@ -74,7 +85,13 @@ pub(super) fn open_tower(
     shares_graph: bool,
 ) -> Option<Result<TextTower, Problem>> {
     let ((graph, files), (width, height)) = (tower(model, shares_graph)?, model.preprocessing.output()?);
-    Some(TextTower::open(runtime, &graph, &files, how, [3, height as usize, width as usize]))
+    Some(TextTower::open(
+        runtime,
+        &graph,
+        &files,
+        how,
+        [3, height as usize, width as usize],
+    ))
 }
 
 /// The text tower and its files. It is beside the image tower, or in the same file.

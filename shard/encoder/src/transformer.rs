@@ -46,7 +46,9 @@ impl Transformer {
     /// # Errors
     /// If the architecture is unknown, or a file is missing or damaged.
     pub(crate) fn open(folder: &Path) -> Result<Option<Arc<Self>>, Problem> {
-        let Some(tensors) = Tensors::open(folder)? else { return Ok(None) };
+        let Some(tensors) = Tensors::open(folder)? else {
+            return Ok(None);
+        };
         let path = folder.join("config.json");
         let config = Config::parse(&std::fs::read_to_string(&path).map_err(unreadable(&path))?)?;
         Ok(Some(Arc::new(Self { config, tensors })))
@@ -71,7 +73,9 @@ impl Transformer {
     pub(crate) fn digest(&self, tower: Tower) -> Result<blake3::Hash, Problem> {
         let is_of_texts = |name: &str| name.starts_with("text_");
         let (settings, is_used): (_, &dyn Fn(&str) -> bool) = match tower {
-            Tower::Pictures(..) => (&self.config.pictures, &|name| !is_of_texts(name) && !name.starts_with("logit_")),
+            Tower::Pictures(..) => (&self.config.pictures, &|name| {
+                !is_of_texts(name) && !name.starts_with("logit_")
+            }),
             Tower::Texts => (&self.config.texts, &|name| is_of_texts(name) && name != texts::TOKENS),
         };
         let mut hasher = blake3::Hasher::new();
@@ -83,7 +87,10 @@ impl Transformer {
     /// Numbers in the graph for pictures, and in that for texts.
     pub(crate) fn weight_counts(&self) -> [u64; 2] {
         let of_texts = |name: &str| name.starts_with("text_") && name != texts::TOKENS;
-        [self.tensors.count(|name| !name.starts_with("text_")), self.tensors.count(of_texts)]
+        [
+            self.tensors.count(|name| !name.starts_with("text_")),
+            self.tensors.count(of_texts),
+        ]
     }
 
     /// Reads the weights of a tower, and builds its graph. Blocks.

@@ -19,15 +19,27 @@ const K: usize = 10;
 /// Nothing is in the graph yet.
 fn index(vectors: &[Vec<f32>], quantization: Quantization) -> LiveIndex {
     // One thread, so that times are CPU times.
-    let config = IndexConfig { quantization, threads: 1, exact_below: 400, ..IndexConfig::new(DIMENSION) };
+    let config = IndexConfig {
+        quantization,
+        threads: 1,
+        exact_below: 400,
+        ..IndexConfig::new(DIMENSION)
+    };
     let index = LiveIndex::new(config).expect("an index");
-    vectors.iter().zip(1..).for_each(|(vector, key)| index.insert(key, vector));
+    vectors
+        .iter()
+        .zip(1..)
+        .for_each(|(vector, key)| index.insert(key, vector));
     index
 }
 
 fn search(index: &LiveIndex, vectors: &[Vec<f32>], query: &[f32]) -> Vec<Hit> {
     let exact = |keys: &[u64]| {
-        Ok::<_, IndexError>(keys.iter().map(|key| Some(dot(query, &vectors[*key as usize - 1]))).collect())
+        Ok::<_, IndexError>(
+            keys.iter()
+                .map(|key| Some(dot(query, &vectors[*key as usize - 1])))
+                .collect(),
+        )
     };
     index.search(query, &SearchOptions::new(K), exact).expect("hits")
 }
@@ -59,8 +71,12 @@ fn graph(c: &mut Criterion) {
 fn unindexed(c: &mut Criterion) {
     let all = clustered(2, 2_001, DIMENSION);
     let index = index(&all[1..], Quantization::I16);
-    c.bench_function("unindexed/search 2000", |b| b.iter(|| black_box(search(&index, &all[1..], &all[0]))));
-    c.bench_function("dot/512", |b| b.iter(|| black_box(dot(black_box(&all[0]), black_box(&all[1])))));
+    c.bench_function("unindexed/search 2000", |b| {
+        b.iter(|| black_box(search(&index, &all[1..], &all[0])))
+    });
+    c.bench_function("dot/512", |b| {
+        b.iter(|| black_box(dot(black_box(&all[0]), black_box(&all[1]))))
+    });
 }
 
 criterion_group!(benches, graph, unindexed);

@@ -40,8 +40,15 @@ impl ThrottleGuard {
     /// Begins a piece of work on at most `most` threads.
     pub(super) fn begin(most: usize) -> Self {
         let builders = BUILDERS.fetch_add(1, Ordering::Relaxed) + 1;
-        let threads = if is_searched(PAUSE) { share(cores(), builders) } else { cores() };
-        Self { threads: threads.min(most), begun: Instant::now() }
+        let threads = if is_searched(PAUSE) {
+            share(cores(), builders)
+        } else {
+            cores()
+        };
+        Self {
+            threads: threads.min(most),
+            begun: Instant::now(),
+        }
     }
 }
 
@@ -64,8 +71,9 @@ pub(super) fn in_parallel<T: Sync, R: Send>(items: &[T], threads: usize, work: i
     let (mine, others) = items.split_at(part.min(items.len()));
     std::thread::scope(|scope| {
         let running: Vec<_> = others.chunks(part).map(|part| scope.spawn(|| work(part))).collect();
-        let joined =
-            running.into_iter().map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        let joined = running
+            .into_iter()
+            .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
         std::iter::once(work(mine)).chain(joined).collect()
     })
 }
@@ -93,10 +101,16 @@ mod tests {
     #[test]
     fn all_builders_together_use_a_quarter_of_the_processors() {
         let second = Duration::from_secs(1);
-        for (cores, builders) in [1, 2, 3, 4, 6, 16, 64].into_iter().flat_map(|cores| (1..9).map(move |n| (cores, n))) {
+        for (cores, builders) in [1, 2, 3, 4, 6, 16, 64]
+            .into_iter()
+            .flat_map(|cores| (1..9).map(move |n| (cores, n)))
+        {
             let each = share(cores, builders) as f64 / (second + rest(cores, builders, second)).as_secs_f64();
             let (all, quarter) = (each * builders as f64, cores as f64 / 4.0);
-            assert!(all > quarter / 2.0 && all < quarter + 1e-6, "{builders} builders on {cores} cores use {all}");
+            assert!(
+                all > quarter / 2.0 && all < quarter + 1e-6,
+                "{builders} builders on {cores} cores use {all}"
+            );
         }
     }
 

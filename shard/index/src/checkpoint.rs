@@ -38,31 +38,66 @@ pub(crate) fn write(
     out: &mut dyn Write,
 ) -> std::io::Result<()> {
     let mut out = Output(BufWriter::with_capacity(1 << 20, out));
-    let Tuned { efforts: Efforts { target, near, far, fringe, far_below, unrelated, astray, .. }, share, recalls } =
-        tuned;
+    let Tuned {
+        efforts:
+            Efforts {
+                target,
+                near,
+                far,
+                fringe,
+                far_below,
+                unrelated,
+                astray,
+                ..
+            },
+        share,
+        recalls,
+    } = tuned;
     out.0.write_all(head(config).as_flattened())?;
-    let numbers = [target, near, far, far_below, unrelated, astray, share, recalls[0], recalls[1], fringe];
+    let numbers = [
+        target, near, far, far_below, unrelated, astray, share, recalls[0], recalls[1], fringe,
+    ];
     out.list(&numbers, f32::to_le_bytes)?;
     out.large(changes)?;
     out.large(segments.len())?;
-    segments.iter().try_for_each(|segment| write_segment(segment, &mut out))?;
+    segments
+        .iter()
+        .try_for_each(|segment| write_segment(segment, &mut out))?;
     out.0.flush()
 }
 
 fn write_segment(segment: &Segment, out: &mut Output<impl Write>) -> std::io::Result<()> {
     let ((graph, linked, count, builder), rows) = (segment.save().map_err(std::io::Error::other)?, &segment.rows);
-    out.list(if let Codec::Codes(of) = &rows.codec { &of.centre } else { &[][..] }, f32::to_le_bytes)?;
+    out.list(
+        if let Codec::Codes(of) = &rows.codec {
+            &of.centre
+        } else {
+            &[][..]
+        },
+        f32::to_le_bytes,
+    )?;
     [count, linked].into_iter().try_for_each(|number| out.large(number))?;
     for (key, row) in (0..count).map(|number| (rows.key(number), rows.row(number))) {
         let scales = row.scales.map(f32::to_le_bytes);
-        let parts = [&key.to_le_bytes(), scales.as_flattened(), unsigned(row.high), unsigned(row.low)];
+        let parts = [
+            &key.to_le_bytes(),
+            scales.as_flattened(),
+            unsigned(row.high),
+            unsigned(row.low),
+        ];
         parts.into_iter().try_for_each(|part| out.0.write_all(part))?;
     }
     out.list(graph.entry.as_slice(), u32::to_le_bytes)?;
-    out.list(&Vec::from_iter(graph.copies.iter().flat_map(|(row, next)| [*row, *next])), u32::to_le_bytes)?;
+    out.list(
+        &Vec::from_iter(graph.copies.iter().flat_map(|(row, next)| [*row, *next])),
+        u32::to_le_bytes,
+    )?;
     out.list(&graph.sorted, u32::to_le_bytes)?;
     out.large(graph.levels.len())?;
-    let mut lists = graph.levels.iter().flat_map(|level| [&level.nodes, &level.starts, &level.targets]);
+    let mut lists = graph
+        .levels
+        .iter()
+        .flat_map(|level| [&level.nodes, &level.starts, &level.targets]);
     lists.try_for_each(|list| out.list(list, u32::to_le_bytes))?;
     out.large(builder.len())?;
     out.0.write_all(&builder)
@@ -75,15 +110,40 @@ pub(crate) fn read(export: impl Read, config: &IndexConfig) -> Result<(Vec<Arc<S
         return Err(damaged("another version, dimension or quantization"));
     }
     let numbers = Some(input.list(f32::from_le_bytes)?).filter(|all| all.iter().all(|number| number.abs() < 1e6));
-    let Some(&[target, near, far, far_below, unrelated, astray, share, of_near, of_far, ref later @ ..]) =
-        numbers.as_deref()
+    let Some(
+        &[
+            target,
+            near,
+            far,
+            far_below,
+            unrelated,
+            astray,
+            share,
+            of_near,
+            of_far,
+            ref later @ ..,
+        ],
+    ) = numbers.as_deref()
     else {
         return Err(damaged("an invalid measurement"));
     };
     // Earlier checkpoints lack the fringe. None has the queries, so that no query is familiar after a restart.
     let (fringe, familiar) = (later.first().copied().unwrap_or(far), 0.0);
-    let efforts = Efforts { target, near, far, fringe, familiar, far_below, unrelated, astray };
-    let tuned = Tuned { efforts, share, recalls: [of_near, of_far] };
+    let efforts = Efforts {
+        target,
+        near,
+        far,
+        fringe,
+        familiar,
+        far_below,
+        unrelated,
+        astray,
+    };
+    let tuned = Tuned {
+        efforts,
+        share,
+        recalls: [of_near, of_far],
+    };
     let changes = input.large()?;
     let segments = (0..input.large()?).map(|_| read_segment(&mut input, config).map(Arc::new));
     let segments = segments.collect::<Result<Vec<_>, _>>()?;
@@ -103,13 +163,28 @@ fn read_segment(input: &mut Input<impl Read>, config: &IndexConfig) -> Result<Se
     let (count, linked, mut buffer) = (input.large()?, input.large()?, vec![0; row_bytes(rows.codec.widths())]);
     (0..count).try_for_each(|_| read_row(input, &mut buffer, &rows))?;
     let entry = input.list(u32::from_le_bytes)?.pop();
-    let copies = input.list(u32::from_le_bytes)?.as_chunks().0.iter().map(|[row, next]| (*row, *next)).collect();
+    let copies = input
+        .list(u32::from_le_bytes)?
+        .as_chunks()
+        .0
+        .iter()
+        .map(|[row, next]| (*row, *next))
+        .collect();
     let sorted = input.list(u32::from_le_bytes)?;
     let levels = (0..input.large()?).map(|_| {
         let mut list = || input.list(u32::from_le_bytes);
-        Ok(Level { nodes: list()?, starts: list()?, targets: list()? })
+        Ok(Level {
+            nodes: list()?,
+            starts: list()?,
+            targets: list()?,
+        })
     });
-    let graph = Graph { levels: levels.collect::<Result<_, IndexError>>()?, entry, copies, sorted };
+    let graph = Graph {
+        levels: levels.collect::<Result<_, IndexError>>()?,
+        entry,
+        copies,
+        sorted,
+    };
     if linked > count || !graph.is_valid(linked) {
         return Err(damaged("a graph of other rows"));
     }
@@ -121,11 +196,16 @@ fn read_segment(input: &mut Input<impl Read>, config: &IndexConfig) -> Result<Se
 fn read_row(input: &mut Input<impl Read>, buffer: &mut [u8], rows: &Rows) -> Result<(), IndexError> {
     input.0.read_exact(buffer).map_err(damaged)?;
     let mut input = Input(&*buffer);
-    let (key, scales) = (u64::from_le_bytes(input.array()?), [input.array()?, input.array()?].map(f32::from_le_bytes));
+    let (key, scales) = (
+        u64::from_le_bytes(input.array()?),
+        [input.array()?, input.array()?].map(f32::from_le_bytes),
+    );
     let (high, low) = signed(input.0).split_at(rows.codec.widths().0);
     let is_valid =
         scales.iter().all(|scale| (0.0..1e3).contains(scale)) && rows.append(key, &Row { high, low, scales });
-    is_valid.then_some(()).ok_or_else(|| damaged("a row with invalid scales, or keys that do not ascend"))
+    is_valid
+        .then_some(())
+        .ok_or_else(|| damaged("a row with invalid scales, or keys that do not ascend"))
 }
 
 fn damaged(why: impl ToString) -> IndexError {

@@ -36,14 +36,21 @@ pub(crate) struct Probe<'a> {
 
 impl<'a> Probe<'a> {
     pub(crate) fn new(embedding: &'a [f32]) -> Self {
-        Self { embedding, stored: OnceCell::new() }
+        Self {
+            embedding,
+            stored: OnceCell::new(),
+        }
     }
 
     /// Rounded as the store does it, so that its row is the very one of an image with this embedding.
     fn stored(&self) -> &[f32] {
         self.stored.get_or_init(|| {
             let stored = Embeddings::from_value(&Embeddings::from(self.embedding.to_vec()).to_value()).ok();
-            stored.as_ref().and_then(|own| own.iter().next()).map_or(self.embedding, |(_, numbers)| numbers).to_vec()
+            stored
+                .as_ref()
+                .and_then(|own| own.iter().next())
+                .map_or(self.embedding, |(_, numbers)| numbers)
+                .to_vec()
         })
     }
 }
@@ -104,18 +111,30 @@ impl Codec {
             Self::Bytes(..) => bytes::encode(embedding),
             Self::Codes(of) => of.encode(embedding),
         };
-        take(&Row { high: &high, low: &low[..self.widths().1], scales })
+        take(&Row {
+            high: &high,
+            low: &low[..self.widths().1],
+            scales,
+        })
     }
 
     /// The embedding of a row. That of a code is a third of its distance from the centre off.
     pub(crate) fn decode(&self, row: &Row) -> Vec<f32> {
-        if let Self::Codes(of) = self { of.decode(row) } else { bytes::decode(row) }
+        if let Self::Codes(of) = self {
+            of.decode(row)
+        } else {
+            bytes::decode(row)
+        }
     }
 
     /// Grows with the distance of the embeddings of two rows.
     #[inline]
     pub(crate) fn distance(&self, a: &Row, b: &Row) -> f32 {
-        if self.is_codes() { codes::distance(a, b) } else { 1.0 - bytes::dot_of_rows(a, b) }
+        if self.is_codes() {
+            codes::distance(a, b)
+        } else {
+            1.0 - bytes::dot_of_rows(a, b)
+        }
     }
 
     pub(crate) fn query(&self, probe: &Probe) -> Query {
@@ -152,7 +171,11 @@ impl Query {
 
     /// The [`Row::high`] that its `probe` would have.
     pub(crate) fn as_row(&self, probe: &Probe) -> Vec<i8> {
-        if let Self::Codes(query) = self { query.own.clone() } else { bytes::encode(probe.stored()).0 }
+        if let Self::Codes(query) = self {
+            query.own.clone()
+        } else {
+            bytes::encode(probe.stored()).0
+        }
     }
 
     /// The inner product with the embedding of a row, as exactly as that allows.

@@ -59,9 +59,15 @@ impl IndexConfig {
 
     pub(crate) fn check(&self) -> Result<(), IndexError> {
         if [self.dimension, self.threads, self.segment_rows].contains(&0) || self.expansion_add.contains(&0) {
-            return Err(IndexError::Config("dimension, threads, expansion and segment size must be at least 1"));
+            return Err(IndexError::Config(
+                "dimension, threads, expansion and segment size must be at least 1",
+            ));
         }
-        if self.connectivity < 2 { Err(IndexError::Config("connectivity must be at least 2")) } else { Ok(()) }
+        if self.connectivity < 2 {
+            Err(IndexError::Config("connectivity must be at least 2"))
+        } else {
+            Ok(())
+        }
     }
 
     /// Most rows of a segment in an index of `all_rows`. Searches visit each segment, and a rebuild holds one twice.

@@ -46,7 +46,12 @@ mod x86 {
         for (a, b) in a_blocks.iter().zip(b_blocks) {
             for (i, sum) in sums.iter_mut().enumerate() {
                 // SAFETY: i < 4, so 8 floats from 8 * i lie inside the 32 of each block; loadu needs no alignment.
-                let (x, y) = unsafe { (_mm256_loadu_ps(a[8 * i..].as_ptr()), _mm256_loadu_ps(b[8 * i..].as_ptr())) };
+                let (x, y) = unsafe {
+                    (
+                        _mm256_loadu_ps(a[8 * i..].as_ptr()),
+                        _mm256_loadu_ps(b[8 * i..].as_ptr()),
+                    )
+                };
                 *sum = _mm256_fmadd_ps(x, y, *sum);
             }
         }

@@ -21,11 +21,16 @@ pub fn config(byte: u8) -> IndexConfig {
 /// # Panics
 /// If a valid index cannot be used.
 pub fn graph(bytes: &[u8]) {
-    let Some(Ok(index)) = bytes.split_first().map(|(first, bytes)| LiveIndex::restore(config(*first), bytes)) else {
+    let Some(Ok(index)) = bytes
+        .split_first()
+        .map(|(first, bytes)| LiveIndex::restore(config(*first), bytes))
+    else {
         return;
     };
     index.remove(4096);
-    let _ = index.search(&[0.5; 4], &SearchOptions::new(10), |keys| Ok::<_, IndexError>(vec![Some(0.5); keys.len()]));
+    let _ = index.search(&[0.5; 4], &SearchOptions::new(10), |keys| {
+        Ok::<_, IndexError>(vec![Some(0.5); keys.len()])
+    });
     index.insert(u64::MAX, [0.5; 4]);
     index.link(10).unwrap_or_else(|e| panic!("{e}"));
     index.export(&mut std::io::sink()).unwrap_or_else(|e| panic!("{e}"));

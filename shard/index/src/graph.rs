@@ -21,7 +21,11 @@ pub(crate) struct Level {
 
 impl Default for Level {
     fn default() -> Self {
-        Self { nodes: Vec::new(), starts: vec![0], targets: Vec::new() }
+        Self {
+            nodes: Vec::new(),
+            starts: vec![0],
+            targets: Vec::new(),
+        }
     }
 }
 
@@ -35,8 +39,14 @@ impl Level {
     /// The rows that a row links to.
     #[inline]
     pub(crate) fn links(&self, row: usize) -> &[u32] {
-        let at = if self.nodes.is_empty() { Ok(row) } else { self.nodes.binary_search(&(row as u32)) };
-        at.map_or(&[], |at| &self.targets[self.starts[at] as usize..self.starts[at + 1] as usize])
+        let at = if self.nodes.is_empty() {
+            Ok(row)
+        } else {
+            self.nodes.binary_search(&(row as u32))
+        };
+        at.map_or(&[], |at| {
+            &self.targets[self.starts[at] as usize..self.starts[at + 1] as usize]
+        })
     }
 }
 
@@ -81,7 +91,11 @@ impl Graph {
     pub(crate) fn is_valid(&self, rows: usize) -> bool {
         let exists = |row: &u32| (*row as usize) < self.rows();
         let is_valid = |(number, level): (usize, &Level)| {
-            let nodes = if number == 0 { level.nodes.is_empty() } else { level.starts.len() == level.nodes.len() + 1 };
+            let nodes = if number == 0 {
+                level.nodes.is_empty()
+            } else {
+                level.starts.len() == level.nodes.len() + 1
+            };
             let is_whole = level.starts.is_sorted() && level.starts.last() == Some(&(level.targets.len() as u32));
             nodes && is_whole && (number == 0 || !level.nodes.is_empty()) && level.targets.iter().all(exists)
         };

@@ -63,7 +63,14 @@ pub enum IndexError {
 /// Checks the length, and that all numbers are finite: a NaN would make every score a NaN.
 fn validate(vector: &[f32], dimension: usize) -> Result<(), IndexError> {
     if vector.len() != dimension {
-        return Err(IndexError::Dimension { expected: dimension, actual: vector.len() });
+        return Err(IndexError::Dimension {
+            expected: dimension,
+            actual: vector.len(),
+        });
     }
-    vector.iter().all(|x| x.is_finite()).then_some(()).ok_or(IndexError::NotFinite)
+    vector
+        .iter()
+        .all(|x| x.is_finite())
+        .then_some(())
+        .ok_or(IndexError::NotFinite)
 }

@@ -87,7 +87,14 @@ impl LiveIndex {
 
     fn of(config: IndexConfig, segments: Vec<Arc<Segment>>, tuner: Tuner) -> Self {
         let (times, (worker, successor)) = (Mutex::new((Instant::now(), Instant::now())), Default::default());
-        Self { config, segments: Arc::new(segments).into(), tuner, times, worker, successor }
+        Self {
+            config,
+            segments: Arc::new(segments).into(),
+            tuner,
+            times,
+            worker,
+            successor,
+        }
     }
 
     /// The configuration.
@@ -116,7 +123,10 @@ impl LiveIndex {
             if let Err(why) = validate(embedding, self.config.dimension) {
                 tracing::error!(key, %why, "an embedding was left out of the index");
             } else if key < greatest || !last.rows.push(key, embedding) {
-                tracing::error!(key, "an embedding was left out of the index, which already has later ones");
+                tracing::error!(
+                    key,
+                    "an embedding was left out of the index, which already has later ones"
+                );
             }
             self.tuner.note_changes(1);
         }
@@ -158,7 +168,13 @@ impl LiveIndex {
         }
         activity::note_search();
         let (segments, efforts, familiar) = (&self.segments(), self.efforts(), &self.familiar());
-        let search = Search { config: &self.config, segments, options: *options, efforts, familiar };
+        let search = Search {
+            config: &self.config,
+            segments,
+            options: *options,
+            efforts,
+            familiar,
+        };
         let found = search.run(query, exact)?;
         // A query that is hidden from its own search is a test.
         if let Some(closeness) = found.closeness.filter(|_| options.left_out.is_none()) {
@@ -204,14 +220,19 @@ impl LiveIndex {
     /// removals continue; [`LiveIndex::link`] waits.
     pub fn export(&self, out: &mut dyn Write) -> std::io::Result<Exported> {
         let (_worker, segments) = (self.worker.lock(), self.segments());
-        let exported = Exported { watermark: greatest_key(&segments), count: self.stats().graph };
+        let exported = Exported {
+            watermark: greatest_key(&segments),
+            count: self.stats().graph,
+        };
         let tuning = (self.tuner.tuned(), self.tuner.changes.load(Ordering::Relaxed));
         checkpoint::write(&segments, &self.config, tuning, out).map(|()| exported)
     }
 
     /// Approximate memory that [`LiveIndex::export`] would take besides that of the index, in bytes: the builder's file.
     pub fn export_bytes(&self) -> usize {
-        self.segments().last().map_or(0, |last| last.linked() * builder::bytes_per_row(&self.config) / 4 * 3)
+        self.segments()
+            .last()
+            .map_or(0, |last| last.linked() * builder::bytes_per_row(&self.config) / 4 * 3)
     }
 
     /// Whether this key was removed but still takes memory, also in exports.
@@ -222,7 +243,10 @@ impl LiveIndex {
 
     /// Number of vectors that wait to be linked.
     pub fn unindexed(&self) -> usize {
-        self.segments().iter().map(|segment| segment.unlinked(&self.config)).sum()
+        self.segments()
+            .iter()
+            .map(|segment| segment.unlinked(&self.config))
+            .sum()
     }
 
     /// Current sizes.
@@ -265,11 +289,18 @@ fn sample(segments: &[Arc<Segment>], count: usize, seed: usize) -> impl Iterator
 
 /// 0 if there is none.
 fn greatest_key(segments: &[Arc<Segment>]) -> u64 {
-    segments.iter().rev().find_map(|segment| segment.rows.keys()).map_or(0, |keys| *keys.end())
+    segments
+        .iter()
+        .rev()
+        .find_map(|segment| segment.rows.keys())
+        .map_or(0, |keys| *keys.end())
 }
 
 /// The segment that has `key`, if any has it.
 fn segment_of(segments: &[Arc<Segment>], key: u64) -> Option<&Segment> {
-    let begun = segments.iter().rev().find(|segment| segment.rows.keys().is_some_and(|keys| *keys.start() <= key))?;
+    let begun = segments
+        .iter()
+        .rev()
+        .find(|segment| segment.rows.keys().is_some_and(|keys| *keys.start() <= key))?;
     begun.rows.keys()?.contains(&key).then_some(begun)
 }

@@ -56,7 +56,15 @@ pub(crate) struct Rows {
 impl Rows {
     pub(crate) fn new(codec: Codec) -> Self {
         let (chunks, len, keys, writer, removals) = Default::default();
-        Self { widths: codec.widths(), codec, chunks, len, keys, writer, removals }
+        Self {
+            widths: codec.widths(),
+            codec,
+            chunks,
+            len,
+            keys,
+            writer,
+            removals,
+        }
     }
 
     /// Appends an embedding of the right dimension. Returns `false` if its key is less than the last one.
@@ -86,7 +94,10 @@ impl Rows {
         unsafe {
             chunk.keys.write(at, &[key]);
             chunk.high.write(at * stride, row.high);
-            chunk.high.write(at * stride + high, memory::signed(row.scales.map(f32::to_le_bytes).as_flattened()));
+            chunk.high.write(
+                at * stride + high,
+                memory::signed(row.scales.map(f32::to_le_bytes).as_flattened()),
+            );
             chunk.low.write(at * low, row.low);
         }
         self.keys.fetch_add(usize::from(last != Some(key)), Ordering::Relaxed);
@@ -126,7 +137,10 @@ impl Rows {
 
     /// The keys that were removed since [`Rows::removed`] was `count`.
     pub(crate) fn removed_since(&self, count: usize) -> Vec<u64> {
-        self.removals.lock()[count..].iter().map(|row| self.key(*row as usize)).collect()
+        self.removals.lock()[count..]
+            .iter()
+            .map(|row| self.key(*row as usize))
+            .collect()
     }
 
     /// Approximate memory, in bytes.
@@ -139,7 +153,9 @@ impl Rows {
     fn locate(&self, row: usize) -> (&Chunk, usize) {
         let (chunk, at) = locate(row);
         let is_written = row < self.len();
-        let Some(chunk) = self.chunks[chunk].get().filter(|_| is_written) else { panic!("row {row} does not exist") };
+        let Some(chunk) = self.chunks[chunk].get().filter(|_| is_written) else {
+            panic!("row {row} does not exist")
+        };
         (chunk, at)
     }
 
@@ -148,15 +164,26 @@ impl Rows {
     fn bytes(&self, row: usize) -> (&[i8], &[i8]) {
         let ((chunk, at), high, low) = (self.locate(row), self.widths.0 + SCALES_BYTES, self.widths.1);
         // SAFETY: rows before `len` are written, and never again.
-        unsafe { (chunk.high.read(at * high..(at + 1) * high), chunk.low.read(at * low..(at + 1) * low)) }
+        unsafe {
+            (
+                chunk.high.read(at * high..(at + 1) * high),
+                chunk.low.read(at * low..(at + 1) * low),
+            )
+        }
     }
 
     #[inline(always)]
     pub(crate) fn row(&self, row: usize) -> Row<'_> {
         let (high, low) = self.bytes(row);
-        let (high, scales) = high.split_last_chunk::<SCALES_BYTES>().unwrap_or((&[], &[0; SCALES_BYTES]));
+        let (high, scales) = high
+            .split_last_chunk::<SCALES_BYTES>()
+            .unwrap_or((&[], &[0; SCALES_BYTES]));
         let scales = u64::from_le_bytes(scales.map(i8::cast_unsigned));
-        Row { high, low, scales: [scales as u32, (scales >> 32) as u32].map(f32::from_bits) }
+        Row {
+            high,
+            low,
+            scales: [scales as u32, (scales >> 32) as u32].map(f32::from_bits),
+        }
     }
 
     /// Prefetches what [`Query::rough`](crate::codec::Query::rough) reads of a row.

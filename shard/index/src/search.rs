@@ -64,7 +64,15 @@ impl SearchOptions<'_> {
 
     /// The usual search for `k` hits.
     pub fn new(k: usize) -> Self {
-        Self { k, accuracy: 1.0, share: 1.0, allowed: None, least: f32::MIN, max_ties: 10_000, left_out: None }
+        Self {
+            k,
+            accuracy: 1.0,
+            share: 1.0,
+            allowed: None,
+            least: f32::MIN,
+            max_ties: 10_000,
+            left_out: None,
+        }
     }
 }
 
@@ -108,8 +116,13 @@ impl Search<'_> {
         let mut sources = Vec::from_iter(targets.iter().flat_map(|target| target.sources(self)));
         let (all_rows, mut state) = (sources.iter().map(Source::rows).sum::<usize>(), State::default());
         let mut effort = Effort::new(&self.efforts, &self.options, all_rows);
-        sources.iter_mut().for_each(|source| source.widen(self, &effort, None, &mut state.unread));
-        let (mut line, likeness) = (effort.line(&[]), LazyCell::new(|| likeness(&self.familiar.queries, embedding)));
+        sources
+            .iter_mut()
+            .for_each(|source| source.widen(self, &effort, None, &mut state.unread));
+        let (mut line, likeness) = (
+            effort.line(&[]),
+            LazyCell::new(|| likeness(&self.familiar.queries, embedding)),
+        );
         loop {
             let batch = state.next_batch(&self.options, line);
             if !batch.is_empty() {
@@ -120,22 +133,40 @@ impl Search<'_> {
             }
             let nearest = sources.iter().map(|source| source.nearest).fold(f32::MIN, f32::max);
             // Hits that it lacks are not as good as the nearest row, which a filter may forbid.
-            let unknown = if batch.is_empty() { nearest.min(self.options.least).max(-1.0) } else { nearest };
-            let scores = state.hits.iter().map(|(hit, _)| hit.score).chain((state.hits.len() < k).then_some(unknown));
+            let unknown = if batch.is_empty() {
+                nearest.min(self.options.least).max(-1.0)
+            } else {
+                nearest
+            };
+            let scores = state
+                .hits
+                .iter()
+                .map(|(hit, _)| hit.score)
+                .chain((state.hits.len() < k).then_some(unknown));
             let [filtered, unfiltered] = self.closeness(scores, &sources);
             // Familiar queries were measured without filters, so their effort does not hold if a filter forbids the hits.
             let is_usual = (unfiltered..self.efforts.far_below).contains(&filtered);
-            effort.update(filtered, state.hits.len(), is_usual && self.familiar.admits(*likeness, filtered));
+            effort.update(
+                filtered,
+                state.hits.len(),
+                is_usual && self.familiar.admits(*likeness, filtered),
+            );
             let known = state.unread.len();
             let is_spent = self.is_spent(&state);
             if !is_spent {
-                sources.iter_mut().for_each(|source| source.widen(self, &effort, Some(line), &mut state.unread));
+                sources
+                    .iter_mut()
+                    .for_each(|source| source.widen(self, &effort, Some(line), &mut state.unread));
             }
             if is_spent || (batch.is_empty() && state.unread.len() == known) {
                 let is_known = self.options.allowed.is_none() || sources.iter().any(Source::is_walked);
                 let closeness = is_known.then_some(unfiltered);
                 let hits = state.hits.into_iter().map(|(hit, _)| hit).collect();
-                return Ok(Found { hits, closeness, work: sources.iter().map(Source::work).sum() });
+                return Ok(Found {
+                    hits,
+                    closeness,
+                    work: sources.iter().map(Source::work).sum(),
+                });
             }
         }
     }
@@ -146,21 +177,44 @@ impl Search<'_> {
         let (SearchOptions { allowed, share, .. }, far_below) = (self.options, self.efforts.far_below);
         let of_hits = closeness(scores.clone(), share);
         let poor = (1..).zip(scores).find(|(_, score)| *score < far_below);
-        let Some((rank, poor)) = poor.filter(|_| allowed.is_some() && of_hits < far_below) else { return [of_hits; 2] };
+        let Some((rank, poor)) = poor.filter(|_| allowed.is_some() && of_hits < far_below) else {
+            return [of_hits; 2];
+        };
         let mut all = Vec::from_iter(sources.iter().flat_map(Source::estimates));
-        let likely: f32 = all.iter().filter(|(score, _)| *score > poor).map(|(_, chance)| chance).sum();
+        let likely: f32 = all
+            .iter()
+            .filter(|(score, _)| *score > poor)
+            .map(|(_, chance)| chance)
+            .sum();
         all.sort_unstable_by(|a, b| b.0.total_cmp(&a.0));
         let of_rows = closeness(all.iter().map(|(score, _)| *score), share);
         // Three standard deviations.
-        [if likely <= rank as f32 + 3.0 * (rank as f32).sqrt() { of_rows } else { of_hits }, of_rows]
+        [
+            if likely <= rank as f32 + 3.0 * (rank as f32).sqrt() {
+                of_rows
+            } else {
+                of_hits
+            },
+            of_rows,
+        ]
     }
 
     /// Whether it has its hits, and has read all that it may.
     fn is_spent(&self, state: &State) -> bool {
-        let SearchOptions { k, accuracy, max_ties, .. } = self.options;
+        let SearchOptions {
+            k, accuracy, max_ties, ..
+        } = self.options;
         let has_codes = self.segments.iter().any(|segment| segment.rows.codec.is_codes());
-        let most = if has_codes { (MAX_READS_OF_CODES * accuracy) as usize } else { max_ties };
-        state.hits.len().checked_sub(k).is_some_and(|ties| ties >= max_ties || state.reads - k - ties >= most)
+        let most = if has_codes {
+            (MAX_READS_OF_CODES * accuracy) as usize
+        } else {
+            max_ties
+        };
+        state
+            .hits
+            .len()
+            .checked_sub(k)
+            .is_some_and(|ties| ties >= max_ties || state.reads - k - ties >= most)
     }
 }
 
@@ -183,10 +237,20 @@ impl<'a> State<'a> {
         let reach = |candidate: &Candidate| candidate.estimate.reach(line.deviations);
         let mut likely = Vec::from_iter(self.unread.extract_if(.., |one| reach(one) >= line.score));
         // Not by their reach: thousands of uncertain ones could then use up the reads before a certain hit.
-        likely
-            .sort_unstable_by(|a, b| a.estimate.score.total_cmp(&b.estimate.score).then_with(|| b.key().cmp(&a.key())));
-        let (size, mut batch) =
-            (options.k.saturating_sub(self.hits.len()).max(self.asked.len() / 2).max(1), Vec::new());
+        likely.sort_unstable_by(|a, b| {
+            a.estimate
+                .score
+                .total_cmp(&b.estimate.score)
+                .then_with(|| b.key().cmp(&a.key()))
+        });
+        let (size, mut batch) = (
+            options
+                .k
+                .saturating_sub(self.hits.len())
+                .max(self.asked.len() / 2)
+                .max(1),
+            Vec::new(),
+        );
         while batch.len() < size
             && let Some(best) = likely.pop()
         {
@@ -205,15 +269,26 @@ impl<'a> State<'a> {
     }
 
     fn add(&mut self, batch: &[Candidate], scores: Vec<Option<f32>>, k: usize) {
-        for (candidate, score) in batch.iter().zip(scores).filter_map(|(candidate, score)| Some((candidate, score?))) {
-            self.hits.push((Hit { key: candidate.key(), score }, candidate.estimate.deviation));
+        for (candidate, score) in batch
+            .iter()
+            .zip(scores)
+            .filter_map(|(candidate, score)| Some((candidate, score?)))
+        {
+            self.hits.push((
+                Hit {
+                    key: candidate.key(),
+                    score,
+                },
+                candidate.estimate.deviation,
+            ));
             self.reads += 1;
             // The score of a key with several rows may be that of another one.
             if candidate.is_whole_key() {
                 self.surprise = self.surprise.max(score - candidate.estimate.reach(effort::CERTAIN));
             }
         }
-        self.hits.sort_by(|(a, _), (b, _)| omma_common::topk::rank(a.score, &a.key, b.score, &b.key));
+        self.hits
+            .sort_by(|(a, _), (b, _)| omma_common::topk::rank(a.score, &a.key, b.score, &b.key));
         let worst = self.hits.get(k - 1).map_or(f32::MIN, |(worst, _)| worst.score);
         self.hits.retain(|(hit, _)| hit.score >= worst);
     }

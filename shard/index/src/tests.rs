@@ -14,7 +14,10 @@ use omma_common::topk::TopK;
 
 use crate::*;
 
-const GOAL: Goal = Goal { recall: 0.97, share: 1.0 };
+const GOAL: Goal = Goal {
+    recall: 0.97,
+    share: 1.0,
+};
 
 /// Keys like those of records.
 fn key(i: usize) -> u64 {
@@ -34,7 +37,11 @@ struct Indexed<'a> {
 
 impl<'a> Indexed<'a> {
     fn empty(vectors: &'a [Vec<f32>], config: IndexConfig) -> Self {
-        Self { index: LiveIndex::new(config).unwrap(), vectors, per_key: 1 }
+        Self {
+            index: LiveIndex::new(config).unwrap(),
+            vectors,
+            per_key: 1,
+        }
     }
 
     /// With all vectors in its graphs.
@@ -52,7 +59,10 @@ impl<'a> Indexed<'a> {
     fn insert(&self, i: usize) {
         let stored = |vector: &Vec<f32>| Embeddings::from_value(&Embeddings::from(vector.clone()).to_value()).unwrap();
         let stored = Vec::from_iter(self.of_key(key(i)).iter().map(stored));
-        self.index.insert_all(key(i), stored.iter().flat_map(Embeddings::iter).map(|(_, numbers)| numbers));
+        self.index.insert_all(
+            key(i),
+            stored.iter().flat_map(Embeddings::iter).map(|(_, numbers)| numbers),
+        );
         self.index.shorten_if_due(false);
     }
 
@@ -80,7 +90,10 @@ impl<'a> Indexed<'a> {
 
     /// As after a restart, before the removals are repeated.
     fn restored(&self) -> Self {
-        Self { index: LiveIndex::restore(self.index.config().clone(), &self.exported().0[..]).unwrap(), ..*self }
+        Self {
+            index: LiveIndex::restore(self.index.config().clone(), &self.exported().0[..]).unwrap(),
+            ..*self
+        }
     }
 
     /// The keys of the hits, and the number of reads.
@@ -91,7 +104,15 @@ impl<'a> Indexed<'a> {
             reads += keys.len();
             Ok::<_, IndexError>(keys.iter().map(score).collect())
         };
-        (self.index.search(query, options, exact).unwrap().iter().map(|hit| hit.key).collect(), reads)
+        (
+            self.index
+                .search(query, options, exact)
+                .unwrap()
+                .iter()
+                .map(|hit| hit.key)
+                .collect(),
+            reads,
+        )
     }
 
     fn search(&self, query: &[f32], k: usize) -> Vec<u64> {
@@ -102,8 +123,19 @@ impl<'a> Indexed<'a> {
     fn work(&self, query: &[f32]) -> usize {
         let (index, options) = (&self.index, SearchOptions::new(10));
         let (segments, efforts, familiar) = (&index.segments(), index.efforts(), &index.familiar());
-        let exact = |keys: &[u64]| Ok(keys.iter().map(|key| Some(dot(query, &self.vectors[number(*key)]))).collect());
-        let search = search::Search { config: index.config(), segments, options, efforts, familiar };
+        let exact = |keys: &[u64]| {
+            Ok(keys
+                .iter()
+                .map(|key| Some(dot(query, &self.vectors[number(*key)])))
+                .collect())
+        };
+        let search = search::Search {
+            config: index.config(),
+            segments,
+            options,
+            efforts,
+            familiar,
+        };
         search.run::<IndexError>(query, exact).unwrap().work
     }
 
@@ -136,7 +168,10 @@ impl<'a> Indexed<'a> {
 }
 
 fn of_codes(dimension: usize) -> IndexConfig {
-    IndexConfig { codes_above_bytes: 0, ..IndexConfig::new(dimension) }
+    IndexConfig {
+        codes_above_bytes: 0,
+        ..IndexConfig::new(dimension)
+    }
 }
 
 /// Some of the keys.
@@ -153,6 +188,9 @@ impl AllowList for Allowed {
 
     fn for_each(&self, within: RangeInclusive<u64>, each: &mut dyn FnMut(usize, u64)) {
         // The positions need not be those of the index.
-        self.0.range(within).enumerate().for_each(|(number, key)| each(number, *key));
+        self.0
+            .range(within)
+            .enumerate()
+            .for_each(|(number, key)| each(number, *key));
     }
 }

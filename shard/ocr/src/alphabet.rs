@@ -3,7 +3,10 @@
 /// The entries; none if there is no such list.
 pub(crate) fn of_settings(yaml: &str) -> Vec<String> {
     // Other kinds of spaces are characters.
-    let mut lines = yaml.lines().map(|line| line.trim_start_matches(' ')).skip_while(|line| *line != "character_dict:");
+    let mut lines = yaml
+        .lines()
+        .map(|line| line.trim_start_matches(' '))
+        .skip_while(|line| *line != "character_dict:");
     lines.next();
     lines.map_while(|line| line.strip_prefix("- ")).map(scalar).collect()
 }
@@ -19,8 +22,9 @@ fn scalar(written: &str) -> String {
 
 /// What a backslash and `code` stand for.
 fn escaped(code: &str) -> String {
-    let numbered =
-        code.strip_prefix(['x', 'u', 'U']).and_then(|digits| char::from_u32(u32::from_str_radix(digits, 16).ok()?));
+    let numbered = code
+        .strip_prefix(['x', 'u', 'U'])
+        .and_then(|digits| char::from_u32(u32::from_str_radix(digits, 16).ok()?));
     match numbered {
         Some(character) => character.into(),
         None if ["\"", "\\", "/"].contains(&code) => code.to_owned(),

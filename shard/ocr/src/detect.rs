@@ -51,9 +51,15 @@ impl Map {
 
     /// The connected areas of likely pixels, each as the ends of its runs.
     fn cores(&self) -> impl Iterator<Item = Vec<Point>> {
-        let (mut is_left, width) = (Vec::from_iter(self.likelihoods.iter().map(|own| *own > OF_PIXEL)), self.width);
+        let (mut is_left, width) = (
+            Vec::from_iter(self.likelihoods.iter().map(|own| *own > OF_PIXEL)),
+            self.width,
+        );
         (0..is_left.len()).filter_map(move |first| {
-            let (mut ends, mut open) = (Vec::new(), is_left[first].then(|| vec![(first % width, first / width)])?);
+            let (mut ends, mut open) = (
+                Vec::new(),
+                is_left[first].then(|| vec![(first % width, first / width)])?,
+            );
             while let Some((x, y)) = open.pop() {
                 let row = &mut is_left[y * width..][..width];
                 let Some(length) = Some(row[x..].iter().take_while(|own| **own).count()).filter(|length| *length > 0)
@@ -77,25 +83,39 @@ impl Map {
         let span = |from: f32, to: f32, side: usize| from as usize..side.min(to as usize + 2);
         let around = span(top, bottom, self.height()).flat_map(|y| span(left, right, self.width).map(move |x| (x, y)));
         let inside = around.filter(|(x, y)| core.contains([*x as f32, *y as f32]));
-        let (sum, count) =
-            inside.fold((0.0, 0.0), |(sum, count), (x, y)| (sum + self.likelihoods[y * self.width + x], count + 1.0));
+        let (sum, count) = inside.fold((0.0, 0.0), |(sum, count), (x, y)| {
+            (sum + self.likelihoods[y * self.width + x], count + 1.0)
+        });
         sum / f32::max(count, 1.0)
     }
 
     /// The lines, in a picture of this size.
     fn lines(&self, (width, height): (u32, u32)) -> Vec<Quad> {
         let place = |at: f32, own_side: usize, side: u32| {
-            (at / own_side as f32 * side as f32).round_ties_even().clamp(0.0, side as f32 - 1.0)
+            (at / own_side as f32 * side as f32)
+                .round_ties_even()
+                .clamp(0.0, side as f32 - 1.0)
         };
         let line = |core: Rectangle| {
             let margin = GROWTH * core.area() / (2.0 * core.sides().iter().sum::<f32>());
             let Quad(corners) = core.quad().offset(margin)?.quad();
-            Some(Quad(corners.map(|[x, y]| [place(x, self.width, width), place(y, self.height(), height)])))
+            Some(Quad(corners.map(|[x, y]| {
+                [place(x, self.width, width), place(y, self.height(), height)]
+            })))
         };
-        let cores =
-            self.cores().filter_map(Rectangle::around).filter(|core| core.sides().iter().all(|side| *side >= MIN_SIDE));
-        let lines = cores.take(MAX_CORES).filter(|core| self.mean_within(*core) >= OF_CORE).filter_map(line);
-        in_reading_order(lines.filter(|line| line.size().0.min(line.size().1) > MIN_SIDE as u32).collect())
+        let cores = self
+            .cores()
+            .filter_map(Rectangle::around)
+            .filter(|core| core.sides().iter().all(|side| *side >= MIN_SIDE));
+        let lines = cores
+            .take(MAX_CORES)
+            .filter(|core| self.mean_within(*core) >= OF_CORE)
+            .filter_map(line);
+        in_reading_order(
+            lines
+                .filter(|line| line.size().0.min(line.size().1) > MIN_SIDE as u32)
+                .collect(),
+        )
     }
 }
 
@@ -120,7 +140,12 @@ pub(crate) fn lines(detector: &mut Graph, picture: &RgbImage) -> Result<Vec<Quad
 
 /// Whether there are any, as far as so few pixels tell.
 pub(crate) fn shows_text(detector: &mut Graph, thumbnail: &RgbImage) -> Result<bool, ApiError> {
-    Ok(Map::of(detector, thumbnail, 0.0)?.likelihoods.iter().filter(|own| **own > OF_CORE).count() >= GATE_PIXELS)
+    Ok(Map::of(detector, thumbnail, 0.0)?
+        .likelihoods
+        .iter()
+        .filter(|own| **own > OF_CORE)
+        .count()
+        >= GATE_PIXELS)
 }
 
 #[cfg(test)]
@@ -129,7 +154,10 @@ mod tests {
 
     #[test]
     fn likely_cores_become_larger_lines_in_the_order_of_reading() {
-        let mut map = Map { width: 100, likelihoods: vec![0.0; 100 * 60] };
+        let mut map = Map {
+            width: 100,
+            likelihoods: vec![0.0; 100 * 60],
+        };
         // A right one that is a little higher, a left one, a lower one at the edge, a faint one, and a speck.
         for (xs, ys, likelihood) in [
             (60..91, 9..16, 0.9),
@@ -143,7 +171,11 @@ mod tests {
         let found = Vec::from_iter(map.lines((200, 120)).into_iter().map(|line| line.extremes()));
         assert_eq!(
             found,
-            [[[14.0, 14.0], [88.0, 40.0]], [[114.0, 12.0], [188.0, 38.0]], [[0.0, 98.0], [199.0, 119.0]]]
+            [
+                [[14.0, 14.0], [88.0, 40.0]],
+                [[114.0, 12.0], [188.0, 38.0]],
+                [[0.0, 98.0], [199.0, 119.0]]
+            ]
         );
     }
 }

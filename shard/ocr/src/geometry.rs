@@ -57,7 +57,10 @@ impl Rectangle {
                     .map(|point| dot(*point, axis))
                     .fold([f32::MAX, f32::MIN], |[from, to], at| [from.min(at), to.max(at)])
             };
-            Self { axes: [[x, y], [-y, x]], spans: [[x, y], [-y, x]].map(span) }
+            Self {
+                axes: [[x, y], [-y, x]],
+                spans: [[x, y], [-y, x]].map(span),
+            }
         };
         let edges = hull.iter().zip(hull.iter().cycle().skip(1)).filter(|(a, b)| a != b);
         edges.map(along).min_by(|a, b| a.area().total_cmp(&b.area()))
@@ -73,11 +76,17 @@ impl Rectangle {
 
     /// With a margin on each side.
     pub(crate) fn grown(self, margin: f32) -> Self {
-        Self { spans: self.spans.map(|[from, to]| [from - margin, to + margin]), ..self }
+        Self {
+            spans: self.spans.map(|[from, to]| [from - margin, to + margin]),
+            ..self
+        }
     }
 
     pub(crate) fn contains(self, point: Point) -> bool {
-        self.axes.iter().zip(self.spans).all(|(axis, [from, to])| (from..=to).contains(&dot(point, *axis)))
+        self.axes
+            .iter()
+            .zip(self.spans)
+            .all(|(axis, [from, to])| (from..=to).contains(&dot(point, *axis)))
     }
 
     /// Its corners.
@@ -101,7 +110,10 @@ impl Quad {
     /// Its width and height when it is straightened.
     pub(crate) fn size(self) -> (u32, u32) {
         let [a, b, c, d] = self.0;
-        (distance(a, b).max(distance(c, d)) as u32, distance(a, d).max(distance(b, c)) as u32)
+        (
+            distance(a, b).max(distance(c, d)) as u32,
+            distance(a, d).max(distance(b, c)) as u32,
+        )
     }
 
     /// The rectangle around all that is within `margin` of it, on the grid of pixels: its corners are cut to whole numbers, and each
@@ -131,21 +143,33 @@ impl Quad {
         let (right, bottom, skew) = (minus(b, c), minus(d, c), minus(minus(a, b), minus(d, c)));
         let [g, h] = [cross(skew, bottom), cross(right, skew)].map(|own| own / cross(right, bottom));
         // A triangle, as at the edge of a picture, has no perspective.
-        let [g, h] = if g + h > -1.0 && g > -1.0 && h > -1.0 && (g + h).is_finite() { [g, h] } else { [0.0; 2] };
+        let [g, h] = if g + h > -1.0 && g > -1.0 && h > -1.0 && (g + h).is_finite() {
+            [g, h]
+        } else {
+            [0.0; 2]
+        };
         let along = |at: usize| (b[at] - a[at]) * (1.0 + g) * across + (d[at] - a[at]) * (1.0 + h) * down;
         [0, 1].map(|at| a[at] + along(at) / (g * across + h * down + 1.0))
     }
 
     /// The least and the greatest coordinates.
     pub(crate) fn extremes(self) -> [Point; 2] {
-        [f32::min, f32::max]
-            .map(|pick| self.0.iter().fold(self.0[0], |known, own| [pick(known[0], own[0]), pick(known[1], own[1])]))
+        [f32::min, f32::max].map(|pick| {
+            self.0
+                .iter()
+                .fold(self.0[0], |known, own| [pick(known[0], own[0]), pick(known[1], own[1])])
+        })
     }
 
     /// The upright box around it in a picture of this size.
     pub(crate) fn bounds(self, (width, height): (u32, u32)) -> BoundingBox {
         let [[left, top], [right, bottom]] = self.extremes().map(|[x, y]| [x / width as f32, y / height as f32]);
-        BoundingBox { left, top, width: right - left, height: bottom - top }
+        BoundingBox {
+            left,
+            top,
+            width: right - left,
+            height: bottom - top,
+        }
     }
 }
 
@@ -158,10 +182,16 @@ mod tests {
     #[test]
     fn a_slanted_line_gets_a_slanted_rectangle() {
         let points = (0..=10).flat_map(|step| {
-            [[4.0 * step as f32, 3.0 * step as f32], [4.0 * step as f32 - 3.0, 3.0 * step as f32 + 4.0]]
+            [
+                [4.0 * step as f32, 3.0 * step as f32],
+                [4.0 * step as f32 - 3.0, 3.0 * step as f32 + 4.0],
+            ]
         });
         let quad = Rectangle::around(points.collect()).unwrap().quad();
-        assert_eq!(quad.0.map(|corner| corner.map(f32::round)), [[0.0, 0.0], [40.0, 30.0], [37.0, 34.0], [-3.0, 4.0]]);
+        assert_eq!(
+            quad.0.map(|corner| corner.map(f32::round)),
+            [[0.0, 0.0], [40.0, 30.0], [37.0, 34.0], [-3.0, 4.0]]
+        );
         assert!(Rectangle::around(vec![[1.0, 1.0]; 2]).is_none());
     }
 

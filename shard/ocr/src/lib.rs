@@ -54,13 +54,20 @@ fn workers() -> (usize, usize) {
 }
 
 fn unusable(problem: impl std::fmt::Display) -> ApiError {
-    ApiError::new(Reason::UnusableModel, format!("the model for OCR cannot be used: {problem}"))
+    ApiError::new(
+        Reason::UnusableModel,
+        format!("the model for OCR cannot be used: {problem}"),
+    )
 }
 
 impl Reader {
     /// Approximate memory of a model while one tenant keeps it busy, in bytes.
     pub fn memory_needed(files: &Files) -> u64 {
-        let weights: u64 = files.all().filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum();
+        let weights: u64 = files
+            .all()
+            .filter_map(|file| file.metadata().ok())
+            .map(|file| file.len())
+            .sum();
         workers().0 as u64 * (2 * weights + WORKING_BYTES)
     }
 
@@ -69,9 +76,17 @@ impl Reader {
     /// # Errors
     /// If they are unusable.
     pub fn load(graphs: Graphs, files: Files) -> Result<Self, ApiError> {
-        let (space, turns) =
-            (reader_space(&files.digest().map_err(unusable)?), FairSemaphore::new(2 * workers().0, MAX_WAITING));
-        let reader = Self { graphs, files, space, turns, idle: Mutex::default() };
+        let (space, turns) = (
+            reader_space(&files.digest().map_err(unusable)?),
+            FairSemaphore::new(2 * workers().0, MAX_WAITING),
+        );
+        let reader = Self {
+            graphs,
+            files,
+            space,
+            turns,
+            idle: Mutex::default(),
+        };
         let plain = RgbImage::new(64, 48);
         reader.with_sessions(|own| detect::shows_text(&mut own.detector, &plain).and(own.recogniser.read(&plain)))?;
         Ok(reader)
@@ -116,7 +131,10 @@ impl Reader {
                     break;
                 }
                 let text = recogniser.read_any_way(sample::straightened(picture, quad))?;
-                lines.extend(text.map(|text| TextLine { text, r#box: Some(quad.bounds(picture.dimensions())) }));
+                lines.extend(text.map(|text| TextLine {
+                    text,
+                    r#box: Some(quad.bounds(picture.dimensions())),
+                }));
             }
             Ok(lines)
         })

@@ -28,9 +28,18 @@ impl Recogniser {
     pub(crate) fn new(graph: Graph, files: &Files) -> Result<Self, ApiError> {
         let own = match &files.settings {
             Some(file) => alphabet::of_settings(&std::fs::read_to_string(file).map_err(unusable)?),
-            None => graph.metadata("character").unwrap_or_default().lines().map(str::to_owned).collect(),
+            None => graph
+                .metadata("character")
+                .unwrap_or_default()
+                .lines()
+                .map(str::to_owned)
+                .collect(),
         };
-        Ok(Self { graph, alphabet: [vec![String::new()], own, vec![" ".to_owned()]].concat(), columns: 0 })
+        Ok(Self {
+            graph,
+            alphabet: [vec![String::new()], own, vec![" ".to_owned()]].concat(),
+            columns: 0,
+        })
     }
 
     /// The text of a line that may be turned; `None` if it has none.
@@ -53,7 +62,13 @@ impl Recogniser {
     pub(crate) fn read(&mut self, line: &RgbImage) -> Result<(String, f32), ApiError> {
         let exact = HEIGHT as f32 * line.width() as f32 / line.height() as f32;
         let stride = (exact as usize).clamp(WIDTH[0], WIDTH[1]);
-        let input = sample::planes(line, ((exact.ceil() as usize).min(stride), HEIGHT), stride, [0.5; 3], [0.5; 3]);
+        let input = sample::planes(
+            line,
+            ((exact.ceil() as usize).min(stride), HEIGHT),
+            stride,
+            [0.5; 3],
+            [0.5; 3],
+        );
         self.columns += stride;
         let (alphabet, classes) = (&self.alphabet, self.alphabet.len());
         let decode = |shape: &[i64], output: &[f32]| match shape.last().copied().unwrap_or(0) {
@@ -72,8 +87,11 @@ impl Recogniser {
 fn best_path(likelihoods: &[f32], alphabet: &[String]) -> (String, f32) {
     let (mut text, mut sum, mut count, mut previous) = (String::new(), 0.0, 0u16, 0);
     for step in likelihoods.chunks_exact(alphabet.len()) {
-        let (class, likelihood) =
-            step.iter().copied().enumerate().fold((0, 0.0), |best, own| if own.1 > best.1 { own } else { best });
+        let (class, likelihood) = step
+            .iter()
+            .copied()
+            .enumerate()
+            .fold((0, 0.0), |best, own| if own.1 > best.1 { own } else { best });
         if class != std::mem::replace(&mut previous, class) && class != 0 {
             text.push_str(&alphabet[class]);
             (sum, count) = (sum + likelihood, count.saturating_add(1));
@@ -89,7 +107,13 @@ mod tests {
     #[test]
     fn only_a_blank_separates_equal_characters() {
         let alphabet = ["", "a", "b"].map(str::to_owned);
-        let steps = [[0.0, 1.0, 0.0], [0.1, 0.9, 0.0], [0.8, 0.1, 0.1], [0.2, 0.5, 0.3], [0.0, 0.25, 0.75]];
+        let steps = [
+            [0.0, 1.0, 0.0],
+            [0.1, 0.9, 0.0],
+            [0.8, 0.1, 0.1],
+            [0.2, 0.5, 0.3],
+            [0.0, 0.25, 0.75],
+        ];
         assert_eq!(best_path(steps.as_flattened(), &alphabet), ("aab".to_owned(), 0.75));
         assert_eq!(best_path(&[1.0, 0.0, 0.0], &alphabet), (String::new(), 0.0));
     }

@@ -20,7 +20,11 @@ pub(crate) fn planes(
         let tap = |at: usize| {
             let place =
                 (((at as f64 + 0.5) * f64::from(side) / new_side as f64 - 0.5) as f32).clamp(0.0, side as f32 - 1.0);
-            (place as u32, (place as u32 + 1).min(side - 1), (place.fract() * ONE as f32).round_ties_even() as u32)
+            (
+                place as u32,
+                (place as u32 + 1).min(side - 1),
+                (place.fract() * ONE as f32).round_ties_even() as u32,
+            )
         };
         Vec::from_iter((0..new_side).map(tap))
     };
@@ -53,7 +57,10 @@ pub(crate) fn straightened(picture: &RgbImage, quad: Quad) -> RgbImage {
     let (width, height) = quad.size();
     let taps = |place: f32, side: u32| {
         let whole = place as i32;
-        ([-1, 0, 1, 2].map(|step| (whole + step).clamp(0, side as i32 - 1) as u32), cubic(place - whole as f32))
+        (
+            [-1, 0, 1, 2].map(|step| (whole + step).clamp(0, side as i32 - 1) as u32),
+            cubic(place - whole as f32),
+        )
     };
     RgbImage::from_fn(width, height, |x, y| {
         let [across, down] = quad.at(x as f32 / width as f32, y as f32 / height as f32);
@@ -96,6 +103,9 @@ mod tests {
     #[test]
     fn blue_comes_first_and_rows_are_padded() {
         let levels = planes(&numbered(), (2, 1), 3, [0.0; 3], [1.0 / 255.0; 3]);
-        assert_eq!(Vec::from_iter(levels.iter().map(|level| level.round() as u8)), [255, 255, 0, 25, 25, 0, 15, 55, 0]);
+        assert_eq!(
+            Vec::from_iter(levels.iter().map(|level| level.round() as u8)),
+            [255, 255, 0, 25, 25, 0, 15, 55, 0]
+        );
     }
 }

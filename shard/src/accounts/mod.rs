@@ -33,11 +33,19 @@ pub(crate) struct Accounts {
 
 impl Accounts {
     pub(crate) fn new(metadata: MetadataStateMachine) -> Self {
-        Self { metadata, reports: Mutex::default() }
+        Self {
+            metadata,
+            reports: Mutex::default(),
+        }
     }
 
     fn with_collection<T>(&self, uid: u64, read: impl FnOnce(&CollectionEntry) -> T) -> Option<T> {
-        self.metadata.current().collections.iter().find(|entry| has_uid(entry, uid)).map(read)
+        self.metadata
+            .current()
+            .collections
+            .iter()
+            .find(|entry| has_uid(entry, uid))
+            .map(read)
     }
 
     pub(crate) fn feature_level(&self) -> u32 {
@@ -46,7 +54,8 @@ impl Accounts {
 
     /// The client as which work on a collection waits in queues.
     pub(crate) fn client_of(&self, uid: u64) -> u64 {
-        self.with_collection(uid, |entry| tenant::id(tenant::of(entry))).unwrap_or(uid)
+        self.with_collection(uid, |entry| tenant::id(tenant::of(entry)))
+            .unwrap_or(uid)
     }
 
     pub(crate) fn report(&self, node: NodeId, overdrafts: Overdrafts) {
@@ -56,14 +65,20 @@ impl Accounts {
     }
 
     pub(crate) fn overdrafts_on(&self, node: NodeId) -> Overdrafts {
-        self.reports.lock().get(&node).map(|(_, overdrafts)| overdrafts.clone()).unwrap_or_default()
+        self.reports
+            .lock()
+            .get(&node)
+            .map(|(_, overdrafts)| overdrafts.clone())
+            .unwrap_or_default()
     }
 
     /// Checks that the tenant of a collection may store more on all of these nodes.
     pub(crate) fn check(&self, uid: u64, is_concerned: impl Fn(NodeId) -> bool) -> Result<(), ApiError> {
         let reports = self.reports.lock();
         let refusal = reports.iter().find_map(|(node, (_, overdrafts))| {
-            let found = self.with_collection(uid, |entry| overdrafts.get_key_value(&entry.collection.as_ref()?.tenant));
+            let found = self.with_collection(uid, |entry| {
+                overdrafts.get_key_value(&entry.collection.as_ref()?.tenant)
+            });
             found
                 .flatten()
                 .filter(|_| is_concerned(*node))

@@ -30,15 +30,33 @@ impl Space {
 
     /// The tenants that may store no more. `measure` gives the bytes of each, and is only called if they matter.
     pub(crate) fn overdrafts<'a>(self, measure: impl FnOnce() -> BTreeMap<&'a str, u64>) -> Overdrafts {
-        let tenants = if self.quota_mib.is_some() || self.is_scarce() { measure() } else { BTreeMap::new() };
+        let tenants = if self.quota_mib.is_some() || self.is_scarce() {
+            measure()
+        } else {
+            BTreeMap::new()
+        };
         let keeps_reserve = self.is_scarce() && tenants.len() > 1;
         let overdraft = |(tenant, used_bytes): (&str, u64)| {
-            let quota = self.quota_mib.filter(|mib| used_bytes >> 20 >= *mib).map(Limit::QuotaMib);
+            let quota = self
+                .quota_mib
+                .filter(|mib| used_bytes >> 20 >= *mib)
+                .map(Limit::QuotaMib);
             let is_large = keeps_reserve && used_bytes > (self.free / SHARE_OF_RESERVE).max(1 << 20);
             let limit = quota.or(is_large.then_some(Limit::ReservePercent(self.reserve_percent)))?;
-            Some((tenant.to_owned(), Overdraft { of_memory: self.is_memory, used_bytes, limit: Some(limit) }))
+            Some((
+                tenant.to_owned(),
+                Overdraft {
+                    of_memory: self.is_memory,
+                    used_bytes,
+                    limit: Some(limit),
+                },
+            ))
         };
-        tenants.into_iter().filter(|(tenant, _)| !tenant.is_empty()).filter_map(overdraft).collect()
+        tenants
+            .into_iter()
+            .filter(|(tenant, _)| !tenant.is_empty())
+            .filter_map(overdraft)
+            .collect()
     }
 }
 
@@ -50,7 +68,12 @@ pub(super) fn refusal(tenant: &str, overdraft: &Overdraft) -> ApiError {
     };
     let (reason, why, flag, value) = match overdraft.limit.unwrap_or(Limit::QuotaMib(0)) {
         Limit::QuotaMib(mib) => (Reason::QuotaExceeded, "may take no more", quota_flag, mib),
-        Limit::ReservePercent(percent) => (full, "the rest is for smaller tenants", "tenant-reserve-percent", percent),
+        Limit::ReservePercent(percent) => (
+            full,
+            "the rest is for smaller tenants",
+            "tenant-reserve-percent",
+            percent,
+        ),
     };
     let text = format!(
         "the tenant {tenant:?} takes {} MiB of a node's {space}, and {why} (--{flag} is {value}): delete images, fields or \
@@ -66,9 +89,17 @@ mod tests {
 
     /// The refused ones among `tenants`, on a node of 1,000 MiB.
     fn refused(free: u64, quota_mib: Option<u64>, tenants: &[(&str, u64)]) -> Vec<String> {
-        let space =
-            Space { is_memory: true, used: (1000 - free) << 20, free: free << 20, quota_mib, reserve_percent: 15 };
-        space.overdrafts(|| tenants.iter().map(|(name, mib)| (*name, mib << 20)).collect()).into_keys().collect()
+        let space = Space {
+            is_memory: true,
+            used: (1000 - free) << 20,
+            free: free << 20,
+            quota_mib,
+            reserve_percent: 15,
+        };
+        space
+            .overdrafts(|| tenants.iter().map(|(name, mib)| (*name, mib << 20)).collect())
+            .into_keys()
+            .collect()
     }
 
     #[test]

@@ -21,21 +21,73 @@ const HELPERS: &[PeerKind] = &[Shard, Encoder];
 
 /// A service, the kinds of certificates, and the methods that they may call.
 const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
-    ("omma.internal.v1.RaftService", NODES, &["Vote", "Append", "StreamAppend", "InstallSnapshot", "TransferLeader"]),
-    ("omma.internal.v1.PlacementService", NODES, &["ObserveNode", "ChangeMembers"]),
-    ("omma.internal.v1.PlacementService", NODES, &["StepSlots", "ExportSlots", "ImportSlots", "PurgeSlots"]),
-    ("omma.internal.v1.PlacementService", NODES, &["ExportEvents", "ImportEvents"]),
+    (
+        "omma.internal.v1.RaftService",
+        NODES,
+        &["Vote", "Append", "StreamAppend", "InstallSnapshot", "TransferLeader"],
+    ),
+    (
+        "omma.internal.v1.PlacementService",
+        NODES,
+        &["ObserveNode", "ChangeMembers"],
+    ),
+    (
+        "omma.internal.v1.PlacementService",
+        NODES,
+        &["StepSlots", "ExportSlots", "ImportSlots", "PurgeSlots"],
+    ),
+    (
+        "omma.internal.v1.PlacementService",
+        NODES,
+        &["ExportEvents", "ImportEvents"],
+    ),
     ("omma.internal.v1.MetadataService", NODES, &["Discover", "Join"]),
-    ("omma.internal.v1.MetadataService", ALL, &["GetMetadata", "ProposeMetadata"]),
-    ("omma.internal.v1.ShardService", ALL, &["PutImages", "RecallPut", "DeleteImages", "DropCollection"]),
-    ("omma.internal.v1.ShardService", ALL, &["GetImages", "ListGroup", "CountGroup", "MatchPictures"]),
+    (
+        "omma.internal.v1.MetadataService",
+        ALL,
+        &["GetMetadata", "ProposeMetadata"],
+    ),
+    (
+        "omma.internal.v1.ShardService",
+        ALL,
+        &["PutImages", "RecallPut", "DeleteImages", "DropCollection"],
+    ),
+    (
+        "omma.internal.v1.ShardService",
+        ALL,
+        &["GetImages", "ListGroup", "CountGroup", "MatchPictures"],
+    ),
     ("omma.internal.v1.ShardService", ALL, &["SearchGroup", "SearchGroups"]),
-    ("omma.internal.v1.ShardService", ALL, &["EncodePicture", "EncodeText", "GetNodeStatus", "GetDigests"]),
-    ("omma.internal.v1.ShardService", ALL, &["BeginGroupBackup", "ReadGroupBackup", "ImportRecords"]),
-    ("omma.internal.v1.ShardService", ALL, &["LocatePicture", "StoreModelFile", "PrepareModel"]),
-    ("omma.internal.v1.ShardService", ALL, &["ProjectEmbedding", "ReadProjection"]),
-    ("omma.internal.v1.ShardService", ALL, &["GetStandIns", "ChangeDuplicates"]),
-    ("omma.internal.v1.ShardService", ALL, &["Announce", "ListGroupEvents", "PollEvents"]),
+    (
+        "omma.internal.v1.ShardService",
+        ALL,
+        &["EncodePicture", "EncodeText", "GetNodeStatus", "GetDigests"],
+    ),
+    (
+        "omma.internal.v1.ShardService",
+        ALL,
+        &["BeginGroupBackup", "ReadGroupBackup", "ImportRecords"],
+    ),
+    (
+        "omma.internal.v1.ShardService",
+        ALL,
+        &["LocatePicture", "StoreModelFile", "PrepareModel"],
+    ),
+    (
+        "omma.internal.v1.ShardService",
+        ALL,
+        &["ProjectEmbedding", "ReadProjection"],
+    ),
+    (
+        "omma.internal.v1.ShardService",
+        ALL,
+        &["GetStandIns", "ChangeDuplicates"],
+    ),
+    (
+        "omma.internal.v1.ShardService",
+        ALL,
+        &["Announce", "ListGroupEvents", "PollEvents"],
+    ),
     ("omma.internal.v1.ShardService", HELPERS, &["ReadModelFile"]),
     ("omma.internal.v1.OffloadService", HELPERS, &["GetBriefing", "Help"]),
     ("grpc.health.v1.Health", ALL, &["Check", "Watch"]),
@@ -44,8 +96,12 @@ const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
 
 /// Whether a peer of this `kind` may call `path` (`/package.Service/Method`).
 fn is_allowed(kind: PeerKind, path: &str) -> bool {
-    let Some((service, method)) = path.strip_prefix('/').and_then(|p| p.split_once('/')) else { return false };
-    TABLE.iter().any(|(s, kinds, methods)| *s == service && kinds.contains(&kind) && methods.contains(&method))
+    let Some((service, method)) = path.strip_prefix('/').and_then(|p| p.split_once('/')) else {
+        return false;
+    };
+    TABLE
+        .iter()
+        .any(|(s, kinds, methods)| *s == service && kinds.contains(&kind) && methods.contains(&method))
 }
 
 /// Answers a call that the caller's certificate allows. At a plaintext port, callers have no certificates to check.
@@ -61,7 +117,13 @@ pub(super) async fn answer(
     }
     let (address, holder) = (info.map(|info| info.address), kind.map_or("no peer's", PeerKind::uri));
     if let Some(LogPermit { skipped }) = REFUSALS.try_acquire() {
-        tracing::warn!(?address, holder, path, skipped, "refused a call that the caller's certificate does not allow");
+        tracing::warn!(
+            ?address,
+            holder,
+            path,
+            skipped,
+            "refused a call that the caller's certificate does not allow"
+        );
     }
     let message = format!("the caller's certificate ({holder}) does not allow {path}");
     Ok(ApiError::new(Reason::PermissionDenied, message).to_status().into_http())
@@ -81,7 +143,9 @@ mod tests {
             tonic_health::pb::FILE_DESCRIPTOR_SET,
             tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET,
         ];
-        let files = sets.iter().flat_map(|set| FileDescriptorSet::decode(*set).unwrap().file);
+        let files = sets
+            .iter()
+            .flat_map(|set| FileDescriptorSet::decode(*set).unwrap().file);
         let mut methods = Vec::new();
         for file in files.filter(|f| f.package() != "omma.v1") {
             for service in &file.service {
@@ -95,8 +159,12 @@ mod tests {
     #[test]
     fn every_method_has_a_row_and_every_row_a_method() {
         let mut methods = served_methods();
-        let rows = TABLE.iter().flat_map(|(service, _, methods)| methods.iter().map(move |method| (service, method)));
-        let mut rows: Vec<_> = rows.map(|(service, method)| ((*service).to_owned(), (*method).to_owned())).collect();
+        let rows = TABLE
+            .iter()
+            .flat_map(|(service, _, methods)| methods.iter().map(move |method| (service, method)));
+        let mut rows: Vec<_> = rows
+            .map(|(service, method)| ((*service).to_owned(), (*method).to_owned()))
+            .collect();
         methods.sort();
         rows.sort();
         assert_eq!(rows, methods);
@@ -105,9 +173,15 @@ mod tests {
     #[test]
     fn coordinators_may_not_call_raft_methods() {
         for (service, method) in served_methods() {
-            let of_groups = ["RaftService", "PlacementService", "OffloadService"].iter().any(|s| service.ends_with(s));
+            let of_groups = ["RaftService", "PlacementService", "OffloadService"]
+                .iter()
+                .any(|s| service.ends_with(s));
             let member = of_groups || ["Discover", "Join", "ReadModelFile"].contains(&method.as_str());
-            assert_eq!(is_allowed(Coordinator, &format!("/{service}/{method}")), !member, "{service}/{method}");
+            assert_eq!(
+                is_allowed(Coordinator, &format!("/{service}/{method}")),
+                !member,
+                "{service}/{method}"
+            );
         }
     }
 

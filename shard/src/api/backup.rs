@@ -30,9 +30,18 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<BeginGroupBackupResponse> {
         let client = self.owner(request.header.as_ref());
-        let read = self.begin_read(request.header, Some(Barrier::Linearizable), client, deadline).await?;
-        let taken = blocking(move || read.state.backup_snapshot(&read.header, client).map_err(|e| read.error(e)));
-        Ok(BeginGroupBackupResponse { node_id: self.node.node_id, ..taken.await? })
+        let read = self
+            .begin_read(request.header, Some(Barrier::Linearizable), client, deadline)
+            .await?;
+        let taken = blocking(move || {
+            read.state
+                .backup_snapshot(&read.header, client)
+                .map_err(|e| read.error(e))
+        });
+        Ok(BeginGroupBackupResponse {
+            node_id: self.node.node_id,
+            ..taken.await?
+        })
     }
 
     /// This replica need not lead any more: the snapshot does not change.
@@ -45,7 +54,10 @@ impl ShardApi {
         let read = self.begin_read(request.header, None, client, deadline).await?;
         let (backup, uid, after) = (request.backup_id, read.header.collection_uid, request.after_doc);
         blocking(move || {
-            let page = read.state.read_group_backup(backup, uid, after, PAGE_BYTES).map_err(|e| read.error(e))?;
+            let page = read
+                .state
+                .read_group_backup(backup, uid, after, PAGE_BYTES)
+                .map_err(|e| read.error(e))?;
             read.answer(client, page)
         })
         .await
@@ -57,17 +69,33 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<ImportRecordsResponse> {
         let (shard, header) = self.local_replica(request.header)?;
-        self.node.check_can_store(&shard, header.collection_uid, deadline).await?;
+        self.node
+            .check_can_store(&shard, header.collection_uid, deadline)
+            .await?;
         if request.records.len() > RECORDS_PER_COMMAND {
-            return Err(ApiError::field("records", format!("must have at most {RECORDS_PER_COMMAND} entries")));
+            return Err(ApiError::field(
+                "records",
+                format!("must have at most {RECORDS_PER_COMMAND} entries"),
+            ));
         }
-        let restored = |record| PutRecord { mode: PutMode::Restore.into(), ..record };
-        let (mut rest, empty) =
-            (Vec::from_iter(request.records.into_iter().map(restored)), put_of(&header, Vec::new()));
+        let restored = |record| PutRecord {
+            mode: PutMode::Restore.into(),
+            ..record
+        };
+        let (mut rest, empty) = (
+            Vec::from_iter(request.records.into_iter().map(restored)),
+            put_of(&header, Vec::new()),
+        );
         let mut applied_index = 0;
-        for length in shard.command_lengths(header.collection_uid, split::images_of(&empty, &rest)).await? {
-            let put =
-                PutRecords { records: rest.drain(..length).collect(), is_partial: !rest.is_empty(), ..empty.clone() };
+        for length in shard
+            .command_lengths(header.collection_uid, split::images_of(&empty, &rest))
+            .await?
+        {
+            let put = PutRecords {
+                records: rest.drain(..length).collect(),
+                is_partial: !rest.is_empty(),
+                ..empty.clone()
+            };
             let command = command_for(&header, &request.request_id, Command::Put(put));
             (_, applied_index) = shard.propose_command(command, deadline).await?;
         }

@@ -25,7 +25,10 @@ impl Batch {
     /// An image that is unusable, or for which time, room or a decoder is lacking, gets an error. Any other error fails the whole call, so
     /// that it is retried; so does a lack if no image is done.
     pub(super) async fn prepare(builder: &RecordBuilder<'_>, images: Vec<NewImage>) -> ApiResult<Self> {
-        let (asks, mut batch) = (Vec::from_iter(images.iter().map(|image| image.find_duplicates)), Self::default());
+        let (asks, mut batch) = (
+            Vec::from_iter(images.iter().map(|image| image.find_duplicates)),
+            Self::default(),
+        );
         let count = images.len();
         let mut chunks = builder.records(images).ready_chunks(AT_ONCE).boxed();
         while let Some(mut records) = chunks.next().await {
@@ -35,7 +38,12 @@ impl Batch {
                 }
             }
             let asks = &asks[batch.records.len()..][..records.len()];
-            match builder.deadline.run("finding its copies", duplicates_of(builder, &records, asks)).await.flatten() {
+            match builder
+                .deadline
+                .run("finding its copies", duplicates_of(builder, &records, asks))
+                .await
+                .flatten()
+            {
                 Ok(duplicates) => batch.duplicates.extend(duplicates),
                 Err(error) if is_lack(error.reason) || builder.deadline.passed() => {
                     let lack = if is_lack(error.reason) {
@@ -43,12 +51,19 @@ impl Batch {
                     } else {
                         ApiError::new(Reason::DeadlineExceeded, error.message)
                     };
-                    let asking = records.iter_mut().zip(asks).filter(|(record, asks)| **asks && record.is_ok());
+                    let asking = records
+                        .iter_mut()
+                        .zip(asks)
+                        .filter(|(record, asks)| **asks && record.is_ok());
                     asking.for_each(|(record, _)| *record = Err(lack.clone()));
                 }
                 Err(error) => return Err(error),
             }
-            batch.records.extend(records.into_iter().map(|record| record.map_err(ApiError::unfinished_if_late)));
+            batch.records.extend(
+                records
+                    .into_iter()
+                    .map(|record| record.map_err(ApiError::unfinished_if_late)),
+            );
             batch.duplicates.resize(batch.records.len(), Vec::new());
             // Raft runs on the same threads.
             if batch.records.len() < count {
@@ -63,12 +78,18 @@ impl Batch {
 
     /// The error of the first image that a retry may store.
     pub(super) fn unfinished(&self) -> Option<&ApiError> {
-        self.records.iter().filter_map(|record| record.as_ref().err()).find(|error| is_lack(error.reason))
+        self.records
+            .iter()
+            .filter_map(|record| record.as_ref().err())
+            .find(|error| is_lack(error.reason))
     }
 }
 
 fn is_lack(reason: Reason) -> bool {
-    matches!(reason, Reason::Overloaded | Reason::DeadlineExceeded | Reason::WorkerKilled)
+    matches!(
+        reason,
+        Reason::Overloaded | Reason::DeadlineExceeded | Reason::WorkerKilled
+    )
 }
 
 /// Whether the error of the image at `position` ends the put at once. A full encoder refuses a put before it has any work.

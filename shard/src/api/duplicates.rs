@@ -28,14 +28,33 @@ impl ShardApi {
         request: MatchPicturesRequest,
         deadline: Deadline,
     ) -> ApiResult<MatchPicturesResponse> {
-        let (MatchPicturesRequest { header, picture, images, are_stored, client }, node) = (request, &*self.node);
-        let finder = Finder::new(node, self.local_replica(header)?.1, Purpose::Request { client }, deadline)?;
+        let (
+            MatchPicturesRequest {
+                header,
+                picture,
+                images,
+                are_stored,
+                client,
+            },
+            node,
+        ) = (request, &*self.node);
+        let finder = Finder::new(
+            node,
+            self.local_replica(header)?.1,
+            Purpose::Request { client },
+            deadline,
+        )?;
         let mut subjects: Vec<_> = images.iter().map(|image| Subject::of(image, finder.field())).collect();
-        subjects.iter_mut().filter(|_| !are_stored).for_each(|subject| subject.id.clear());
+        subjects
+            .iter_mut()
+            .filter(|_| !are_stored)
+            .for_each(|subject| subject.id.clear());
         if !picture.is_empty() {
             // Without the model, another node encodes the thumbnail.
-            let (model, flow) =
-                (finder.model_space().and_then(|space| node.models.get(space)), Flow { client, urgent: true });
+            let (model, flow) = (
+                finder.model_space().and_then(|space| node.models.get(space)),
+                Flow { client, urgent: true },
+            );
             let digest = blake3::hash(&picture);
             let encoded = node
                 .encoder
@@ -46,7 +65,12 @@ impl ShardApi {
                 (THUMBNAIL, encoded.thumbnail),
                 (FILE, values::of_attributes(encoded.file_attributes, Bytes::new())),
             ]);
-            values.extend(encoded.embeddings.first().map(|embeddings| (finder.field(), embeddings.to_value())));
+            values.extend(
+                encoded
+                    .embeddings
+                    .first()
+                    .map(|embeddings| (finder.field(), embeddings.to_value())),
+            );
             subjects.push(Subject::new("", digest.as_bytes(), &values, finder.field()));
         }
         let found = finder
@@ -55,7 +79,9 @@ impl ShardApi {
             .into_iter()
             .zip(images.into_iter().map(|image| image.id).chain([String::new()]));
         Ok(MatchPicturesResponse {
-            found: found.map(|(duplicates, id)| DuplicatesOfImage { id, duplicates }).collect(),
+            found: found
+                .map(|(duplicates, id)| DuplicatesOfImage { id, duplicates })
+                .collect(),
         })
     }
 
@@ -67,8 +93,15 @@ impl ShardApi {
         let (shard, header) = self.local_replica(request.header)?;
         shard.replica.check_leader()?;
         self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
-        let applied_index =
-            changes::store(&self.node, &shard, &header, &request.request_id, request.changes, deadline).await?;
+        let applied_index = changes::store(
+            &self.node,
+            &shard,
+            &header,
+            &request.request_id,
+            request.changes,
+            deadline,
+        )
+        .await?;
         Ok(ChangeDuplicatesResponse { applied_index })
     }
 
@@ -77,8 +110,18 @@ impl ShardApi {
         request: GetStandInsRequest,
         deadline: Deadline,
     ) -> BudgetedResult<GetStandInsResponse> {
-        let GetStandInsRequest { header, consistency, min_applied_index, slots, client, filter, words } = request;
-        let read = self.begin_read(header, Some(barrier(consistency, min_applied_index)), client, deadline).await?;
+        let GetStandInsRequest {
+            header,
+            consistency,
+            min_applied_index,
+            slots,
+            client,
+            filter,
+            words,
+        } = request;
+        let read = self
+            .begin_read(header, Some(barrier(consistency, min_applied_index)), client, deadline)
+            .await?;
         blocking(move || {
             let found = stand_ins::of_group(&read.state, &read.header, Some(&slot_set(&slots)), filter, words)
                 .map_err(|e| read.error(e))?;
@@ -94,10 +137,17 @@ impl ShardApi {
         request: LocatePictureRequest,
         deadline: Deadline,
     ) -> ApiResult<LocatePictureResponse> {
-        let LocatePictureRequest { part, thumbnails, client } = request;
+        let LocatePictureRequest {
+            part,
+            thumbnails,
+            client,
+        } = request;
         let found = self.node.comparer.locate(part, thumbnails, client, deadline).await?;
         Ok(LocatePictureResponse {
-            boxes: (0..).zip(found).filter_map(|(position, at)| Some((position, at?))).collect(),
+            boxes: (0..)
+                .zip(found)
+                .filter_map(|(position, at)| Some((position, at?)))
+                .collect(),
         })
     }
 }
@@ -111,7 +161,14 @@ pub(super) async fn duplicates_of(
     if !asks.contains(&true) {
         return Ok(vec![Vec::new(); records.len()]);
     }
-    let finder = Finder::new(put.node, put.header.clone(), Purpose::Request { client: put.flow.client }, put.deadline)?;
+    let finder = Finder::new(
+        put.node,
+        put.header.clone(),
+        Purpose::Request {
+            client: put.flow.client,
+        },
+        put.deadline,
+    )?;
     let subject = |(record, asks): (&ApiResult<PutRecord>, &bool)| match record {
         Ok(record) if *asks => Subject::new(&record.id, &record.content_digest, &record.values, finder.field()),
         _ => Subject::default(),

@@ -28,15 +28,30 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<EncodeTextResponse> {
         let space_id = &request.vector_space_id;
-        let model = self.node.models.get(space_id).ok_or_else(|| not_loaded(&self.node, space_id))?;
-        let TextEmbedding { embedding, unknown, colours } =
-            model.embed_text(&request.text, request.client, deadline).await.inspect_err(count_refusal)?;
+        let model = self
+            .node
+            .models
+            .get(space_id)
+            .ok_or_else(|| not_loaded(&self.node, space_id))?;
+        let TextEmbedding {
+            embedding,
+            unknown,
+            colours,
+        } = model
+            .embed_text(&request.text, request.client, deadline)
+            .await
+            .inspect_err(count_refusal)?;
         let boost = features::colours::filter(&colours);
         let common_words = omma_encoder::common_words(&request.text);
         let subject = match embedding {
             Some(embedding) => Subject::Embedding(vector::to_bytes(&embedding)),
             None => Subject::OnlyColours(OnlyColours {}),
         };
-        Ok(EncodeTextResponse { subject: Some(subject), unknown_words: unknown, boost, common_words })
+        Ok(EncodeTextResponse {
+            subject: Some(subject),
+            unknown_words: unknown,
+            boost,
+            common_words,
+        })
     }
 }

@@ -29,8 +29,11 @@ impl From<StateError> for ApiError {
 
 /// This node has no replica of the group.
 pub(super) fn unknown_group(group: GroupId) -> ApiError {
-    ApiError::new(Reason::UnknownGroup, format!("this node has no replica of group {group}; refresh the cluster map"))
-        .with("group_id", group)
+    ApiError::new(
+        Reason::UnknownGroup,
+        format!("this node has no replica of group {group}; refresh the cluster map"),
+    )
+    .with("group_id", group)
 }
 
 /// A required part of a request between nodes is missing.
@@ -46,5 +49,8 @@ pub(super) fn answer_too_large() -> ApiError {
 }
 
 pub(super) fn cluster_forming() -> ApiError {
-    ApiError::new(Reason::ClusterForming, "the cluster is not formed yet: it waits for all nodes of the peer list")
+    ApiError::new(
+        Reason::ClusterForming,
+        "the cluster is not formed yet: it waits for all nodes of the peer list",
+    )
 }

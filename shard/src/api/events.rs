@@ -20,7 +20,10 @@ impl ShardApi {
         let uid = header.collection_uid;
         // A group that knows of more than the metadata would refuse all puts.
         let watchlist = self.node.watchlist(uid, request.subscription_id, deadline).await?;
-        let put = PutRecords { last_subscription_id: Some(watchlist.last_id), ..put_of(&header, Vec::new()) };
+        let put = PutRecords {
+            last_subscription_id: Some(watchlist.last_id),
+            ..put_of(&header, Vec::new())
+        };
         shard.propose("", uid, Command::Put(put), deadline).await?;
         Ok(AnnounceResponse {})
     }
@@ -37,12 +40,21 @@ impl ShardApi {
         request: ListGroupEventsRequest,
         deadline: Deadline,
     ) -> BudgetedResult<ListGroupEventsResponse> {
-        let ListGroupEventsRequest { header, after, count, client } = request;
+        let ListGroupEventsRequest {
+            header,
+            after,
+            count,
+            client,
+        } = request;
         let after = after.ok_or_else(|| errors::missing("after"))?;
-        let read = self.begin_read(header, Some(Barrier::Linearizable), client, deadline).await?;
+        let read = self
+            .begin_read(header, Some(Barrier::Linearizable), client, deadline)
+            .await?;
         blocking(move || {
-            let (found, mut budget) =
-                (read.state.events(&after, count as usize)?, ResponseBudget::new(&read.node, client));
+            let (found, mut budget) = (
+                read.state.events(&after, count as usize)?,
+                ResponseBudget::new(&read.node, client),
+            );
             budget.take(&found)?;
             Ok(budget.attach_to(found))
         })

@@ -21,7 +21,9 @@ impl ShardApi {
         deadline: Deadline,
     ) -> BudgetedResult<GetImagesResponse> {
         let barrier = barrier(request.consistency, request.min_applied_index);
-        let read = self.begin_read(request.header.take(), Some(barrier), request.client, deadline).await?;
+        let read = self
+            .begin_read(request.header.take(), Some(barrier), request.client, deadline)
+            .await?;
         blocking(move || read.get(request)).await
     }
 
@@ -31,7 +33,9 @@ impl ShardApi {
         deadline: Deadline,
     ) -> BudgetedResult<ListGroupResponse> {
         let barrier = barrier(request.consistency, request.min_applied_index);
-        let read = self.begin_read(request.header.take(), Some(barrier), request.client, deadline).await?;
+        let read = self
+            .begin_read(request.header.take(), Some(barrier), request.client, deadline)
+            .await?;
         blocking(move || read.list(request)).await
     }
 
@@ -41,18 +45,26 @@ impl ShardApi {
         deadline: Deadline,
     ) -> BudgetedResult<CountGroupResponse> {
         let barrier = barrier(request.consistency, request.min_applied_index);
-        let read = self.begin_read(request.header.take(), Some(barrier), request.client, deadline).await?;
+        let read = self
+            .begin_read(request.header.take(), Some(barrier), request.client, deadline)
+            .await?;
         blocking(move || read.count(request)).await
     }
 }
 
 impl GroupRead {
     fn get(&self, request: GetImagesRequest) -> BudgetedResult<GetImagesResponse> {
-        let (snapshot, expiry) = (self.state.snapshot_of(self.header.collection_uid)?, Expiry::of(&self.header));
+        let (snapshot, expiry) = (
+            self.state.snapshot_of(self.header.collection_uid)?,
+            Expiry::of(&self.header),
+        );
         let (mut images, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));
         for id in &request.ids {
             self.check_deadline()?;
-            if let Some(image) = snapshot.get(id, &request.field_ids, expiry.as_ref()).map_err(|e| self.error(e))? {
+            if let Some(image) = snapshot
+                .get(id, &request.field_ids, expiry.as_ref())
+                .map_err(|e| self.error(e))?
+            {
                 budget.take(&image)?;
                 images.push(image);
             }
@@ -82,7 +94,8 @@ impl GroupRead {
         let page = match &request.skipped_by {
             Some(job) => {
                 let cursor = job.cursors.get(&self.header.group_id).copied().unwrap_or(0);
-                self.state.list_skipped(self.header.collection_uid, job.field_id, cursor, &options)
+                self.state
+                    .list_skipped(self.header.collection_uid, job.field_id, cursor, &options)
             }
             None => self.state.list(self.header.collection_uid, &options),
         };
@@ -90,10 +103,18 @@ impl GroupRead {
     }
 
     fn count(&self, request: CountGroupRequest) -> BudgetedResult<CountGroupResponse> {
-        let (period, filter, slots) =
-            (request.period(), self.without_expired(request.filter), slot_set(&request.slots));
-        let counts =
-            self.state.count_by(self.header.collection_uid, filter.as_ref(), &request.attributes, period, Some(&slots));
+        let (period, filter, slots) = (
+            request.period(),
+            self.without_expired(request.filter),
+            slot_set(&request.slots),
+        );
+        let counts = self.state.count_by(
+            self.header.collection_uid,
+            filter.as_ref(),
+            &request.attributes,
+            period,
+            Some(&slots),
+        );
         self.answer(request.client, counts.map_err(|e| self.error(e))?)
     }
 }

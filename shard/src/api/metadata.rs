@@ -25,7 +25,9 @@ impl MetadataService for Node {
         let deadline = Deadline::of(request.metadata());
         let request = request.into_inner();
         if request.linearizable {
-            self.metadata_replica.read_barrier(Barrier::Linearizable, deadline).await?;
+            self.metadata_replica
+                .read_barrier(Barrier::Linearizable, deadline)
+                .await?;
         }
         let metadata = self.metadata.current();
         if metadata.cluster_id.is_empty() {
@@ -44,11 +46,19 @@ impl MetadataService for Node {
 
     async fn propose_metadata(&self, request: Request<ProposeMetadataRequest>) -> RpcResult<ProposeMetadataResponse> {
         let deadline = Deadline::of(request.metadata());
-        let ProposeMetadataRequest { command, quotas, client, dry_run } = request.into_inner();
+        let ProposeMetadataRequest {
+            command,
+            quotas,
+            client,
+            dry_run,
+        } = request.into_inner();
         let command = command.ok_or_else(|| errors::missing("command"))?;
         check_command(&command)?;
         let outcome = match quotas {
-            Some(quotas) => self.propose_for_client(client, command, quotas, dry_run, deadline).await?,
+            Some(quotas) => {
+                self.propose_for_client(client, command, quotas, dry_run, deadline)
+                    .await?
+            }
             None => self.propose(command, deadline).await?,
         };
         Ok(Response::new(ProposeMetadataResponse { outcome: Some(outcome) }))
@@ -66,9 +76,14 @@ impl MetadataService for Node {
         let node = request.node.ok_or_else(|| errors::missing("node"))?;
         check_address(&self.dialer, &metadata, &node).await?;
         // The metadata leader sees the new node and makes it a learner.
-        let put = MetadataCommand { command: Some(Command::PutNode(PutNode { node: Some(node) })), request: None };
+        let put = MetadataCommand {
+            command: Some(Command::PutNode(PutNode { node: Some(node) })),
+            request: None,
+        };
         let Some(Outcome::Refusal(why)) = self.propose(put, deadline).await?.outcome else {
-            return Ok(Response::new(JoinResponse { cluster_id: metadata.cluster_id.clone() }));
+            return Ok(Response::new(JoinResponse {
+                cluster_id: metadata.cluster_id.clone(),
+            }));
         };
         let (reason, text) = match MetadataRefusal::try_from(why).unwrap_or_default() {
             MetadataRefusal::NodeRemoved => {
@@ -76,7 +91,10 @@ impl MetadataService for Node {
                             it, empty its data folder and start it as a new node";
                 (Reason::NodeRemoved, text.to_owned())
             }
-            why => (Reason::InvalidArgument, format!("the metadata leader refused the node: {why:?}")),
+            why => (
+                Reason::InvalidArgument,
+                format!("the metadata leader refused the node: {why:?}"),
+            ),
         };
         Err(ApiError::new(reason, text).into())
     }
@@ -84,7 +102,11 @@ impl MetadataService for Node {
 
 /// The metadata without their large parts, which only shard nodes need, and the backup of the collection `backup_of`.
 fn for_coordinators(metadata: &Metadata, backup_of: u64) -> Metadata {
-    let mut metadata = Metadata { requests: Vec::new(), answers: Vec::new(), ..metadata.clone() };
+    let mut metadata = Metadata {
+        requests: Vec::new(),
+        answers: Vec::new(),
+        ..metadata.clone()
+    };
     metadata
         .subscriptions
         .iter_mut()
@@ -106,7 +128,11 @@ fn check_command(command: &MetadataCommand) -> ApiResult<()> {
 /// A new node at a known address replaces the node that the cluster knows there. It must be the node that answers at this
 /// address now.
 async fn check_address(dialer: &Dialer, metadata: &Metadata, node: &proto::Node) -> ApiResult<()> {
-    if !metadata.nodes.iter().any(|n| n.address == node.address && n.node_id != node.node_id) {
+    if !metadata
+        .nodes
+        .iter()
+        .any(|n| n.address == node.address && n.node_id != node.node_id)
+    {
         return Ok(());
     }
     let (reason, text) = match peers::discover(dialer, &node.address, DiscoverRequest {}).await {
@@ -156,8 +182,14 @@ mod tests {
 
     #[test]
     fn only_nodes_raise_the_feature_level() {
-        let of =
-            |command| check_command(&MetadataCommand { command: Some(command), request: None }).err().map(|e| e.reason);
+        let of = |command| {
+            check_command(&MetadataCommand {
+                command: Some(command),
+                request: None,
+            })
+            .err()
+            .map(|e| e.reason)
+        };
         assert_eq!(
             of(Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level: 1 })),
             Some(Reason::InvalidArgument)
@@ -167,17 +199,38 @@ mod tests {
 
     #[test]
     fn a_node_joins_only_with_the_same_cluster_and_encoder_and_a_known_feature_level() {
-        let space = Some(VectorSpace { id: "s".into(), dimension: 4 });
-        let cluster = Metadata { cluster_id: "c".into(), encoder_space: space.clone(), ..Metadata::default() };
+        let space = Some(VectorSpace {
+            id: "s".into(),
+            dimension: 4,
+        });
+        let cluster = Metadata {
+            cluster_id: "c".into(),
+            encoder_space: space.clone(),
+            ..Metadata::default()
+        };
         let reason = |m: &Metadata, id: &str, space: &Option<VectorSpace>| {
-            let request =
-                JoinRequest { cluster_id: id.into(), encoder_space: space.clone(), node: None, feature_level: 0 };
+            let request = JoinRequest {
+                cluster_id: id.into(),
+                encoder_space: space.clone(),
+                node: None,
+                feature_level: 0,
+            };
             check_join(m, &request).err().map(|e| e.reason)
         };
         assert_eq!(reason(&cluster, "", &space), None);
         assert_eq!(reason(&cluster, "c", &space), None);
         assert_eq!(reason(&cluster, "d", &space), Some(Reason::WrongCluster));
-        assert_eq!(reason(&Metadata { feature_level: 5, ..cluster.clone() }, "", &space), Some(Reason::WrongCluster));
+        assert_eq!(
+            reason(
+                &Metadata {
+                    feature_level: 5,
+                    ..cluster.clone()
+                },
+                "",
+                &space
+            ),
+            Some(Reason::WrongCluster)
+        );
         assert_eq!(reason(&cluster, "c", &None), Some(Reason::VectorSpaceMismatch));
         assert_eq!(reason(&Metadata::default(), "", &space), Some(Reason::ClusterForming));
     }

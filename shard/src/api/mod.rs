@@ -91,7 +91,9 @@ pub(crate) async fn serve(
     let connections = node.config.flags.connections;
     macro_rules! limited {
         ($service:expr) => {
-            $service.max_decoding_message_size(MAX_MESSAGE_BYTES).max_encoding_message_size(MAX_MESSAGE_BYTES)
+            $service
+                .max_decoding_message_size(MAX_MESSAGE_BYTES)
+                .max_encoding_message_size(MAX_MESSAGE_BYTES)
         };
     }
     let offload = OffloadServiceServer::new(OffloadApi::new(node.clone(), shutdown.clone()));
@@ -120,7 +122,10 @@ pub(crate) async fn serve(
         .layer(calls)
         .layer(checked);
     let incoming = listen(listener, security, connections);
-    server.add_routes(routes).serve_with_incoming_shutdown(incoming, shutdown.begun()).await?;
+    server
+        .add_routes(routes)
+        .serve_with_incoming_shutdown(incoming, shutdown.begun())
+        .await?;
     Ok(())
 }
 
@@ -193,6 +198,11 @@ impl ShardApi {
         let disk_nearly_full = self.node.config.disk_space.check_for_images().is_err();
         let memory_nearly_full = self.node.config.images.memory.check_for_images().is_err();
         let overdrafts = self.node.accounts.overdrafts_on(self.node.node_id);
-        Ok(GetDigestsResponse { marks, disk_nearly_full, memory_nearly_full, overdrafts })
+        Ok(GetDigestsResponse {
+            marks,
+            disk_nearly_full,
+            memory_nearly_full,
+            overdrafts,
+        })
     }
 }

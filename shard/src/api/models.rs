@@ -20,8 +20,13 @@ impl ShardApi {
         request: StoreModelFileRequest,
         _: Deadline,
     ) -> ApiResult<StoreModelFileResponse> {
-        let (files, part) = (self.node.models.files(), request.part.ok_or_else(|| errors::missing("part"))?);
-        Ok(StoreModelFileResponse { received_bytes: blocking(move || files.store_for(request.client, &part)).await? })
+        let (files, part) = (
+            self.node.models.files(),
+            request.part.ok_or_else(|| errors::missing("part"))?,
+        );
+        Ok(StoreModelFileResponse {
+            received_bytes: blocking(move || files.store_for(request.client, &part)).await?,
+        })
     }
 
     pub(super) async fn read_model_part(
@@ -29,8 +34,13 @@ impl ShardApi {
         request: ReadModelFileRequest,
         _: Deadline,
     ) -> ApiResult<ReadModelFileResponse> {
-        let (files, digest) = (self.node.models.files(), model_files::digest("digest", &request.digest)?);
-        Ok(ReadModelFileResponse { data: blocking(move || files.read(digest, request.offset)).await? })
+        let (files, digest) = (
+            self.node.models.files(),
+            model_files::digest("digest", &request.digest)?,
+        );
+        Ok(ReadModelFileResponse {
+            data: blocking(move || files.read(digest, request.offset)).await?,
+        })
     }
 
     pub(super) async fn prepare_new_model(
@@ -39,7 +49,9 @@ impl ShardApi {
         _: Deadline,
     ) -> ApiResult<PrepareModelResponse> {
         let model = request.model.ok_or_else(|| errors::missing("model"))?;
-        Ok(PrepareModelResponse { vector_space: self.node.models.prepare(&model).await? })
+        Ok(PrepareModelResponse {
+            vector_space: self.node.models.prepare(&model).await?,
+        })
     }
 
     pub(super) async fn project(
@@ -47,10 +59,16 @@ impl ShardApi {
         request: ProjectEmbeddingRequest,
         _: Deadline,
     ) -> ApiResult<ProjectEmbeddingResponse> {
-        let ProjectEmbeddingRequest { projection, embedding, client } = request;
+        let ProjectEmbeddingRequest {
+            projection,
+            embedding,
+            client,
+        } = request;
         let input = vector::from_bytes(&embedding).map_err(|problem| ApiError::field("embedding", problem))?;
         let projected = project(&self.node, client, &projection.unwrap_or_default(), input.into()).await?;
-        Ok(ProjectEmbeddingResponse { embedding: vector::to_bytes(&projected.whole) })
+        Ok(ProjectEmbeddingResponse {
+            embedding: vector::to_bytes(&projected.whole),
+        })
     }
 
     pub(super) async fn projection(
@@ -58,9 +76,17 @@ impl ShardApi {
         request: ReadProjectionRequest,
         _: Deadline,
     ) -> ApiResult<ReadProjectionResponse> {
-        let weights = self.node.models.projections.get(&request.projection.unwrap_or_default()).await?;
+        let weights = self
+            .node
+            .models
+            .projections
+            .get(&request.projection.unwrap_or_default())
+            .await?;
         Ok(ReadProjectionResponse {
-            weights: self.node.compute(request.client, move || vector::to_bytes(&weights)).await,
+            weights: self
+                .node
+                .compute(request.client, move || vector::to_bytes(&weights))
+                .await,
         })
     }
 }

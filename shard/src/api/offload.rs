@@ -34,7 +34,11 @@ pub(super) struct OffloadApi {
 
 impl OffloadApi {
     pub(super) fn new(node: Arc<Node>, shutdown: Shutdown) -> Self {
-        Self { node, shutdown, places: Arc::new(Semaphore::new(MAX_HELPERS)) }
+        Self {
+            node,
+            shutdown,
+            places: Arc::new(Semaphore::new(MAX_HELPERS)),
+        }
     }
 }
 
@@ -48,7 +52,10 @@ impl OffloadService for OffloadApi {
             return Err(cluster_forming().into());
         }
         let mut models = metadata.models.clone();
-        if let Some(default) = models.iter_mut().find(|model| model.vector_space == Some(self.node.encoder_space())) {
+        if let Some(default) = models
+            .iter_mut()
+            .find(|model| model.vector_space == Some(self.node.encoder_space()))
+        {
             default.files = self.node.models.default_files(&self.node.config.encoder.model).await;
         }
         let outline = |node: &internal::Node| internal::Node {
@@ -56,7 +63,11 @@ impl OffloadService for OffloadApi {
             address: node.address.clone(),
             ..internal::Node::default()
         };
-        Ok(GetBriefingResponse { nodes: metadata.nodes.iter().map(outline).collect(), models }.into())
+        Ok(GetBriefingResponse {
+            nodes: metadata.nodes.iter().map(outline).collect(),
+            models,
+        }
+        .into())
     }
 
     async fn help(&self, request: Request<Streaming<HelpRequest>>) -> RpcResult<Self::HelpStream> {
@@ -67,8 +78,18 @@ impl OffloadService for OffloadApi {
         let unsent = Arc::new(Mutex::new(unsent));
         let to_send = unsent.clone();
         tokio::spawn(async move {
-            let (Node { models, encoder_nodes, .. }, may_be_shard_node) = (&*node, kind != Some(PeerKind::Encoder));
-            let link = Link { models, encoder_nodes, may_be_shard_node, tasks: tasks.clone() };
+            let (
+                Node {
+                    models, encoder_nodes, ..
+                },
+                may_be_shard_node,
+            ) = (&*node, kind != Some(PeerKind::Encoder));
+            let link = Link {
+                models,
+                encoder_nodes,
+                may_be_shard_node,
+                tasks: tasks.clone(),
+            };
             let served = tokio::select! {
                 served = link.serve(request.into_inner()) => served,
                 () = shutdown.begun() => Ok(()),

@@ -26,7 +26,11 @@ impl PlacementService for Node {
 
     async fn change_members(&self, request: Request<ChangeMembersRequest>) -> RpcResult<ChangeMembersResponse> {
         let deadline = Deadline::of(request.metadata());
-        let ChangeMembersRequest { group_id, members_index, change } = request.into_inner();
+        let ChangeMembersRequest {
+            group_id,
+            members_index,
+            change,
+        } = request.into_inner();
         let replica = self.host.get(group_id).ok_or_else(|| errors::unknown_group(group_id))?;
         let change = change.ok_or_else(|| errors::missing("change"))?;
         if matches!(&change, Change::SetVoters(set) if set.node_ids.is_empty()) {
@@ -50,12 +54,19 @@ impl PlacementService for Node {
             }
         }
         let (current, last_move_id) = shard.state.slot_move();
-        Ok(Response::new(StepSlotsResponse { r#move: current, last_move_id }))
+        Ok(Response::new(StepSlotsResponse {
+            r#move: current,
+            last_move_id,
+        }))
     }
 
     async fn export_slots(&self, request: Request<ExportSlotsRequest>) -> RpcResult<ExportSlotsResponse> {
         let deadline = Deadline::of(request.metadata());
-        let ExportSlotsRequest { group_id, move_id, cursor } = request.into_inner();
+        let ExportSlotsRequest {
+            group_id,
+            move_id,
+            cursor,
+        } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         let read = blocking(move || shard.state.export(move_id, cursor.unwrap_or_default())).await;
@@ -64,47 +75,80 @@ impl PlacementService for Node {
 
     async fn import_slots(&self, request: Request<ImportSlotsRequest>) -> RpcResult<ImportSlotsResponse> {
         let deadline = Deadline::of(request.metadata());
-        let ImportSlotsRequest { group_id, collection_uid, batch } = request.into_inner();
+        let ImportSlotsRequest {
+            group_id,
+            collection_uid,
+            batch,
+        } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         let batch = batch.ok_or_else(|| errors::missing("batch"))?;
         self.check_has_room(&shard, collection_uid, deadline).await?;
-        shard.propose("", collection_uid, Command::Import(batch), deadline).await?;
+        shard
+            .propose("", collection_uid, Command::Import(batch), deadline)
+            .await?;
         let cursor = shard.state.slot_move().0.and_then(|m| m.cursor);
         Ok(Response::new(ImportSlotsResponse { cursor }))
     }
 
     async fn purge_slots(&self, request: Request<PurgeSlotsRequest>) -> RpcResult<PurgeSlotsResponse> {
         let deadline = Deadline::of(request.metadata());
-        let PurgeSlotsRequest { group_id, move_id, collection_uid, key } = request.into_inner();
+        let PurgeSlotsRequest {
+            group_id,
+            move_id,
+            collection_uid,
+            key,
+        } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         let state = shard.state.clone();
         let found = blocking(move || state.next_purge(move_id, collection_uid, key)).await;
         let Some(found) = found.map_err(ApiError::from)? else {
-            return Ok(Response::new(PurgeSlotsResponse { done: true, ..PurgeSlotsResponse::default() }));
+            return Ok(Response::new(PurgeSlotsResponse {
+                done: true,
+                ..PurgeSlotsResponse::default()
+            }));
         };
         if !found.ids.is_empty() {
-            shard.propose("", found.uid, Command::Purge(PurgeRecords { ids: found.ids }), deadline).await?;
+            shard
+                .propose("", found.uid, Command::Purge(PurgeRecords { ids: found.ids }), deadline)
+                .await?;
         }
         let (collection_uid, key) = found.next;
-        Ok(Response::new(PurgeSlotsResponse { done: false, collection_uid, key }))
+        Ok(Response::new(PurgeSlotsResponse {
+            done: false,
+            collection_uid,
+            key,
+        }))
     }
 
     async fn export_events(&self, request: Request<ExportEventsRequest>) -> RpcResult<ExportEventsResponse> {
         let deadline = Deadline::of(request.metadata());
-        let ExportEventsRequest { group_id, collection_uid, after } = request.into_inner();
+        let ExportEventsRequest {
+            group_id,
+            collection_uid,
+            after,
+        } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         let found = blocking(move || shard.state.export_events((collection_uid, after.unwrap_or_default()))).await;
         let (collection_uid, batch) = found.map_err(ApiError::from)?.unzip();
-        Ok(Response::new(ExportEventsResponse { collection_uid: collection_uid.unwrap_or(0), batch }))
+        Ok(Response::new(ExportEventsResponse {
+            collection_uid: collection_uid.unwrap_or(0),
+            batch,
+        }))
     }
 
     async fn import_events(&self, request: Request<ImportEventsRequest>) -> RpcResult<ImportEventsResponse> {
         let deadline = Deadline::of(request.metadata());
-        let ImportEventsRequest { group_id, collection_uid, batch } = request.into_inner();
+        let ImportEventsRequest {
+            group_id,
+            collection_uid,
+            batch,
+        } = request.into_inner();
         let batch = batch.ok_or_else(|| errors::missing("batch"))?;
-        local_replica(self, group_id)?.propose("", collection_uid, Command::AdoptEvents(batch), deadline).await?;
+        local_replica(self, group_id)?
+            .propose("", collection_uid, Command::AdoptEvents(batch), deadline)
+            .await?;
         Ok(Response::new(ImportEventsResponse {}))
     }
 }

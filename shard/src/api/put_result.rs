@@ -12,18 +12,38 @@ pub(super) fn result(
     effect: i32,
     outcome: &ImageOutcome,
 ) -> PutResult {
-    let (id, remark) = (record.id.clone(), outcome.remarks.get(&record.id).cloned().unwrap_or_default());
+    let (id, remark) = (
+        record.id.clone(),
+        outcome.remarks.get(&record.id).cloned().unwrap_or_default(),
+    );
     if effect == 0 {
         return failure(id, &error(record, remark.problem()));
     }
-    let duplicates =
-        outcome.duplicates.iter().find(|of| of.id == id).map(|of| of.duplicates.clone()).unwrap_or_default();
-    let dropped = remark.dropped_field_ids.iter().filter_map(|id| Schema::from(header).get(*id));
-    PutResult { id, effect, error: None, duplicates, dropped_fields: dropped.map(|field| field.name.clone()).collect() }
+    let duplicates = outcome
+        .duplicates
+        .iter()
+        .find(|of| of.id == id)
+        .map(|of| of.duplicates.clone())
+        .unwrap_or_default();
+    let dropped = remark
+        .dropped_field_ids
+        .iter()
+        .filter_map(|id| Schema::from(header).get(*id));
+    PutResult {
+        id,
+        effect,
+        error: None,
+        duplicates,
+        dropped_fields: dropped.map(|field| field.name.clone()).collect(),
+    }
 }
 
 pub(super) fn failure(id: String, error: &ApiError) -> PutResult {
-    PutResult { id, error: Some(error.to_rpc_status()), ..PutResult::default() }
+    PutResult {
+        id,
+        error: Some(error.to_rpc_status()),
+        ..PutResult::default()
+    }
 }
 
 fn error(record: &PutRecord, problem: RecordProblem) -> ApiError {
@@ -32,9 +52,10 @@ fn error(record: &PutRecord, problem: RecordProblem) -> ApiError {
         ApiError::field("set", problem).with("limit_name", flag)
     };
     match problem {
-        RecordProblem::Unspecified if record.expected_etag.is_none() => {
-            ApiError::new(Reason::ImageNotFound, format!("there is no image {:?} to update", record.id))
-        }
+        RecordProblem::Unspecified if record.expected_etag.is_none() => ApiError::new(
+            Reason::ImageNotFound,
+            format!("there is no image {:?} to update", record.id),
+        ),
         RecordProblem::Unspecified => ApiError::new(
             Reason::ImageChanged,
             "another client has stored, changed or deleted the image: read it again",

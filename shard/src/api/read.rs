@@ -72,13 +72,28 @@ impl ShardApi {
                 return Err(StateError::SlotsMoved.into());
             }
         }
-        Ok(Fresh { state, header, applied_index })
+        Ok(Fresh {
+            state,
+            header,
+            applied_index,
+        })
     }
 
     /// The second half. Reads that run one after the other may share a `permit`.
     pub(super) fn read(&self, fresh: Fresh, permit: Arc<Permits>, deadline: Deadline) -> GroupRead {
-        let Fresh { state, header, applied_index } = fresh;
-        GroupRead { node: self.node.clone(), state, header, deadline, applied_index, _permit: permit }
+        let Fresh {
+            state,
+            header,
+            applied_index,
+        } = fresh;
+        GroupRead {
+            node: self.node.clone(),
+            state,
+            header,
+            deadline,
+            applied_index,
+            _permit: permit,
+        }
     }
 }
 
@@ -102,7 +117,10 @@ impl GroupRead {
 
     /// The error of a failed read. If this replica is damaged, another one may answer, and this one is rebuilt from it.
     pub(super) fn error(&self, error: StateError) -> ApiError {
-        let is_damage = matches!(error, StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }));
+        let is_damage = matches!(
+            error,
+            StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. })
+        );
         if is_damage && self.node.note_read_damage(self.header.group_id, &error) {
             return ApiError::new(Reason::GroupUnavailable, format!("this replica is damaged: {error}"));
         }
@@ -121,7 +139,10 @@ impl ResponseBudget {
     /// A budget for an answer to `client`.
     pub(super) fn new(node: &Node, client: u64) -> Self {
         // 64 KiB are reserved for the fields around the parts.
-        Self { left: MAX_MESSAGE_BYTES - (64 << 10), memory: node.response_memory.guard(client) }
+        Self {
+            left: MAX_MESSAGE_BYTES - (64 << 10),
+            memory: node.response_memory.guard(client),
+        }
     }
 
     /// Reserves space for a part, its length and its tag.

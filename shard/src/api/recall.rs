@@ -25,13 +25,22 @@ impl ShardApi {
     ) -> ApiResult<PutImagesResponse> {
         let mut updates = update::records(&mut request);
         let count = request.images.len() + updates.len();
-        let RecallPutResponse { results: mut known, applied_index } = self.known(&request, &updates).await?;
+        let RecallPutResponse {
+            results: mut known,
+            applied_index,
+        } = self.known(&request, &updates).await?;
         let mut rest = PutImagesResponse::default();
         if !known.is_empty() {
             let all = (0..).zip(request.images.into_iter().zip(request.intents));
-            (request.images, request.intents) =
-                all.filter(|(at, _)| !known.contains_key(at)).map(|(_, new)| new).unzip();
-            updates = (0..).zip(updates).filter(|(at, _)| !known.contains_key(at)).map(|(_, new)| new).collect();
+            (request.images, request.intents) = all
+                .filter(|(at, _)| !known.contains_key(at))
+                .map(|(_, new)| new)
+                .unzip();
+            updates = (0..)
+                .zip(updates)
+                .filter(|(at, _)| !known.contains_key(at))
+                .map(|(_, new)| new)
+                .collect();
         }
         if let left @ 1.. = count - known.len() {
             let answer = if updates.is_empty() {
@@ -42,14 +51,25 @@ impl ShardApi {
             match answer {
                 // As the error of the whole call, it would say that nothing is stored.
                 Err(error) if error.reason.code() == Code::ResourceExhausted && !known.is_empty() => {
-                    rest.results = vec![PutResult { error: Some(error.to_rpc_status()), ..PutResult::default() }; left];
+                    rest.results = vec![
+                        PutResult {
+                            error: Some(error.to_rpc_status()),
+                            ..PutResult::default()
+                        };
+                        left
+                    ];
                 }
                 answer => rest = answer?,
             }
         }
         let mut new = rest.results.into_iter();
-        let results = (0..count as u32).filter_map(|at| known.remove(&at).or_else(|| new.next())).collect();
-        Ok(PutImagesResponse { results, applied_index: applied_index.max(rest.applied_index) })
+        let results = (0..count as u32)
+            .filter_map(|at| known.remove(&at).or_else(|| new.next()))
+            .collect();
+        Ok(PutImagesResponse {
+            results,
+            applied_index: applied_index.max(rest.applied_index),
+        })
     }
 
     async fn known(&self, request: &PutImagesRequest, updates: &[PutRecord]) -> ApiResult<RecallPutResponse> {
@@ -59,18 +79,37 @@ impl ShardApi {
         let (shard, header) = self.local_replica(request.header.clone())?;
         shard.replica.check_leader()?;
         // Nearly all requests are new, and are spared the way to another thread.
-        if !shard.state.knows_request(header.request_scope, header.collection_uid, &request.request_id)? {
+        if !shard
+            .state
+            .knows_request(header.request_scope, header.collection_uid, &request.request_id)?
+        {
             return Ok(RecallPutResponse::default());
         }
-        let images = request.images.iter().zip(&request.intents).map(|(image, intent)| outline(image, intent));
+        let images = request
+            .images
+            .iter()
+            .zip(&request.intents)
+            .map(|(image, intent)| outline(image, intent));
         let records = Vec::from_iter(images.chain(updates.iter().map(update::outline)));
         let request_id = request.request_id.clone();
-        Ok(self.node.compute(request.client, move || recall(&shard.state, &header, &request_id, &records)).await?)
+        Ok(self
+            .node
+            .compute(request.client, move || {
+                recall(&shard.state, &header, &request_id, &records)
+            })
+            .await?)
     }
 
     pub(super) async fn recall(&self, request: RecallPutRequest, deadline: Deadline) -> ApiResult<RecallPutResponse> {
-        let RecallPutRequest { header, records, request_id, client } = request;
-        let read = self.begin_read(header, Some(Barrier::Linearizable), client, deadline).await?;
+        let RecallPutRequest {
+            header,
+            records,
+            request_id,
+            client,
+        } = request;
+        let read = self
+            .begin_read(header, Some(Barrier::Linearizable), client, deadline)
+            .await?;
         blocking(move || recall(&read.state, &read.header, &request_id, &records).map_err(|error| read.error(error)))
             .await
     }
@@ -90,5 +129,8 @@ fn recall(
     let known = (0..).zip(records).zip(first.effects);
     let results =
         known.filter_map(|((at, record), effect)| Some((at, result(header, record, effect?, &first.outcome))));
-    Ok(RecallPutResponse { results: results.collect(), applied_index: first.index })
+    Ok(RecallPutResponse {
+        results: results.collect(),
+        applied_index: first.index,
+    })
 }

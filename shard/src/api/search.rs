@@ -34,7 +34,9 @@ impl ShardApi {
         deadline: Deadline,
     ) -> BudgetedResult<SearchGroupResponse> {
         let barrier = barrier(request.consistency, request.min_applied_index);
-        let read = self.begin_read(request.header.take(), Some(barrier), request.client, deadline).await?;
+        let read = self
+            .begin_read(request.header.take(), Some(barrier), request.client, deadline)
+            .await?;
         blocking(move || {
             let mut budget = ResponseBudget::new(&read.node, request.client);
             read.check_all(&mut request.queries)?;
@@ -55,12 +57,21 @@ impl GroupRead {
         mut reserve: impl FnMut(&GroupHits) -> ApiResult<()>,
     ) -> ApiResult<SearchGroupResponse> {
         let _span = telemetry::child(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
-        let (slots, expiry) = (Some(slot_set(slots)).filter(|slots| !slots.is_empty()), Expiry::of(&self.header));
+        let (slots, expiry) = (
+            Some(slot_set(slots)).filter(|slots| !slots.is_empty()),
+            Expiry::of(&self.header),
+        );
         let (uid, fields, mut hits) = (self.header.collection_uid, &request.field_ids, Vec::new());
         for (at, query) in request.queries.iter().enumerate() {
             self.check_deadline()?;
             let (begun, floor) = (Instant::now(), floors.get(at).copied().flatten());
-            let reading = Reading { uid, slots: slots.as_ref(), expiry: expiry.as_ref(), fields, floor };
+            let reading = Reading {
+                uid,
+                slots: slots.as_ref(),
+                expiry: expiry.as_ref(),
+                fields,
+                floor,
+            };
             let found = search::answer(&self.state, reading, query).map_err(|e| self.error(e))?;
             SEARCH_SECONDS.observe_duration(begun.elapsed());
             self.offer_for_recall(query, &found.hits, reading);
@@ -69,17 +80,30 @@ impl GroupRead {
         }
         let (stand_ins_digest, has_hidden) = stand_ins::summary(&self.state, &self.header, slots.as_ref())?;
         let (applied_index, missing_counts) = (self.applied_index, self.missing_counts());
-        Ok(SearchGroupResponse { hits, applied_index, missing_counts, stand_ins_digest, has_hidden })
+        Ok(SearchGroupResponse {
+            hits,
+            applied_index,
+            missing_counts,
+            stand_ins_digest,
+            has_hidden,
+        })
     }
 
     pub(super) fn check_all(&self, queries: &mut [GroupQuery]) -> ApiResult<()> {
-        queries.iter_mut().flat_map(|query| &mut query.retrievers).try_for_each(|retriever| self.check(retriever))
+        queries
+            .iter_mut()
+            .flat_map(|query| &mut query.retrievers)
+            .try_for_each(|retriever| self.check(retriever))
     }
 
     /// Checks the embedding of a retriever, and scales it to unit length.
     fn check(&self, retriever: &mut Retriever) -> ApiResult<()> {
-        let Some(Kind::Knn(knn)) = &mut retriever.kind else { return Ok(()) };
-        let field = Schema::from(&self.header).get(knn.field_id).ok_or(StateError::FieldDropped)?;
+        let Some(Kind::Knn(knn)) = &mut retriever.kind else {
+            return Ok(());
+        };
+        let field = Schema::from(&self.header)
+            .get(knn.field_id)
+            .ok_or(StateError::FieldDropped)?;
         let mut embedding = vector::from_bytes(&knn.embedding).map_err(|e| ApiError::field("queries", e))?;
         vector::normalise(&mut embedding, field.dimension())
             .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "queries", e))?;
@@ -90,13 +114,32 @@ impl GroupRead {
     /// How many images lack each added field, where any do.
     fn missing_counts(&self) -> BTreeMap<FieldId, u64> {
         let stored = self.state.collection(self.header.collection_uid).unwrap_or_default();
-        let missing = |field: &Field| (field.id, stored.image_count.saturating_sub(image_count_of(&stored, field.id)));
-        self.header.fields.iter().map(missing).filter(|(_, count)| *count > 0).collect()
+        let missing = |field: &Field| {
+            (
+                field.id,
+                stored.image_count.saturating_sub(image_count_of(&stored, field.id)),
+            )
+        };
+        self.header
+            .fields
+            .iter()
+            .map(missing)
+            .filter(|(_, count)| *count > 0)
+            .collect()
     }
 
     /// Lets the recall of a query be measured, if that is a plain search of all images.
     fn offer_for_recall(&self, query: &GroupQuery, hits: &[GroupHit], reading: Reading) {
-        let [Retriever { kind: Some(Kind::Knn(knn)), .. }, others @ ..] = &query.retrievers[..] else { return };
+        let [
+            Retriever {
+                kind: Some(Kind::Knn(knn)),
+                ..
+            },
+            others @ ..,
+        ] = &query.retrievers[..]
+        else {
+            return;
+        };
         let is_words = |other: &Retriever| matches!(other.kind, Some(Kind::Words(_)));
         if reading.floor.is_some() || !others.iter().all(is_words) || hits.iter().any(|hit| !hit.matches.is_empty()) {
             return;
@@ -111,13 +154,21 @@ impl GroupRead {
                 && query.shown.is_none()
                 && !has_excluded;
             // While slots move, the exact search would include images of other groups.
-            let embedding =
-                vector::from_bytes(&knn.embedding).ok().filter(|_| is_plain && self.state.slot_move().0.is_none())?;
+            let embedding = vector::from_bytes(&knn.embedding)
+                .ok()
+                .filter(|_| is_plain && self.state.slot_move().0.is_none())?;
             // The index only takes pains over the hits that are likely to be among those of all groups.
             let k =
                 (query.limit as usize * reading.slots.map_or(SLOTS as usize, SlotSet::len)).div_ceil(SLOTS as usize);
             let (hits, applied) = (hits.iter().take(k).cloned().collect(), self.applied_index);
-            Some(AnsweredQuery { uid, field: knn.field_id, query: embedding, k, hits, applied })
+            Some(AnsweredQuery {
+                uid,
+                field: knn.field_id,
+                query: embedding,
+                k,
+                hits,
+                applied,
+            })
         });
     }
 }

@@ -37,28 +37,68 @@ impl ShardApi {
         request: SearchGroupsRequest,
         deadline: Deadline,
     ) -> BudgetedResult<SearchGroupsResponse> {
-        let SearchGroupsRequest { header, queries, consistency, field_ids, client, groups } = request;
-        let fresh = groups.into_iter().map(async |AskedGroup { group_id, slots_index, slots, min_applied_index }| {
-            let header = header.clone().map(|header| GroupRequestHeader { group_id, slots_index, ..header });
-            let fresh = self.fresh(header, Some(barrier(consistency, min_applied_index)), deadline.within(MAX_WAIT));
-            Some((fresh.await.ok()?, slots))
-        });
+        let SearchGroupsRequest {
+            header,
+            queries,
+            consistency,
+            field_ids,
+            client,
+            groups,
+        } = request;
+        let fresh = groups.into_iter().map(
+            async |AskedGroup {
+                       group_id,
+                       slots_index,
+                       slots,
+                       min_applied_index,
+                   }| {
+                let header = header.clone().map(|header| GroupRequestHeader {
+                    group_id,
+                    slots_index,
+                    ..header
+                });
+                let fresh = self.fresh(
+                    header,
+                    Some(barrier(consistency, min_applied_index)),
+                    deadline.within(MAX_WAIT),
+                );
+                Some((fresh.await.ok()?, slots))
+            },
+        );
         let mut groups = Vec::from_iter(join_all(fresh).await.into_iter().flatten());
         let images = |(Fresh { state, header, .. }, _): &_| {
             state.collection(header.collection_uid).map_or(0, |own| own.image_count)
         };
-        let work = groups.iter().map(images).sum::<u64>().saturating_mul(queries.len() as u64);
-        let per_thread = groups.len().div_ceil(((work / IMAGES_PER_THREAD) as usize).clamp(1, cores())).max(1);
+        let work = groups
+            .iter()
+            .map(images)
+            .sum::<u64>()
+            .saturating_mul(queries.len() as u64);
+        let per_thread = groups
+            .len()
+            .div_ceil(((work / IMAGES_PER_THREAD) as usize).clamp(1, cores()))
+            .max(1);
         let (best, budget) = (vec![Vec::new(); queries.len()], ResponseBudget::new(&self.node, client));
-        let joint = Arc::new(Mutex::new(Joint { answers: BTreeMap::new(), best, budget }));
-        let request = SearchGroupRequest { queries, field_ids, ..SearchGroupRequest::default() };
+        let joint = Arc::new(Mutex::new(Joint {
+            answers: BTreeMap::new(),
+            best,
+            budget,
+        }));
+        let request = SearchGroupRequest {
+            queries,
+            field_ids,
+            ..SearchGroupRequest::default()
+        };
         let parts = std::iter::from_fn(|| {
             Some(groups.split_off(groups.len().saturating_sub(per_thread))).filter(|part| !part.is_empty())
         });
         let threads = parts.map(async |part| {
-            let Ok(permit) = self.node.admit_read(client, deadline).await.map(Arc::new) else { return };
+            let Ok(permit) = self.node.admit_read(client, deadline).await.map(Arc::new) else {
+                return;
+            };
             let reads = Vec::from_iter(
-                part.into_iter().map(|(fresh, slots)| (self.read(fresh, permit.clone(), deadline), slots)),
+                part.into_iter()
+                    .map(|(fresh, slots)| (self.read(fresh, permit.clone(), deadline), slots)),
             );
             let (request, joint) = (request.clone(), joint.clone());
             blocking(move || search(&reads, request, &joint)).await;
@@ -75,7 +115,10 @@ impl ShardApi {
 
 /// Searches one group after the other. One that fails is left out: the coordinator asks for it again, and then gets its error.
 fn search(reads: &[(GroupRead, Vec<SlotRange>)], mut request: SearchGroupRequest, joint: &Mutex<Joint>) {
-    if reads.first().is_none_or(|(first, _)| first.check_all(&mut request.queries).is_err()) {
+    if reads
+        .first()
+        .is_none_or(|(first, _)| first.check_all(&mut request.queries).is_err())
+    {
         return;
     }
     for (read, slots) in reads {
@@ -99,7 +142,9 @@ impl Joint {
     /// The score that a hit of each query needs by now. Hits that are collapsed may yet be refused, and so set none.
     fn floors(&self, queries: &[GroupQuery]) -> Vec<Option<f32>> {
         let floor = |(best, query): (&Vec<f32>, &GroupQuery)| {
-            best.last().copied().filter(|_| best.len() == query.limit as usize && query.collapse.is_none())
+            best.last()
+                .copied()
+                .filter(|_| best.len() == query.limit as usize && query.collapse.is_none())
         };
         self.best.iter().zip(queries).map(floor).collect()
     }

@@ -30,7 +30,10 @@ impl ShardApi {
     ) -> ApiResult<(LocalReplica, GroupRequestHeader)> {
         let header = header.ok_or_else(|| errors::missing("header"))?;
         check_cluster(&header.cluster_id, &self.node.metadata.current().cluster_id)?;
-        let shard = self.node.local_replica(header.group_id).ok_or_else(|| errors::unknown_group(header.group_id))?;
+        let shard = self
+            .node
+            .local_replica(header.group_id)
+            .ok_or_else(|| errors::unknown_group(header.group_id))?;
         if self.node.host.is_damaged(header.group_id) {
             let why = "this replica is damaged and about to be built again";
             return Err(GroupError::unavailable(header.group_id, why).into());

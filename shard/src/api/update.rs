@@ -22,14 +22,32 @@ pub(super) fn records(request: &mut PutImagesRequest) -> Vec<PutRecord> {
         retain_kept(&mut update.file_attributes, keep_gps);
         let (id, etag) = (std::mem::take(&mut update.id), std::mem::take(&mut update.if_match));
         let expected_etag = (!etag.is_empty()).then_some(etag);
-        PutRecord { id, intent, expected_etag, update: Some(update), ..PutRecord::default() }
+        PutRecord {
+            id,
+            intent,
+            expected_etag,
+            update: Some(update),
+            ..PutRecord::default()
+        }
     };
     request.updates.drain(..).map(record).collect()
 }
 
 /// As much of a record as it takes to recognise a retry, and to answer it.
-pub(super) fn outline(PutRecord { id, intent, expected_etag, .. }: &PutRecord) -> PutRecord {
-    PutRecord { id: id.clone(), intent: intent.clone(), expected_etag: expected_etag.clone(), ..PutRecord::default() }
+pub(super) fn outline(
+    PutRecord {
+        id,
+        intent,
+        expected_etag,
+        ..
+    }: &PutRecord,
+) -> PutRecord {
+    PutRecord {
+        id: id.clone(),
+        intent: intent.clone(),
+        expected_etag: expected_etag.clone(),
+        ..PutRecord::default()
+    }
 }
 
 impl ShardApi {
@@ -41,8 +59,12 @@ impl ShardApi {
     ) -> ApiResult<PutImagesResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         self.node.check_has_space(&shard)?;
-        let is_of_file =
-            |record: &PutRecord| record.update.as_ref().is_some_and(|update| !update.file_attributes.is_empty());
+        let is_of_file = |record: &PutRecord| {
+            record
+                .update
+                .as_ref()
+                .is_some_and(|update| !update.file_attributes.is_empty())
+        };
         if self.node.accounts.feature_level() < WEIGHED_FILE_ATTRIBUTES && records.iter().any(is_of_file) {
             return Err(ApiError::new(
                 Reason::ClusterForming,
@@ -50,13 +72,27 @@ impl ShardApi {
             ));
         }
         let outlines = Vec::from_iter(records.iter().map(outline));
-        let command = PutRecords { limits: request.limits, ..put_of(&header, records) };
-        let put = Put { header: &header, request_id: &request.request_id, command, condition: None };
+        let command = PutRecords {
+            limits: request.limits,
+            ..put_of(&header, records)
+        };
+        let put = Put {
+            header: &header,
+            request_id: &request.request_id,
+            command,
+            condition: None,
+        };
         let (outcome, applied_index) = self.node.propose_put(&shard, put, deadline).await?;
-        let results = outlines.into_iter().enumerate().map(|(at, record)| match outcome.effects.get(at) {
-            Some(effect) => result(&header, &record, *effect, &outcome),
-            None => failure(record.id, &self.node.too_many_events()),
-        });
-        Ok(PutImagesResponse { results: results.collect(), applied_index })
+        let results = outlines
+            .into_iter()
+            .enumerate()
+            .map(|(at, record)| match outcome.effects.get(at) {
+                Some(effect) => result(&header, &record, *effect, &outcome),
+                None => failure(record.id, &self.node.too_many_events()),
+            });
+        Ok(PutImagesResponse {
+            results: results.collect(),
+            applied_index,
+        })
     }
 }

@@ -25,20 +25,35 @@ use crate::node::put::Put;
 impl ShardApi {
     pub(super) async fn put(&self, request: PutImagesRequest, deadline: Deadline) -> ApiResult<PutImagesResponse> {
         let (shard, header) = self.local_replica(request.header)?;
-        self.node.check_can_store(&shard, header.collection_uid, deadline).await?;
+        self.node
+            .check_can_store(&shard, header.collection_uid, deadline)
+            .await?;
         if request.images.len() > RECORDS_PER_COMMAND {
-            return Err(ApiError::field("images", format!("must have at most {RECORDS_PER_COMMAND} entries")));
+            return Err(ApiError::field(
+                "images",
+                format!("must have at most {RECORDS_PER_COMMAND} entries"),
+            ));
         }
         let ids: Vec<String> = request.images.iter().map(|i| i.id.clone()).collect();
         if !shard.state.may_write(&ids) {
             return Err(StateError::SlotsMoved.into());
         }
         // The command would be refused, too, but only after its pictures are encoded.
-        if shard.state.collection(header.collection_uid).is_some_and(|c| schema_of(&c).last_id > header.last_field_id) {
+        if shard
+            .state
+            .collection(header.collection_uid)
+            .is_some_and(|c| schema_of(&c).last_id > header.last_field_id)
+        {
             return Err(refusal(ImageRefusal::StaleSchema, header.collection_uid));
         }
-        let flow = Flow { client: request.client, urgent: false };
-        let encodes = request.images.iter().any(|i| matches!(i.content, Some(Content::Picture(_))));
+        let flow = Flow {
+            client: request.client,
+            urgent: false,
+        };
+        let encodes = request
+            .images
+            .iter()
+            .any(|i| matches!(i.content, Some(Content::Picture(_))));
         let builder = RecordBuilder {
             node: &self.node,
             state: &shard.state,
@@ -47,20 +62,38 @@ impl ShardApi {
             deadline: deadline.for_parts(),
         };
         let batch = Batch::prepare(&builder, request.images).await?;
-        let (is_partial, Batch { records: prepared, duplicates }) = (batch.unfinished().is_some(), batch);
+        let (
+            is_partial,
+            Batch {
+                records: prepared,
+                duplicates,
+            },
+        ) = (batch.unfinished().is_some(), batch);
         if encodes {
             group_commit::delay(self.node.encoder.backlog(flow), builder.deadline).await;
         }
         let mut intents = request.intents.into_iter();
         let records = Vec::from_iter(prepared.iter().zip(duplicates).filter_map(|(record, duplicates)| {
             let intent = intents.next().unwrap_or_default();
-            Some(PutRecord { intent, duplicates, ..record.as_ref().ok()?.clone() })
+            Some(PutRecord {
+                intent,
+                duplicates,
+                ..record.as_ref().ok()?.clone()
+            })
         }));
         let (outcome, applied_index) = match records.is_empty() {
             true => (ImageOutcome::default(), shard.replica.status().applied),
             false => {
-                let command = PutRecords { is_partial, ..put_of(&header, records) };
-                let put = Put { header: &header, request_id: &request.request_id, command, condition: None };
+                let command = PutRecords {
+                    is_partial,
+                    ..put_of(&header, records)
+                };
+                let put = Put {
+                    header: &header,
+                    request_id: &request.request_id,
+                    command,
+                    condition: None,
+                };
                 self.node.propose_put(&shard, put, deadline).await?
             }
         };
@@ -72,7 +105,10 @@ impl ShardApi {
             Ok((record, effect)) => put_result::result(&header, &record, effect, &outcome),
             Err(error) => put_result::failure(id, &error),
         });
-        Ok(PutImagesResponse { results: results.collect(), applied_index })
+        Ok(PutImagesResponse {
+            results: results.collect(),
+            applied_index,
+        })
     }
 
     pub(super) async fn delete(
@@ -82,12 +118,24 @@ impl ShardApi {
     ) -> ApiResult<DeleteImagesResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
-        let command =
-            Command::Delete(DeleteRecords { ids: request.ids, expected_etags: request.if_match, ..Default::default() });
-        let (outcome, applied_index) =
-            shard.propose_command(command_for(&header, &request.request_id, command), deadline).await?;
-        let ImageOutcome { deleted_count, collection_uid, .. } = outcome;
-        Ok(DeleteImagesResponse { deleted_count, applied_index, collection_uid })
+        let command = Command::Delete(DeleteRecords {
+            ids: request.ids,
+            expected_etags: request.if_match,
+            ..Default::default()
+        });
+        let (outcome, applied_index) = shard
+            .propose_command(command_for(&header, &request.request_id, command), deadline)
+            .await?;
+        let ImageOutcome {
+            deleted_count,
+            collection_uid,
+            ..
+        } = outcome;
+        Ok(DeleteImagesResponse {
+            deleted_count,
+            applied_index,
+            collection_uid,
+        })
     }
 
     pub(super) async fn drop_collection(
@@ -96,7 +144,9 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<DropCollectionResponse> {
         let (shard, header) = self.local_replica(request.header)?;
-        shard.propose("", header.collection_uid, Command::Drop(DropRecords {}), deadline).await?;
+        shard
+            .propose("", header.collection_uid, Command::Drop(DropRecords {}), deadline)
+            .await?;
         Ok(DropCollectionResponse {})
     }
 }

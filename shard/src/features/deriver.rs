@@ -38,15 +38,27 @@ pub(crate) struct Source {
 impl Source {
     /// One whose values a job of its own sets.
     pub(crate) const fn of_job(name: &'static str) -> Self {
-        Self { name, addable: None, deriver: None, attributes: &[], has_labels: false }
+        Self {
+            name,
+            addable: None,
+            deriver: None,
+            attributes: &[],
+            has_labels: false,
+        }
     }
 
     pub(crate) const fn new(name: &'static str, deriver: &'static dyn Deriver) -> Self {
-        Self { deriver: Some(deriver), ..Self::of_job(name) }
+        Self {
+            deriver: Some(deriver),
+            ..Self::of_job(name)
+        }
     }
 
     pub(crate) const fn addable(self, kind: FieldKind, description: &'static str) -> Self {
-        Self { addable: Some((kind, description)), ..self }
+        Self {
+            addable: Some((kind, description)),
+            ..self
+        }
     }
 
     /// One of numbers, which needs no settings.
@@ -108,14 +120,20 @@ impl Deriver for OfPixels {
     fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
             let (number, pixels) = (self.0, image.pixels().await?);
-            Ok(values::of_scalar(&float(image.node.compute(image.flow.client, move || number(&pixels)).await)))
+            Ok(values::of_scalar(&float(
+                image.node.compute(image.flow.client, move || number(&pixels)).await,
+            )))
         })
     }
 }
 
 /// The value of a field of the kind `ATTRIBUTES`, from one value for each of [`Source::attributes`].
 pub(crate) fn attributes_of<const N: usize>(field: FieldView, each: [Option<AttributeValue>; N]) -> Bytes {
-    let named = field.attributes.iter().zip(each).filter_map(|(name, value)| Some((name.clone(), value?)));
+    let named = field
+        .attributes
+        .iter()
+        .zip(each)
+        .filter_map(|(name, value)| Some((name.clone(), value?)));
     values::of_attributes(named.collect(), Bytes::new())
 }
 
@@ -166,20 +184,37 @@ impl<'a> Draft<'a> {
 
     /// The thumbnail, decoded in the sandbox. It has at least one pixel.
     pub(crate) async fn pixels(&self) -> Result<RgbImage, ApiError> {
-        self.node.encoder.pixels(self.thumbnail().clone(), self.flow, self.of_job.is_some(), self.deadline).await
+        self.node
+            .encoder
+            .pixels(
+                self.thumbnail().clone(),
+                self.flow,
+                self.of_job.is_some(),
+                self.deadline,
+            )
+            .await
     }
 
     /// The embedding of the whole image in the input of `field`.
     pub(crate) fn input_embedding(&self, field: FieldView) -> Result<Vec<f32>, ApiError> {
-        let none = || ApiError::new(Reason::Internal, format!("an image lacks the input of the field {}", field.name));
+        let none = || {
+            ApiError::new(
+                Reason::Internal,
+                format!("an image lacks the input of the field {}", field.name),
+            )
+        };
         values::whole_embedding(&self.values, field.base().id).ok_or_else(none)
     }
 
     /// The collection and the id of a job's image.
     pub(crate) fn stored(&self) -> Result<(RemoteCollection<'a>, &'a str), ApiError> {
-        let (header, id) =
-            self.of_job.ok_or_else(|| ApiError::new(Reason::Internal, "a new image has no neighbours yet"))?;
-        Ok((RemoteCollection::new(self.node, header.clone(), Purpose::Job, self.deadline), id))
+        let (header, id) = self
+            .of_job
+            .ok_or_else(|| ApiError::new(Reason::Internal, "a new image has no neighbours yet"))?;
+        Ok((
+            RemoteCollection::new(self.node, header.clone(), Purpose::Job, self.deadline),
+            id,
+        ))
     }
 
     /// The `k` nearest other images by the input of `field` that satisfy a filter, the nearest first.
@@ -211,7 +246,12 @@ impl<'a> Draft<'a> {
             return Ok(embeddings.to_value());
         }
         let request = EncodePictureRequest {
-            picture: if self.picture.is_empty() { self.thumbnail() } else { &self.picture }.clone(),
+            picture: if self.picture.is_empty() {
+                self.thumbnail()
+            } else {
+                &self.picture
+            }
+            .clone(),
             vector_space_id: field.space_id().to_owned(),
             parts: parts.into(),
             boxes: self.boxes(),

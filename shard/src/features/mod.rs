@@ -52,12 +52,18 @@ const SOURCES: &[Source] = &[
 /// If this version does not have its source.
 pub(crate) fn deriver_of(field: FieldView) -> Result<Option<&'static dyn Deriver>, ApiError> {
     let unknown = || {
-        let problem =
-            format!("this node does not know the source {:?} of the field {:?}: upgrade it", field.source, field.name);
+        let problem = format!(
+            "this node does not know the source {:?} of the field {:?}: upgrade it",
+            field.source, field.name
+        );
         ApiError::new(Reason::Internal, problem)
     };
     match field.is_computed() {
-        true => Ok(SOURCES.iter().find(|source| source.name == field.source).ok_or_else(unknown)?.deriver),
+        true => Ok(SOURCES
+            .iter()
+            .find(|source| source.name == field.source)
+            .ok_or_else(unknown)?
+            .deriver),
         false => Ok(None),
     }
 }

@@ -43,7 +43,10 @@ type Task<'a> = (FieldView<'a>, &'static dyn Deriver);
 impl<'a> RecordBuilder<'a> {
     /// The record of each image, or why it has none.
     pub(crate) fn records(&self, images: Vec<NewImage>) -> impl Stream<Item = Result<PutRecord, ApiError>> {
-        let records = images.into_iter().enumerate().map(|(position, image)| self.record(position, image));
+        let records = images
+            .into_iter()
+            .enumerate()
+            .map(|(position, image)| self.record(position, image));
         futures::stream::iter(records).buffered(MAX_CONCURRENT_PICTURES)
     }
 
@@ -86,7 +89,11 @@ impl<'a> RecordBuilder<'a> {
     fn tasks(&self, wanted: impl Fn(FieldView, &dyn Deriver) -> bool) -> Result<Vec<Task<'a>>, ApiError> {
         let mut tasks = Vec::new();
         for field in Schema::from(self.header).all() {
-            tasks.extend(deriver_of(field)?.filter(|deriver| wanted(field, *deriver)).map(|deriver| (field, deriver)));
+            tasks.extend(
+                deriver_of(field)?
+                    .filter(|deriver| wanted(field, *deriver))
+                    .map(|deriver| (field, deriver)),
+            );
         }
         Ok(tasks)
     }
@@ -94,16 +101,23 @@ impl<'a> RecordBuilder<'a> {
     /// Takes the attributes and embeddings out of an image. What an update removes gets an empty value.
     fn sent_values(&self, image: &mut NewImage) -> Result<Values, ApiError> {
         let invalid = |problem: String| ApiError::bad_field(Reason::InvalidEmbedding, "embedding", problem);
-        let (schema, dropped) = (Schema::from(self.header), || invalid("is for a field that was dropped".to_owned()));
+        let (schema, dropped) = (Schema::from(self.header), || {
+            invalid("is for a field that was dropped".to_owned())
+        });
         let mut values = Values::new();
         for name in &image.update_mask {
             values.insert(schema.named(name).ok_or_else(dropped)?.id, Bytes::new());
         }
         if image.update_mask.is_empty() {
-            values.insert(ATTRIBUTES, values::of_attributes(std::mem::take(&mut image.attributes), Bytes::new()));
+            values.insert(
+                ATTRIBUTES,
+                values::of_attributes(std::mem::take(&mut image.attributes), Bytes::new()),
+            );
         }
         let mut sent = Vec::from_iter(
-            std::mem::take(&mut image.embeddings).into_iter().map(|(name, one)| (schema.named(&name), one)),
+            std::mem::take(&mut image.embeddings)
+                .into_iter()
+                .map(|(name, one)| (schema.named(&name), one)),
         );
         if let Some(Content::Embedding(unnamed)) = &mut image.content {
             sent.push((schema.embedding_field(), std::mem::take(unnamed)));
@@ -119,13 +133,17 @@ impl<'a> RecordBuilder<'a> {
     /// Returns the digest of the draft's picture. If the image has that already, the draft gets what was computed from it. The
     /// command has these values too, because the image may be gone before it is applied.
     async fn recognise(&self, id: &str, reencode: bool, draft: &mut Draft<'_>) -> Result<Bytes, ApiError> {
-        let computed = Schema::from(self.header).all().filter(|field| field.origin() == Origin::Picture && !reencode);
+        let computed = Schema::from(self.header)
+            .all()
+            .filter(|field| field.origin() == Origin::Picture && !reencode);
         let (fields, picture) = (Vec::from_iter(computed.map(|field| field.id)), draft.picture.clone());
         let (state, uid, id) = (self.state.clone(), self.header.collection_uid, id.to_owned());
         let work = move || {
             let digest = Bytes::copy_from_slice(blake3::hash(&picture).as_bytes());
-            let stored =
-                state.snapshot_of(uid)?.document(&id, fields)?.filter(|stored| stored.record.content_digest == digest);
+            let stored = state
+                .snapshot_of(uid)?
+                .document(&id, fields)?
+                .filter(|stored| stored.record.content_digest == digest);
             Ok::<_, StateError>((digest, stored))
         };
         let (digest, stored) = self.node.compute(self.flow.client, work).await?;
@@ -135,7 +153,9 @@ impl<'a> RecordBuilder<'a> {
 
     /// Adds what a renamed image passes on, unless the put has a value of its own. The coordinator has checked it.
     fn carry_over(&self, encoded: &[u8], content_digest: &[u8], values: &mut Values) {
-        let carried = CarryOver::decode(encoded).ok().filter(|carried| carried.content_digest == content_digest);
+        let carried = CarryOver::decode(encoded)
+            .ok()
+            .filter(|carried| carried.content_digest == content_digest);
         for (id, value) in carried.unwrap_or_default().values {
             if Schema::from(self.header).get(id).is_some_and(is_carried_over) {
                 values.entry(id).or_insert(value);
@@ -152,15 +172,27 @@ impl<'a> RecordBuilder<'a> {
             false => !(field.background || (field.id == THUMBNAIL && self.header.without_thumbnails)),
         })?;
         let model = |(field, deriver): &Task| {
-            Some((field.id, self.node.models.for_parts(field.space_id(), deriver.parts()?, &draft.boxes())?))
+            Some((
+                field.id,
+                self.node
+                    .models
+                    .for_parts(field.space_id(), deriver.parts()?, &draft.boxes())?,
+            ))
         };
         let (embedded, models): (Vec<_>, Vec<_>) = tasks.iter().filter_map(model).unzip();
-        let lacks = |input| tasks.iter().any(|(field, deriver)| deriver.input() == input && !is_stored(*field));
+        let lacks = |input| {
+            tasks
+                .iter()
+                .any(|(field, deriver)| deriver.input() == input && !is_stored(*field))
+        };
         let thumbnail =
             (lacks(Input::Thumbnail) || tasks.iter().any(|(field, _)| field.gated)) && draft.thumbnail().is_empty();
         if thumbnail || lacks(Input::Decoded) || !models.is_empty() {
             draft.decoded = self.encode(position, &draft.picture, &models, thumbnail).await?;
-            draft.embedded = embedded.into_iter().zip(std::mem::take(&mut draft.decoded.embeddings)).collect();
+            draft.embedded = embedded
+                .into_iter()
+                .zip(std::mem::take(&mut draft.decoded.embeddings))
+                .collect();
         }
         Ok(tasks)
     }
@@ -174,7 +206,11 @@ impl<'a> RecordBuilder<'a> {
     ) -> Result<Encoded, ApiError> {
         let mut backoff = Backoff::in_cluster();
         loop {
-            let encoded = self.node.encoder.encode(picture.clone(), models, self.flow, self.deadline, thumbnail).await;
+            let encoded = self
+                .node
+                .encoder
+                .encode(picture.clone(), models, self.flow, self.deadline, thumbnail)
+                .await;
             match encoded.inspect_err(count_refusal) {
                 // While the encoder is full, only a request's first picture is refused. Later ones wait: otherwise finished
                 // work would be lost, and two requests could make each other fail again and again.

@@ -58,7 +58,12 @@ fn every_file_of_the_corpora_is_harmless() {
             let path = entry.unwrap().path();
             let (bytes, begin) = (std::fs::read(&path).unwrap(), Instant::now());
             run(&store, target, &bytes);
-            assert!(begin.elapsed() < TIME_LIMIT, "{} took {:?}", path.display(), begin.elapsed());
+            assert!(
+                begin.elapsed() < TIME_LIMIT,
+                "{} took {:?}",
+                path.display(),
+                begin.elapsed()
+            );
             files += 1;
         }
         assert!(files > 0, "the corpus of {target} is empty");
@@ -70,8 +75,13 @@ fn every_file_of_the_corpora_is_harmless() {
 fn the_seed_of_snapshots_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let state = crate::images::tests::open(&folder);
-    let bytes: Vec<u8> = a_snapshot().iter().flat_map(Message::encode_length_delimited_to_vec).collect();
-    state.install(Default::default(), Box::new([Ok(bytes.into())].into_iter())).unwrap();
+    let bytes: Vec<u8> = a_snapshot()
+        .iter()
+        .flat_map(Message::encode_length_delimited_to_vec)
+        .collect();
+    state
+        .install(Default::default(), Box::new([Ok(bytes.into())].into_iter()))
+        .unwrap();
     assert_eq!(state.stats().images, 1);
 }
 
@@ -104,11 +114,33 @@ fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     }
     seeds.extend(pictures().into_iter().map(|bytes| ("picture", bytes)));
     seeds.push(("attributes", an_attribute_index()));
-    seeds.push(("metadata", a_cluster().iter().flat_map(Message::encode_length_delimited_to_vec).collect()));
+    seeds.push((
+        "metadata",
+        a_cluster()
+            .iter()
+            .flat_map(Message::encode_length_delimited_to_vec)
+            .collect(),
+    ));
     seeds.push(("segments", some_frames()));
-    seeds.push(("snapshot", a_snapshot().iter().flat_map(Message::encode_length_delimited_to_vec).collect()));
-    seeds.extend(messages().into_iter().zip(0u8..).map(|(bytes, kind)| ("raft", [vec![kind], bytes].concat())));
-    seeds.extend(records().into_iter().zip(0u8..).map(|(bytes, kind)| ("stored", [vec![kind], bytes].concat())));
+    seeds.push((
+        "snapshot",
+        a_snapshot()
+            .iter()
+            .flat_map(Message::encode_length_delimited_to_vec)
+            .collect(),
+    ));
+    seeds.extend(
+        messages()
+            .into_iter()
+            .zip(0u8..)
+            .map(|(bytes, kind)| ("raft", [vec![kind], bytes].concat())),
+    );
+    seeds.extend(
+        records()
+            .into_iter()
+            .zip(0u8..)
+            .map(|(bytes, kind)| ("stored", [vec![kind], bytes].concat())),
+    );
     seeds
 }
 
@@ -154,11 +186,18 @@ fn some_frames() -> Vec<u8> {
 }
 
 fn space() -> Option<pb::VectorSpace> {
-    Some(pb::VectorSpace { id: "s".into(), dimension: 2 })
+    Some(pb::VectorSpace {
+        id: "s".into(),
+        dimension: 2,
+    })
 }
 
 fn a_cluster() -> Vec<node::MetadataCommand> {
-    let one = |n: u64| node::Node { node_id: n, address: format!("n{n}:7701"), ..Default::default() };
+    let one = |n: u64| node::Node {
+        node_id: n,
+        address: format!("n{n}:7701"),
+        ..Default::default()
+    };
     let group = node::Group {
         group_id: 1,
         slots: vec![node::SlotRange { first: 0, last: 4095 }],
@@ -166,7 +205,11 @@ fn a_cluster() -> Vec<node::MetadataCommand> {
         ..Default::default()
     };
     let (nodes, groups) = (vec![one(1), one(2)], vec![group]);
-    let move_to = node::ReplicaMove { from_node_id: 1, to_node_id: 3, ..Default::default() };
+    let move_to = node::ReplicaMove {
+        from_node_id: 1,
+        to_node_id: 3,
+        ..Default::default()
+    };
     let commands = [
         Command::FormCluster(node::FormCluster {
             cluster_id: "c".into(),
@@ -180,17 +223,44 @@ fn a_cluster() -> Vec<node::MetadataCommand> {
         Command::CreateCollection(node::CreateCollection {
             collection: Some(crate::metadata::testing::collection("photos")),
         }),
-        Command::BeginMove(node::BeginMove { group_id: 1, r#move: Some(move_to), epoch: 2 }),
-        Command::EndMove(node::EndMove { group_id: 1, to_node_id: 3, done: true, epoch: 3 }),
-        Command::PreferLeader(node::PreferLeader { group_id: 1, node_id: 2, epoch: 4 }),
+        Command::BeginMove(node::BeginMove {
+            group_id: 1,
+            r#move: Some(move_to),
+            epoch: 2,
+        }),
+        Command::EndMove(node::EndMove {
+            group_id: 1,
+            to_node_id: 3,
+            done: true,
+            epoch: 3,
+        }),
+        Command::PreferLeader(node::PreferLeader {
+            group_id: 1,
+            node_id: 2,
+            epoch: 4,
+        }),
         Command::SetNodeState(node::SetNodeState { node_id: 1, state: 2 }),
         Command::RemoveNode(node::RemoveNode { node_id: 1 }),
         Command::SetMovesPaused(node::SetMovesPaused { paused: true }),
-        Command::MarkCollectionDeleting(node::MarkCollectionDeleting { name: "photos".into(), time: None }),
-        Command::RaiseFeatureLevel(node::RaiseFeatureLevel { feature_level: crate::metadata::feature_level::NEWEST }),
-        Command::RemoveCollection(node::RemoveCollection { collection_uid: 1, last_group_id: 1 }),
+        Command::MarkCollectionDeleting(node::MarkCollectionDeleting {
+            name: "photos".into(),
+            time: None,
+        }),
+        Command::RaiseFeatureLevel(node::RaiseFeatureLevel {
+            feature_level: crate::metadata::feature_level::NEWEST,
+        }),
+        Command::RemoveCollection(node::RemoveCollection {
+            collection_uid: 1,
+            last_group_id: 1,
+        }),
     ];
-    commands.into_iter().map(|c| node::MetadataCommand { command: Some(c), request: None }).collect()
+    commands
+        .into_iter()
+        .map(|c| node::MetadataCommand {
+            command: Some(c),
+            request: None,
+        })
+        .collect()
 }
 
 fn a_record() -> node::StoredRecord {
@@ -202,60 +272,159 @@ fn a_record() -> node::StoredRecord {
 }
 
 fn an_outcome() -> node::StoredOutcome {
-    node::StoredOutcome { index: 3, collection_uid: 1, request_id: "r".into(), ..Default::default() }
+    node::StoredOutcome {
+        index: 3,
+        collection_uid: 1,
+        request_id: "r".into(),
+        ..Default::default()
+    }
 }
 
 fn a_collection() -> node::StoredCollection {
-    node::StoredCollection { uid: 1, schema: one_vector(2), ..Default::default() }
+    node::StoredCollection {
+        uid: 1,
+        schema: one_vector(2),
+        ..Default::default()
+    }
 }
 
 fn a_snapshot() -> Vec<node::SnapshotItem> {
-    let start =
-        node::SnapshotStart { format: 5, collections: vec![a_collection()], applied_index: 9, ..Default::default() };
+    let start = node::SnapshotStart {
+        format: 5,
+        collections: vec![a_collection()],
+        applied_index: 9,
+        ..Default::default()
+    };
     let attributes = attributes_value([("size".to_owned(), omma_proto::attributes::integer(7))].into());
-    let values = [(ATTRIBUTES, attributes), (THUMBNAIL, vec![5; 9].into()), (FIRST, embedding_value(&[0.6, 0.8]))];
-    let values = values.map(|(field, bytes)| (field, node::StoredValue { version: 6 << 12, bytes })).into();
-    let record = node::SnapshotRecord { collection_uid: 1, doc: 5 << 12, record: Some(a_record()), values };
+    let values = [
+        (ATTRIBUTES, attributes),
+        (THUMBNAIL, vec![5; 9].into()),
+        (FIRST, embedding_value(&[0.6, 0.8])),
+    ];
+    let values = values
+        .map(|(field, bytes)| {
+            (
+                field,
+                node::StoredValue {
+                    version: 6 << 12,
+                    bytes,
+                },
+            )
+        })
+        .into();
+    let record = node::SnapshotRecord {
+        collection_uid: 1,
+        doc: 5 << 12,
+        record: Some(a_record()),
+        values,
+    };
     let end = node::SnapshotEnd { records: 1 };
-    let items = [Item::Start(start), Item::Outcome(an_outcome()), Item::Record(record), Item::End(end)];
-    items.into_iter().map(|item| node::SnapshotItem { item: Some(item) }).collect()
+    let items = [
+        Item::Start(start),
+        Item::Outcome(an_outcome()),
+        Item::Record(record),
+        Item::End(end),
+    ];
+    items
+        .into_iter()
+        .map(|item| node::SnapshotItem { item: Some(item) })
+        .collect()
 }
 
 /// One message of each kind, in the order of `raft`.
 fn messages() -> Vec<Vec<u8>> {
-    let id = |index| Some(node::RaftLogId { term: 2, node_id: 1, index });
-    let vote = Some(node::RaftVote { term: 2, node_id: 1, committed: true });
+    let id = |index| {
+        Some(node::RaftLogId {
+            term: 2,
+            node_id: 1,
+            index,
+        })
+    };
+    let vote = Some(node::RaftVote {
+        term: 2,
+        node_id: 1,
+        committed: true,
+    });
     let members = node::RaftMembership {
         configs: vec![node::NodeSet { node_ids: vec![1, 2] }],
-        nodes: (1..4).map(|n| node::RaftNode { node_id: n, address: format!("n{n}:1") }).collect(),
+        nodes: (1..4)
+            .map(|n| node::RaftNode {
+                node_id: n,
+                address: format!("n{n}:1"),
+            })
+            .collect(),
     };
-    let entry = |index, payload| node::RaftEntry { log_id: id(index), payload: Some(payload) };
-    let entries =
-        vec![entry(8, Payload::Command(vec![1, 2, 3].into())), entry(9, Payload::Membership(members.clone()))];
+    let entry = |index, payload| node::RaftEntry {
+        log_id: id(index),
+        payload: Some(payload),
+    };
+    let entries = vec![
+        entry(8, Payload::Command(vec![1, 2, 3].into())),
+        entry(9, Payload::Membership(members.clone())),
+    ];
     let applied = node::RaftApplied {
         last_applied: id(7),
-        membership: Some(node::RaftStoredMembership { log_id: id(1), membership: Some(members.clone()) }),
+        membership: Some(node::RaftStoredMembership {
+            log_id: id(1),
+            membership: Some(members.clone()),
+        }),
     };
-    let ask = node::VoteRequest { group_id: 1, vote, last_log_id: id(7), to: 2, ..Default::default() };
-    let append = node::AppendRequest { group_id: 1, vote, prev_log_id: id(7), leader_commit: id(6), entries, to: 2 };
-    let header = node::SnapshotHeader { group_id: 1, vote, applied: Some(applied), to: 2 };
+    let ask = node::VoteRequest {
+        group_id: 1,
+        vote,
+        last_log_id: id(7),
+        to: 2,
+        ..Default::default()
+    };
+    let append = node::AppendRequest {
+        group_id: 1,
+        vote,
+        prev_log_id: id(7),
+        leader_commit: id(6),
+        entries,
+        to: 2,
+    };
+    let header = node::SnapshotHeader {
+        group_id: 1,
+        vote,
+        applied: Some(applied),
+        to: 2,
+    };
     use node::append_response::Result as R;
     let answer = |result| node::AppendResponse { result: Some(result) }.encode_to_vec();
-    let changed = node::TransferVoteChanged { expected: vote, actual: vote };
+    let changed = node::TransferVoteChanged {
+        expected: vote,
+        actual: vote,
+    };
     vec![
         ask.encode_to_vec(),
-        node::VoteResponse { vote, vote_granted: true, last_log_id: id(7) }.encode_to_vec(),
+        node::VoteResponse {
+            vote,
+            vote_granted: true,
+            last_log_id: id(7),
+        }
+        .encode_to_vec(),
         append.encode_to_vec(),
         answer(R::Conflict(node::RaftLogId::default())),
         answer(R::Accepted(node::AppendAccepted { matching: id(7) })),
         header.encode_to_vec(),
         node::InstallSnapshotResponse { vote }.encode_to_vec(),
-        node::TransferLeaderRequest { group_id: 1, from: vote, to: 2, last_log_id: id(7) }.encode_to_vec(),
-        node::TransferLeaderResponse { refusal: Some(node::transfer_leader_response::Refusal::VoteChanged(changed)) }
-            .encode_to_vec(),
+        node::TransferLeaderRequest {
+            group_id: 1,
+            from: vote,
+            to: 2,
+            last_log_id: id(7),
+        }
+        .encode_to_vec(),
+        node::TransferLeaderResponse {
+            refusal: Some(node::transfer_leader_response::Refusal::VoteChanged(changed)),
+        }
+        .encode_to_vec(),
         entry(9, Payload::Membership(members)).encode_to_vec(),
-        node::InstallSnapshotRequest { message: Some(node::install_snapshot_request::Message::Header(header)) }
-            .encode_to_vec(),
+        node::InstallSnapshotRequest {
+            message: Some(node::install_snapshot_request::Message::Header(header)),
+        }
+        .encode_to_vec(),
         entry(8, Payload::Blank(node::RaftBlank {})).encode_to_vec(),
     ]
 }
@@ -263,12 +432,19 @@ fn messages() -> Vec<Vec<u8>> {
 /// One record of each kind, in the order of `stored`.
 fn records() -> Vec<Vec<u8>> {
     let manifest = node::CheckpointManifest {
-        graphs: vec![node::CheckpointGraph { field_id: FIRST, watermark: 4096, count: 1 }],
+        graphs: vec![node::CheckpointGraph {
+            field_id: FIRST,
+            watermark: 4096,
+            count: 1,
+        }],
         collection: None,
         files: Some(node::CheckpointFiles {
             parts: 2,
             digest: vec![3; 32].into(),
-            small: vec![node::SmallFile { name: "a".into(), content: vec![4; 32].into() }],
+            small: vec![node::SmallFile {
+                name: "a".into(),
+                content: vec![4; 32].into(),
+            }],
         }),
     };
     vec![

@@ -48,9 +48,16 @@ impl Replica {
                 beyond = Some(self.status().newest()).filter(|newest| *newest < index);
             } else {
                 let knows = move |now: &RaftMetrics<Config>| group_state(group, now).newest() >= index;
-                if !self.wait_for(deadline.within(self.0.max_election_time).left(), knows).await? {
+                if !self
+                    .wait_for(deadline.within(self.0.max_election_time).left(), knows)
+                    .await?
+                {
                     let why = "this replica has not heard of the index that the session asks for";
-                    return Err(if deadline.passed() { GroupError::late(group) } else { self.unavailable(why) });
+                    return Err(if deadline.passed() {
+                        GroupError::late(group)
+                    } else {
+                        self.unavailable(why)
+                    });
                 }
             }
         }
@@ -61,7 +68,10 @@ impl Replica {
             );
             return Err(ApiError::field("session_tokens", problem).into());
         }
-        match self.wait_for(deadline.left(), move |now| now.last_applied.index() >= Some(index)).await? {
+        match self
+            .wait_for(deadline.left(), move |now| now.last_applied.index() >= Some(index))
+            .await?
+        {
             true => Ok(self.status().applied),
             false => Err(GroupError::late(group)),
         }

@@ -29,12 +29,18 @@ impl GroupError {
 
     /// The group cannot do this at the moment. Nothing was proposed.
     pub(crate) fn unavailable(group: GroupId, why: &str) -> Self {
-        Self::new(Reason::GroupUnavailable, format!("group {group} is not available: {why}"))
+        Self::new(
+            Reason::GroupUnavailable,
+            format!("group {group} is not available: {why}"),
+        )
     }
 
     /// The request did not finish in time. A proposal may still take effect.
     pub(super) fn late(group: GroupId) -> Self {
-        Self::new(Reason::DeadlineExceeded, format!("group {group} did not finish before the deadline"))
+        Self::new(
+            Reason::DeadlineExceeded,
+            format!("group {group} did not finish before the deadline"),
+        )
     }
 
     /// The replica accepted the proposal, then stopped or lost its leadership.
@@ -50,7 +56,10 @@ impl GroupError {
 
     /// The replica stopped for good because of an earlier error.
     pub(crate) fn fatal(group: GroupId, reason: impl std::fmt::Display) -> Self {
-        Self::new(Reason::Internal, format!("the replica of group {group} failed: {reason}"))
+        Self::new(
+            Reason::Internal,
+            format!("the replica of group {group} failed: {reason}"),
+        )
     }
 
     /// The reason that the API reports.

@@ -50,7 +50,10 @@ pub(super) async fn watch_leader(raft: Raft, log: LogStore, contact: LeaderConta
             }
             sleep_until(heard + timings.election_max).await;
             // If this process was held up, the leader's messages may still be unread.
-            let mut grace = heard.elapsed().saturating_sub(timings.election_max).min(timings.election_max);
+            let mut grace = heard
+                .elapsed()
+                .saturating_sub(timings.election_max)
+                .min(timings.election_max);
             for _ in 0..ATTEMPTS {
                 sleep(std::mem::take(&mut grace) + jitter(&timings)).await;
                 if contact.latest() != heard || !log.may_vote_for(None) || raft.trigger().elect(true).await.is_err() {

@@ -25,9 +25,15 @@ fn both_ways<M: Message + Default + Debug + PartialEq, T>(
 /// # Panics
 /// If a valid message cannot be written and read again.
 pub fn raft(bytes: &[u8]) {
-    let Some((kind, bytes)) = bytes.split_first() else { return };
+    let Some((kind, bytes)) = bytes.split_first() else {
+        return;
+    };
     let _ = match kind % 12 {
-        0 => both_ways(bytes, |m| wire::read_vote_request(m).ok(), |m| wire::vote_request(1, 2, m, false)),
+        0 => both_ways(
+            bytes,
+            |m| wire::read_vote_request(m).ok(),
+            |m| wire::vote_request(1, 2, m, false),
+        ),
         1 => both_ways(bytes, |m| wire::read_vote_response(m).ok(), wire::vote_response),
         2 => both_ways(
             bytes,
@@ -41,9 +47,17 @@ pub fn raft(bytes: &[u8]) {
             |(vote, meta)| wire::snapshot_header(1, 2, vote, meta),
         ),
         6 => both_ways(bytes, |m| wire::read_snapshot_response(m).ok(), wire::snapshot_response),
-        7 => both_ways(bytes, |m| wire::read_transfer_request(m).ok(), |m| wire::transfer_request(1, m)),
+        7 => both_ways(
+            bytes,
+            |m| wire::read_transfer_request(m).ok(),
+            |m| wire::transfer_request(1, m),
+        ),
         8 => both_ways(bytes, |m| wire::read_transfer_response(m).ok(), wire::transfer_response),
-        9 => both_ways(bytes, |m: &proto::RaftEntry| wire::read_entry(m.clone()).ok(), wire::entry),
+        9 => both_ways(
+            bytes,
+            |m: &proto::RaftEntry| wire::read_entry(m.clone()).ok(),
+            wire::entry,
+        ),
         10 => proto::InstallSnapshotRequest::decode(bytes).ok().map(drop),
         _ => record(bytes),
     };

@@ -80,7 +80,10 @@ impl GroupHost {
         if let Some(running) = self.get(group) {
             return Ok(running);
         }
-        let log = self.log_of(logs, group).await.inspect_err(|error| self.log.note_damage(group, error))?;
+        let log = self
+            .log_of(logs, group)
+            .await
+            .inspect_err(|error| self.log.note_damage(group, error))?;
         let replica = self.start_new(group, state, log).await?;
         self.running.lock().insert(group, replica.clone());
         Ok(replica)
@@ -107,8 +110,17 @@ impl GroupHost {
             return Err(GroupError::new(Reason::DataLoss, reason));
         }
         let (peers, sending) = (self.peers.clone(), SnapshotTransfers::default());
-        let network = Network { group, me: self.node, peers, sending: sending.clone(), lease: lease.clone() };
-        let config = openraft::Config { enable_elect: !may_have_voted, ..self.timings.config(group) };
+        let network = Network {
+            group,
+            me: self.node,
+            peers,
+            sending: sending.clone(),
+            lease: lease.clone(),
+        };
+        let config = openraft::Config {
+            enable_elect: !may_have_voted,
+            ..self.timings.config(group)
+        };
         let raft = Raft::new(self.node, Arc::new(config), network, log.clone(), machine).await;
         let raft = raft.map_err(|e| GroupError::fatal(group, e))?;
         let mut votes_from = Instant::now();
@@ -117,10 +129,23 @@ impl GroupHost {
             votes_from = blackout.map_err(|e| GroupError::fatal(group, e))?;
         }
         let (timings, disk_space) = (self.timings.clone(), self.disk_space.clone());
-        tokio::spawn(purge_log(group, raft.clone(), state.clone(), self.log.log.clone(), sending, timings, disk_space));
+        tokio::spawn(purge_log(
+            group,
+            raft.clone(),
+            state.clone(),
+            self.log.log.clone(),
+            sending,
+            timings,
+            disk_space,
+        ));
         tokio::spawn(tick_unless_alone(raft.clone()));
         let leader_contact = LeaderContact::now();
-        tokio::spawn(watch_leader(raft.clone(), log.clone(), leader_contact.clone(), self.timings.clone()));
+        tokio::spawn(watch_leader(
+            raft.clone(),
+            log.clone(),
+            leader_contact.clone(),
+            self.timings.clone(),
+        ));
         Ok(Replica(Arc::new(Inner {
             group,
             proposals: Proposals::start(raft.clone(), self.timings.heartbeat * 2),
@@ -178,8 +203,12 @@ impl GroupHost {
             Err(GroupError::Damaged(_)) => LogStore::damaged_log(&self.log, group)?,
             log => log?,
         };
-        let failed =
-            |error| GroupError::new(Reason::Internal, format!("cannot erase the log of group {group}: {error}"));
+        let failed = |error| {
+            GroupError::new(
+                Reason::Internal,
+                format!("cannot erase the log of group {group}: {error}"),
+            )
+        };
         log.erase().await.map_err(failed)
     }
 
@@ -195,7 +224,13 @@ impl GroupHost {
 
     /// Notes damage that another part of the node found.
     pub fn note_damage(&self, group: GroupId, reason: String) {
-        self.log.damage.note(group, Damage { reason, vote_lost: false });
+        self.log.damage.note(
+            group,
+            Damage {
+                reason,
+                vote_lost: false,
+            },
+        );
     }
 
     /// Call this once a damaged copy is no longer in use.

@@ -72,7 +72,9 @@ impl RaftService for RaftApi {
         let replica = self.0.find(request.group_id, request.to)?;
         replica.0.leader_contact.renew();
         let answer = replica.0.raft.append_entries(self.0.read_append(request)?).await;
-        Ok(Response::new(wire::append_response(&answer.map_err(|_| GroupError::stopped(replica.group()))?)))
+        Ok(Response::new(wire::append_response(
+            &answer.map_err(|_| GroupError::stopped(replica.group()))?,
+        )))
     }
 
     /// Handles a pipelined stream of log entries. The first request names the group, and the first refusal ends the stream.
@@ -83,12 +85,19 @@ impl RaftService for RaftApi {
         let retired = retired.map_or(future::Either::Right(future::pending()), future::Either::Left);
         let (host, mut requests) = (self.0.clone(), request.into_inner().take_until(retired).boxed());
         let answers = async move {
-            let Some(first) = requests.next().await.transpose()? else { return Ok(stream::empty().boxed()) };
+            let Some(first) = requests.next().await.transpose()? else {
+                return Ok(stream::empty().boxed());
+            };
             let (group, replica) = (first.group_id, host.find(first.group_id, first.to)?);
             let first = host.read_append(first)?;
             // A later request that is refused ends the stream. The leader then opens another one, and gets the reason.
             let later = requests.scan((), move |(), request| {
-                future::ready(request.ok().filter(|r| r.group_id == group).and_then(|r| host.read_append(r).ok()))
+                future::ready(
+                    request
+                        .ok()
+                        .filter(|r| r.group_id == group)
+                        .and_then(|r| host.read_append(r).ok()),
+                )
             });
             let contact = replica.0.leader_contact.clone();
             let requests = stream::iter([first]).chain(later).inspect(move |_| contact.renew());
@@ -106,15 +115,24 @@ impl RaftService for RaftApi {
         &self,
         request: Request<Streaming<InstallSnapshotRequest>>,
     ) -> RpcResult<InstallSnapshotResponse> {
-        self.0.handle_snapshot(request.into_inner().boxed()).await.map(Response::new)
+        self.0
+            .handle_snapshot(request.into_inner().boxed())
+            .await
+            .map(Response::new)
     }
 
     /// Handles the leader's request to take over.
     async fn transfer_leader(&self, request: Request<TransferLeaderRequest>) -> RpcResult<TransferLeaderResponse> {
         let request = request.into_inner();
         let replica = self.0.find(request.group_id, request.to)?;
-        let answer = replica.0.raft.handle_transfer_leader(wire::read_transfer_request(&request)?).await;
-        Ok(Response::new(wire::transfer_response(&answer.map_err(|_| GroupError::stopped(request.group_id))?)))
+        let answer = replica
+            .0
+            .raft
+            .handle_transfer_leader(wire::read_transfer_request(&request)?)
+            .await;
+        Ok(Response::new(wire::transfer_response(
+            &answer.map_err(|_| GroupError::stopped(request.group_id))?,
+        )))
     }
 }
 
@@ -129,7 +147,12 @@ impl GroupHost {
             let text = format!("the request is for node {to}, but this is node {}", self.node);
             return Err(GroupError::new(Reason::UnknownGroup, text));
         }
-        let unknown = || GroupError::new(Reason::UnknownGroup, format!("this node has no replica of group {group}"));
+        let unknown = || {
+            GroupError::new(
+                Reason::UnknownGroup,
+                format!("this node has no replica of group {group}"),
+            )
+        };
         self.get(group).ok_or_else(unknown)
     }
 
@@ -155,8 +178,14 @@ impl GroupHost {
         self.disk_space.check_for_images().map_err(GroupError::from)?;
         let folder = self.data_dir.clone();
         let snapshot = blocking(move || receive(&folder, messages)).await?;
-        let answer = replica.0.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
-        Ok(wire::snapshot_response(&answer.map_err(|_| GroupError::stopped(header.group_id))?.vote))
+        let answer = replica
+            .0
+            .raft
+            .install_full_snapshot(vote, Snapshot { meta, snapshot })
+            .await;
+        Ok(wire::snapshot_response(
+            &answer.map_err(|_| GroupError::stopped(header.group_id))?.vote,
+        ))
     }
 }
 
@@ -164,7 +193,9 @@ async fn next_message(messages: &mut Messages) -> Result<Message, Status> {
     let next = tokio::time::timeout(SNAPSHOT_STALL, messages.next()).await;
     let next = next.map_err(|_| Status::deadline_exceeded("nothing of the snapshot arrived for a while"))?;
     let message = next.ok_or_else(|| Malformed("the snapshot ends without a trailer".into()))??;
-    Ok(message.message.ok_or_else(|| Malformed("an empty snapshot message".into()))?)
+    Ok(message
+        .message
+        .ok_or_else(|| Malformed("an empty snapshot message".into()))?)
 }
 
 /// Writes chunks to a file, up to the trailer. Blocks.

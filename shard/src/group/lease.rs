@@ -78,7 +78,10 @@ impl Lease {
     pub(super) fn record_contact(&self, node: NodeId, term: u64, sent: Instant) {
         let mut heard = self.heard.lock();
         if term > heard.term {
-            *heard = QuorumContacts { term, ..QuorumContacts::default() };
+            *heard = QuorumContacts {
+                term,
+                ..QuorumContacts::default()
+            };
         }
         if term == heard.term {
             let newest = heard.sent.entry(node).or_insert(sent);
@@ -95,7 +98,8 @@ impl Lease {
                 || heard.term == metrics.current_term && heard.sent.get(node).is_some_and(|sent| now <= *sent + within)
         };
         let sets = metrics.membership_config.membership().get_joint_config();
-        sets.iter().all(|voters| 2 * voters.iter().filter(|node| has_accepted(node)).count() > voters.len())
+        sets.iter()
+            .all(|voters| 2 * voters.iter().filter(|node| has_accepted(node)).count() > voters.len())
     }
 
     /// The applied index, if no other replica led at `now` and everything acknowledged by then is applied. `now` must be
@@ -105,7 +109,9 @@ impl Lease {
         // Once the first entry of its term is applied, all entries of earlier terms are.
         let leads = metrics.state.is_leader() && applied.leader_id.term == metrics.current_term;
         let leased = || {
-            let raft_heard = metrics.last_quorum_acked.is_some_and(|at| now < at.into_inner() + self.duration);
+            let raft_heard = metrics
+                .last_quorum_acked
+                .is_some_and(|at| now < at.into_inner() + self.duration);
             raft_heard && self.has_quorum_contact(metrics, now, self.duration)
         };
         let alone =
@@ -127,12 +133,21 @@ mod tests {
 
     /// Metrics of node 1, which leads `voters` in term 5 and has applied an entry of term `applied`.
     fn leading(voters: &[u64], applied: u64, heard: Option<Instant>) -> RaftMetrics<Config> {
-        let nodes = voters.iter().map(|id| (*id, BasicNode::new(""))).collect::<std::collections::BTreeMap<_, _>>();
+        let nodes = voters
+            .iter()
+            .map(|id| (*id, BasicNode::new("")))
+            .collect::<std::collections::BTreeMap<_, _>>();
         let members = Membership::new(vec![voters.iter().copied().collect()], nodes).unwrap();
         let mut metrics = RaftMetrics::new_initial(1);
         metrics.current_term = 5;
         metrics.state = ServerState::Leader;
-        metrics.last_applied = Some(LogId { leader_id: Leader { term: applied, node_id: 1 }, index: 40 });
+        metrics.last_applied = Some(LogId {
+            leader_id: Leader {
+                term: applied,
+                node_id: 1,
+            },
+            index: 40,
+        });
         metrics.membership_config = Arc::new(StoredMembership::new(None, members));
         metrics.last_quorum_acked = heard.map(Into::into);
         metrics
@@ -155,7 +170,10 @@ mod tests {
             None,
             "entries of earlier terms may be missing"
         );
-        let follows = RaftMetrics { state: ServerState::Follower, ..heard.clone() };
+        let follows = RaftMetrics {
+            state: ServerState::Follower,
+            ..heard.clone()
+        };
         assert_eq!(lease.read_index(&follows, now), None);
         lease.revoke(4);
         assert_eq!(lease.read_index(&heard, now), Some(41), "it was elected again since");
@@ -180,7 +198,9 @@ mod tests {
     #[test]
     fn a_change_of_members_needs_both_majorities() {
         let (lease, now) = (Lease::new(&RaftTimings::default()), Instant::now());
-        let nodes = (1..=5).map(|id| (id, BasicNode::new(""))).collect::<std::collections::BTreeMap<_, _>>();
+        let nodes = (1..=5)
+            .map(|id| (id, BasicNode::new("")))
+            .collect::<std::collections::BTreeMap<_, _>>();
         let sets = vec![[1, 2, 3].into(), [3, 4, 5].into()];
         let mut changing = leading(&[1], 5, Some(now));
         let members = Membership::new(sets, nodes).unwrap();

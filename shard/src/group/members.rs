@@ -58,8 +58,13 @@ impl Replica {
                 // A voter that remains alone leads at once, although the lease that it promised this leader lasts.
                 self.0.lease.revoke(self.status().term);
             }
-            let unchanged = [Precondition::LastMembershipLogId { last_membership_log_id: planned_for }];
-            let attempt = self.0.raft.change_membership_if(change.clone(), group == METADATA_GROUP, unchanged);
+            let unchanged = [Precondition::LastMembershipLogId {
+                last_membership_log_id: planned_for,
+            }];
+            let attempt = self
+                .0
+                .raft
+                .change_membership_if(change.clone(), group == METADATA_GROUP, unchanged);
             let attempt = tokio::time::timeout_at(deadline.instant(), attempt).await;
             let error = match attempt.map_err(|_| GroupError::late(group))? {
                 Ok(_) => return Ok(()),

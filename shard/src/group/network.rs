@@ -63,11 +63,19 @@ impl RaftNetworkFactory<Config> for Network {
     type Network = Link;
 
     async fn new_client(&mut self, target: NodeId, node: &BasicNode) -> Link {
-        Link { network: self.clone(), target, address: node.addr.clone(), for_heartbeats: false }
+        Link {
+            network: self.clone(),
+            target,
+            address: node.addr.clone(),
+            for_heartbeats: false,
+        }
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &BasicNode) -> Link {
-        Link { for_heartbeats: true, ..self.new_client(target, node).await }
+        Link {
+            for_heartbeats: true,
+            ..self.new_client(target, node).await
+        }
     }
 }
 
@@ -77,11 +85,20 @@ fn malformed(error: &Malformed) -> RpcError {
 
 impl Link {
     fn peer(&self) -> Result<Peer, RpcError> {
-        self.network.peers.get(self.target, &self.address).map_err(|e| Unreachable::new(&e).into())
+        self.network
+            .peers
+            .get(self.target, &self.address)
+            .map_err(|e| Unreachable::new(&e).into())
     }
 
     fn late(&self, action: RPCTypes, after: Duration) -> RpcError {
-        Timeout { action, id: self.network.me, target: self.target, timeout: after }.into()
+        Timeout {
+            action,
+            id: self.network.me,
+            target: self.target,
+            timeout: after,
+        }
+        .into()
     }
 
     fn failed(&self, action: RPCTypes, after: Duration, status: &Status) -> RpcError {
@@ -131,7 +148,9 @@ impl Link {
                 wire::append_request(group, to, &request)
             }
         });
-        let answers = self.call(RPCTypes::AppendEntries, OPEN_TIMEOUT, client.stream_append(outbound)).await?;
+        let answers = self
+            .call(RPCTypes::AppendEntries, OPEN_TIMEOUT, client.stream_append(outbound))
+            .await?;
         Ok(AppendStream { answers, sent })
     }
 
@@ -194,7 +213,9 @@ fn send_chunks(
     use proto::install_snapshot_request::Message;
     let send = |message| {
         let message = proto::InstallSnapshotRequest { message: Some(message) };
-        Handle::current().block_on(sender.send_timeout(message, SNAPSHOT_STALL)).is_ok()
+        Handle::current()
+            .block_on(sender.send_timeout(message, SNAPSHOT_STALL))
+            .is_ok()
     };
     let (mut checksum, mut taken) = (SnapshotChecksum::default(), send(Message::Header(header)));
     for chunk in chunks {
@@ -226,7 +247,9 @@ impl RaftNetworkV2<Config> for Link {
         let mut client = self.peer()?.quick;
         let (term, sent) = (request.vote.leader_id.term, Instant::now());
         let request = wire::append_request(self.network.group, self.target, &request);
-        let response = self.call(RPCTypes::AppendEntries, option.hard_ttl(), client.append(request)).await?;
+        let response = self
+            .call(RPCTypes::AppendEntries, option.hard_ttl(), client.append(request))
+            .await?;
         let response = wire::read_append_response(&response).map_err(|e| malformed(&e))?;
         if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.network.lease.record_contact(self.target, term, sent);
@@ -298,7 +321,13 @@ impl RaftNetworkV2<Config> for Link {
         self.network.lease.revoke(request.from_leader().leader_id.term);
         let mut client = self.peer()?.quick;
         let request = wire::transfer_request(self.network.group, &request);
-        let response = self.call(RPCTypes::TransferLeader, option.hard_ttl(), client.transfer_leader(request)).await?;
+        let response = self
+            .call(
+                RPCTypes::TransferLeader,
+                option.hard_ttl(),
+                client.transfer_leader(request),
+            )
+            .await?;
         wire::read_transfer_response(&response).map_err(|e| malformed(&e))
     }
 }

@@ -50,7 +50,11 @@ pub(super) struct Peers {
 
 impl Peers {
     pub(super) fn new(addresses: AddressBook, dialer: Dialer) -> Self {
-        Self { addresses, dialer, known: Mutex::default() }
+        Self {
+            addresses,
+            dialer,
+            known: Mutex::default(),
+        }
     }
 
     /// The address of `node` in the address book, or else in the membership.
@@ -66,7 +70,11 @@ impl Peers {
             return Ok(peer.clone());
         }
         let connect = || connect(&self.dialer, &address);
-        let peer = Peer { bulk: connect()?, quick: connect()?, address: address.clone() };
+        let peer = Peer {
+            bulk: connect()?,
+            quick: connect()?,
+            address: address.clone(),
+        };
         known.insert(node, peer.clone());
         Ok(peer)
     }

@@ -32,7 +32,13 @@ impl ProposalTrace {
     pub(super) fn here() -> Self {
         let point = TracePoint::here();
         let recorded = point.is_recorded();
-        let inner = || Arc::new(Inner { point, proposed: Instant::now(), durable: OnceLock::new() });
+        let inner = || {
+            Arc::new(Inner {
+                point,
+                proposed: Instant::now(),
+                durable: OnceLock::new(),
+            })
+        };
         Self(recorded.then(inner))
     }
 
@@ -45,7 +51,12 @@ impl ProposalTrace {
         let Some(inner) = &self.0 else { return };
         inner.point.interval("raft append", inner.proposed, appended, &[]);
         inner.point.interval("log queue", appended, flush.begun, &[]);
-        inner.point.interval("log fsync", flush.begun, flush.done, &[("entries", flush.entries as i64)]);
+        inner.point.interval(
+            "log fsync",
+            flush.begun,
+            flush.done,
+            &[("entries", flush.entries as i64)],
+        );
         // An entry is flushed only once.
         let _ = inner.durable.set(flush.done);
     }
@@ -57,6 +68,8 @@ impl ProposalTrace {
         if let Some(durable) = inner.durable.get() {
             inner.point.interval("raft commit", *durable, begun, &[]);
         }
-        inner.point.interval("apply", begun, done, &[("entries", entries as i64)]);
+        inner
+            .point
+            .interval("apply", begun, done, &[("entries", entries as i64)]);
     }
 }

@@ -113,7 +113,12 @@ impl Replica {
             })?;
             let written = tokio::time::timeout_at(deadline.instant(), written).await;
             let refused = match written.map_err(|_| GroupError::late(group))? {
-                Ok(Ok(written)) => return Ok(Proposed { index: written.log_id.index, outcome: written.response }),
+                Ok(Ok(written)) => {
+                    return Ok(Proposed {
+                        index: written.log_id.index,
+                        outcome: written.response,
+                    });
+                }
                 Ok(Err(refused)) => refused,
                 Err(_) => return Err(GroupError::outcome_unknown(group)),
             };
@@ -129,7 +134,10 @@ impl Replica {
 
     /// How full the queue of proposals is.
     pub fn queue_usage(&self) -> Usage {
-        Usage { length: MAX_IN_FLIGHT - self.0.proposals.count_permits.available_permits(), limit: MAX_IN_FLIGHT }
+        Usage {
+            length: MAX_IN_FLIGHT - self.0.proposals.count_permits.available_permits(),
+            limit: MAX_IN_FLIGHT,
+        }
     }
 }
 
@@ -158,7 +166,12 @@ impl Proposals {
         tokio::spawn(run(raft, max_wait, proposals));
         let count_permits = Arc::new(Semaphore::new(MAX_IN_FLIGHT));
         let size_permits = Arc::new(Semaphore::new(MAX_IN_FLIGHT_KIB));
-        Self { queue, count_permits, size_permits, new_leader_wait: max_wait }
+        Self {
+            queue,
+            count_permits,
+            size_permits,
+            new_leader_wait: max_wait,
+        }
     }
 
     /// Proposes `command`, unless too many proposals wait. It counts until Raft has finished it, even if the caller is gone.
@@ -169,7 +182,11 @@ impl Proposals {
         let size_permits = self.size_permits.clone().try_acquire_many_owned(kib)?;
         let (answer, written) = oneshot::channel();
         // The queue has room for each permit. If the task has ended, the sender is dropped with the proposal.
-        let _ = self.queue.try_send(Proposal { command, answer, permits: (count_permit, size_permits, turn) });
+        let _ = self.queue.try_send(Proposal {
+            command,
+            answer,
+            permits: (count_permit, size_permits, turn),
+        });
         Ok(written)
     }
 }
@@ -197,7 +214,9 @@ async fn write(raft: &Raft, batch: Vec<Proposal>) {
     if commands.is_empty() {
         return;
     }
-    let Ok(mut written) = raft.client_write_many(commands, WriteOption::default()).await else { return };
+    let Ok(mut written) = raft.client_write_many(commands, WriteOption::default()).await else {
+        return;
+    };
     for (answer, permits) in waiting {
         let Some(Ok(result)) = written.next().await else { return };
         drop(permits);

@@ -110,7 +110,11 @@ impl Replica {
     /// As [`Replica::status`], but fails unless this replica believes that it leads.
     pub fn check_leader(&self) -> Result<GroupState, GroupError> {
         let state = self.status();
-        if state.role == Role::Leader { Ok(state) } else { Err(self.not_leader(state.leader)) }
+        if state.role == Role::Leader {
+            Ok(state)
+        } else {
+            Err(self.not_leader(state.leader))
+        }
     }
 
     /// What openraft reports about this replica.
@@ -140,7 +144,12 @@ impl Replica {
         if !voters.contains(&to) {
             return Err(self.refused("the new leader must be a voter"));
         }
-        self.0.raft.trigger().transfer_leader(to).await.map_err(|e| self.fatal(&e))?;
+        self.0
+            .raft
+            .trigger()
+            .transfer_leader(to)
+            .await
+            .map_err(|e| self.fatal(&e))?;
         let has_moved = move |now: &RaftMetrics<Config>| now.current_leader.is_some() && now.current_leader != me;
         match self.wait_for(self.0.max_election_time, has_moved).await? {
             true => Ok(()),
@@ -155,10 +164,20 @@ impl Replica {
         let best = {
             let metrics = self.metrics();
             let voters: BTreeSet<NodeId> = metrics.membership_config.voter_ids().collect();
-            let others =
-                metrics.replication.iter().flatten().filter(|(id, _)| **id != metrics.id && voters.contains(id));
-            let heard = |id| metrics.heartbeat.as_ref().and_then(|all| all.get(id).copied().flatten());
-            others.max_by_key(|(id, matching)| (**matching, heard(id).map(|at| at.into_inner()))).map(|(id, _)| *id)
+            let others = metrics
+                .replication
+                .iter()
+                .flatten()
+                .filter(|(id, _)| **id != metrics.id && voters.contains(id));
+            let heard = |id| {
+                metrics
+                    .heartbeat
+                    .as_ref()
+                    .and_then(|all| all.get(id).copied().flatten())
+            };
+            others
+                .max_by_key(|(id, matching)| (**matching, heard(id).map(|at| at.into_inner())))
+                .map(|(id, _)| *id)
         };
         let Some(to) = best else { return };
         if let Err(error) = self.transfer_leader(to).await {
@@ -195,7 +214,10 @@ impl Replica {
 
     /// Names the leader and its address, as far as this replica knows. Nothing was proposed.
     fn not_leader(&self, leader: Option<NodeId>) -> GroupError {
-        let error = ApiError::new(Reason::NotLeader, format!("this replica does not lead group {}", self.0.group));
+        let error = ApiError::new(
+            Reason::NotLeader,
+            format!("this replica does not lead group {}", self.0.group),
+        );
         let members = self.metrics().membership_config;
         let known = leader.and_then(|id| Some((id, self.0.peers.address(id, &members.get_node(&id)?.addr))));
         match known {

@@ -30,7 +30,10 @@ impl SnapshotChecksum {
 
     pub(super) fn trailer(&self) -> proto::SnapshotTrailer {
         let digest = Bytes::copy_from_slice(self.hasher.finalize().as_bytes());
-        proto::SnapshotTrailer { bytes: self.bytes, digest }
+        proto::SnapshotTrailer {
+            bytes: self.bytes,
+            digest,
+        }
     }
 }
 
@@ -44,7 +47,10 @@ impl Spool {
     /// Creates a file in `folder`. It has no name, so its space is free once it is closed.
     pub(super) fn create(folder: &Path) -> io::Result<Self> {
         let file = BufWriter::with_capacity(1 << 20, tempfile::tempfile_in(folder)?);
-        Ok(Self { file, checksum: SnapshotChecksum::default() })
+        Ok(Self {
+            file,
+            checksum: SnapshotChecksum::default(),
+        })
     }
 
     pub(super) fn add(&mut self, chunk: &[u8]) -> io::Result<()> {
@@ -65,13 +71,19 @@ impl Spool {
                 "the snapshot was damaged in transfer: {} of {} bytes, digests {}",
                 received.bytes,
                 sent.bytes,
-                if received.digest == sent.digest { "equal" } else { "differ" }
+                if received.digest == sent.digest {
+                    "equal"
+                } else {
+                    "differ"
+                }
             )));
         }
         let mut file = self.file.into_inner()?;
         file.rewind()?;
         let mut reader = BufReader::with_capacity(1 << 20, file);
-        Ok(Box::new(std::iter::from_fn(move || read_chunk(&mut reader).map_err(StateError::Transfer).transpose())))
+        Ok(Box::new(std::iter::from_fn(move || {
+            read_chunk(&mut reader).map_err(StateError::Transfer).transpose()
+        })))
     }
 }
 

@@ -50,7 +50,13 @@ impl StateMachineAdapter {
         damage: DamageRegistry,
         lease: Arc<Lease>,
     ) -> io::Result<Self> {
-        let mut machine = Self { group, state, damage, lease, applied: SnapshotMeta::default() };
+        let mut machine = Self {
+            group,
+            state,
+            damage,
+            lease,
+            applied: SnapshotMeta::default(),
+        };
         let stored = machine.run(|state| state.raft_state()).await?;
         machine.applied = stored.map(decode).transpose()?.unwrap_or_default();
         Ok(machine)
@@ -64,11 +70,19 @@ impl StateMachineAdapter {
         let (group, state, damage) = (self.group, self.state.clone(), self.damage.clone());
         let note = move |error: &StateError| {
             if let StateError::Damaged { .. } = error {
-                damage.note(group, Damage { reason: error.to_string(), vote_lost: false });
+                damage.note(
+                    group,
+                    Damage {
+                        reason: error.to_string(),
+                        vote_lost: false,
+                    },
+                );
             }
         };
         // A panic becomes an error, too, so that the replica ends.
-        tokio::task::spawn_blocking(move || work(&*state).inspect_err(note)).await?.map_err(io::Error::other)
+        tokio::task::spawn_blocking(move || work(&*state).inspect_err(note))
+            .await?
+            .map_err(io::Error::other)
     }
 
     /// Applies committed entries, and answers those that were proposed here.
@@ -89,7 +103,10 @@ impl StateMachineAdapter {
                     None
                 }
             };
-            entries.push(CommittedEntry { index: entry.log_id.index, command });
+            entries.push(CommittedEntry {
+                index: entry.log_id.index,
+                command,
+            });
             responders.push(responder);
         }
         let raft = encode(&self.applied);
@@ -98,11 +115,16 @@ impl StateMachineAdapter {
         let done = Instant::now();
         APPLY_SECONDS.observe_duration(done - begun);
         APPLIED_ENTRIES.add(responders.len() as u64);
-        traces.iter().for_each(|trace| trace.applied(begun, done, responders.len()));
+        traces
+            .iter()
+            .for_each(|trace| trace.applied(begun, done, responders.len()));
         if outcomes.len() != responders.len() {
-            return Err(io::Error::other("the state machine did not return one outcome per entry"));
+            return Err(io::Error::other(
+                "the state machine did not return one outcome per entry",
+            ));
         }
-        self.lease.record_answered(self.applied.last_log_id.map_or(0, |id| id.index));
+        self.lease
+            .record_answered(self.applied.last_log_id.map_or(0, |id| id.index));
         for (responder, outcome) in responders.into_iter().zip(outcomes) {
             if let Some(responder) = responder {
                 responder.send(outcome);
@@ -167,7 +189,10 @@ impl RaftStateMachine<Config> for StateMachineAdapter {
             return Ok(None);
         }
         let (raft, snapshot) = self.run(|state| state.snapshot()).await?;
-        Ok(Some(Snapshot { meta: decode(raft)?, snapshot }))
+        Ok(Some(Snapshot {
+            meta: decode(raft)?,
+            snapshot,
+        }))
     }
 }
 
@@ -180,6 +205,9 @@ impl RaftSnapshotBuilder<Config> for StateMachineAdapter {
         self.run(|state| state.flush()).await?;
         // openraft only needs to know that there is a snapshot. To send one, it reads the current state.
         let no_data = StateError::Transfer(io::Error::other("a local snapshot has no data"));
-        Ok(Snapshot { meta: self.applied.clone(), snapshot: Box::new(std::iter::once(Err(no_data))) })
+        Ok(Snapshot {
+            meta: self.applied.clone(),
+            snapshot: Box::new(std::iter::once(Err(no_data))),
+        })
     }
 }

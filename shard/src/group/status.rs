@@ -60,7 +60,11 @@ impl GroupState {
 pub(super) fn group_state(group: GroupId, metrics: &RaftMetrics<Config>) -> GroupState {
     let membership = metrics.membership_config.membership();
     let members_index = metrics.membership_config.log_id().index().unwrap_or(0);
-    let committed = metrics.cluster_committed.index().max(metrics.local_committed.index()).unwrap_or(0);
+    let committed = metrics
+        .cluster_committed
+        .index()
+        .max(metrics.local_committed.index())
+        .unwrap_or(0);
     GroupState {
         group,
         role: match metrics.state {
@@ -87,15 +91,24 @@ impl Replica {
     pub fn leads(&self) -> bool {
         let metrics = self.metrics();
         let alone = metrics.membership_config.voter_ids().count() == 1;
-        let heard = metrics.last_quorum_acked.as_ref().is_some_and(|at| at.elapsed() <= self.0.max_election_time);
+        let heard = metrics
+            .last_quorum_acked
+            .as_ref()
+            .is_some_and(|at| at.elapsed() <= self.0.max_election_time);
         metrics.state.is_leader() && (alone || heard)
     }
 
     /// On the leader: the last log index that each other member is known to have.
     pub fn followers(&self) -> Vec<(NodeId, u64)> {
         let metrics = self.metrics();
-        let others = metrics.replication.iter().flatten().filter(|(id, _)| **id != metrics.id);
-        others.map(|(id, matching)| (*id, matching.index().unwrap_or(0))).collect()
+        let others = metrics
+            .replication
+            .iter()
+            .flatten()
+            .filter(|(id, _)| **id != metrics.id);
+        others
+            .map(|(id, matching)| (*id, matching.index().unwrap_or(0)))
+            .collect()
     }
 }
 

@@ -27,7 +27,10 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
         for uid in 0..4 {
             let stored = table.get(keys::collection(uid)).unwrap_or_else(|e| panic!("{e}"));
             let collection: StoredCollection = stored.and_then(|stored| message(&stored)).unwrap_or_default();
-            let images = Images { table: &*table, collection: &collection };
+            let images = Images {
+                table: &*table,
+                collection: &collection,
+            };
             images
                 .scan(0, &Vec::from_iter(images.all_fields()))
                 .for_each(|one| drop(one.unwrap_or_else(|e| panic!("{e}"))));
@@ -39,7 +42,9 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
 /// Decodes a stored record. The first byte selects its type. The rest is decoded as it is, and also with a valid header
 /// and checksum.
 pub fn stored(bytes: &[u8]) {
-    let Some((kind, bytes)) = bytes.split_first() else { return };
+    let Some((kind, bytes)) = bytes.split_first() else {
+        return;
+    };
     for value in [bytes.to_owned(), with_checksum(bytes)] {
         match kind % 6 {
             0 => drop(message::<StoredRecord>(&value)),

@@ -17,6 +17,13 @@ pub fn table(store: &Store, group: GroupId) -> Result<Table, StateError> {
 /// and what was read: freeing it takes time, too.
 pub fn read_checkpoints(store: &Store, group: GroupId) -> Result<(usize, impl Sized + use<>), StateError> {
     let generation = current_generation(store, group)?;
-    let found = preload::read(&checkpoints_of(store.path(), group, generation), generation, &ImagesConfig::default());
-    Ok((found.values().map(|collection| collection.covered.lock().count).sum(), found))
+    let found = preload::read(
+        &checkpoints_of(store.path(), group, generation),
+        generation,
+        &ImagesConfig::default(),
+    );
+    Ok((
+        found.values().map(|collection| collection.covered.lock().count).sum(),
+        found,
+    ))
 }

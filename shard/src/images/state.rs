@@ -74,7 +74,10 @@ impl ImageState {
     ) -> Result<Self, StateError> {
         let inner = Arc::new(Inner::open(store, group, config, preloaded)?);
         let maintenance = Arc::new(Maintenance::start(inner.clone())?);
-        Ok(Self { inner, _maintenance: maintenance })
+        Ok(Self {
+            inner,
+            _maintenance: maintenance,
+        })
     }
 
     /// Durably removes everything stored for `group`. Its state must not be in use.
@@ -106,12 +109,20 @@ impl ImageState {
         };
         drop(apply_lock);
         stats.images = stats.collections.iter().map(|c| c.image_count).sum();
-        stats.thumbnail_bytes =
-            stats.collections.iter().filter_map(|c| c.totals.get(&THUMBNAIL)).map(|totals| totals.bytes).sum();
+        stats.thumbnail_bytes = stats
+            .collections
+            .iter()
+            .filter_map(|c| c.totals.get(&THUMBNAIL))
+            .map(|totals| totals.bytes)
+            .sum();
         stats.received = self.inner.received.load(Ordering::Relaxed);
         stats.checkpoint_age = self.inner.checkpointed.lock().map(|at| at.elapsed());
         let live = data.collections.all_live();
-        stats.checkpoint = live.iter().map(|c| keys::index_of(c.covered.lock().watermark)).min().unwrap_or(0);
+        stats.checkpoint = live
+            .iter()
+            .map(|c| keys::index_of(c.covered.lock().watermark))
+            .min()
+            .unwrap_or(0);
         for collection in live {
             let index = collection.stats();
             stats.graph += index.graph as u64;
@@ -129,7 +140,10 @@ impl ImageState {
         let _apply_lock = data.apply_lock.lock();
         let mut digests: Vec<DigestMark> = data.digest_history.lock().0.iter().cloned().collect();
         let digest = digest::to_bytes(data.collections.digest(&HashMap::new()));
-        digests.push(DigestMark { applied_index: data.applied(), digest });
+        digests.push(DigestMark {
+            applied_index: data.applied(),
+            digest,
+        });
         digests
     }
 
@@ -148,30 +162,53 @@ impl ImageState {
 
     /// Approximate memory of all indexes, in bytes.
     pub fn index_memory_bytes(&self) -> u64 {
-        self.data().collections.all_live().iter().map(|c| c.memory_bytes()).sum()
+        self.data()
+            .collections
+            .all_live()
+            .iter()
+            .map(|c| c.memory_bytes())
+            .sum()
     }
 
     /// Approximate memory of the indexes of one collection, in bytes.
     pub fn collection_memory_bytes(&self, uid: u64) -> u64 {
-        self.data().collections.live(uid).map_or(0, |collection| collection.memory_bytes())
+        self.data()
+            .collections
+            .live(uid)
+            .map_or(0, |collection| collection.memory_bytes())
     }
 
     /// The recall of each field of a collection whose index has measured that.
     pub(crate) fn recalls(&self, uid: u64) -> Vec<(FieldId, f32)> {
-        let vectors = self.data().collections.live(uid).map(|own| own.vectors.read().clone()).unwrap_or_default();
-        vectors.iter().filter_map(|(field, vector)| Some((*field, vector.index.recall()?))).collect()
+        let vectors = self
+            .data()
+            .collections
+            .live(uid)
+            .map(|own| own.vectors.read().clone())
+            .unwrap_or_default();
+        vectors
+            .iter()
+            .filter_map(|(field, vector)| Some((*field, vector.index.recall()?)))
+            .collect()
     }
 
     /// Approximate size of the images and events of one collection in the store, in bytes.
     pub fn collection_disk_bytes(&self, uid: u64) -> u64 {
         /// An image's id, its record and its keys.
         const PER_IMAGE: u64 = 256;
-        self.collection(uid).map_or(0, |own| data_bytes(&own) + own.event_bytes + own.image_count * PER_IMAGE)
+        self.collection(uid).map_or(0, |own| {
+            data_bytes(&own) + own.event_bytes + own.image_count * PER_IMAGE
+        })
     }
 
     /// Most images of a collection that one of its graphs waits for.
     pub fn backlog(&self, uid: u64) -> usize {
-        let vectors = self.data().collections.live(uid).map(|c| c.all_vectors()).unwrap_or_default();
+        let vectors = self
+            .data()
+            .collections
+            .live(uid)
+            .map(|c| c.all_vectors())
+            .unwrap_or_default();
         vectors.iter().map(|vector| vector.index.unindexed()).max().unwrap_or(0)
     }
 
@@ -186,12 +223,17 @@ impl ImageState {
     /// Makes those changes, unless a read is in the way. Blocks.
     pub(crate) fn try_catch_up(&self, uid: u64) -> Result<(), StateError> {
         let data = self.data();
-        data.collections.live(uid).map_or(Ok(()), |indexes| indexes.try_catch_up(data.applied()).map(drop))
+        data.collections
+            .live(uid)
+            .map_or(Ok(()), |indexes| indexes.try_catch_up(data.applied()).map(drop))
     }
 
     /// Says whose a collection is, so that tenants take turns at the graphs.
     pub(crate) fn set_tenant(&self, uid: u64, tenant: u64) {
-        self.data().collections.live(uid).inspect(|indexes| indexes.tenant.store(tenant, Ordering::Relaxed));
+        self.data()
+            .collections
+            .live(uid)
+            .inspect(|indexes| indexes.tenant.store(tenant, Ordering::Relaxed));
     }
 
     /// A collection's schema and counts; `None` if this group's log has never named it.

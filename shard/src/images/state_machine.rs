@@ -29,6 +29,7 @@ impl StateMachine for ImageState {
     }
 
     fn install(&self, raft: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
-        self.inner.install(|table, progress| snapshot::write(table, &raft, chunks, progress))
+        self.inner
+            .install(|table, progress| snapshot::write(table, &raft, chunks, progress))
     }
 }

@@ -41,14 +41,21 @@ pub(crate) const DIMENSION: usize = 16;
 pub(crate) const UID: u64 = 7;
 
 pub(crate) fn seed() -> u64 {
-    let seed = std::env::var("OMMA_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
+    let seed = std::env::var("OMMA_SEED")
+        .ok()
+        .and_then(|s| s.parse().ok())
+        .unwrap_or_else(rand::random);
     println!("OMMA_SEED={seed}");
     seed
 }
 
 pub(crate) fn open(dir: &TempDir) -> ImageState {
     let store = Store::open(dir.path(), 64 << 20).unwrap();
-    let config = ImagesConfig { precision: Some(Quantization::I16), index_threads: 2, ..ImagesConfig::default() };
+    let config = ImagesConfig {
+        precision: Some(Quantization::I16),
+        index_threads: 2,
+        ..ImagesConfig::default()
+    };
     ImageState::open(store, 1, &config).unwrap()
 }
 
@@ -83,16 +90,27 @@ struct History {
 
 impl History {
     fn new(seed: u64) -> Self {
-        Self { rng: StdRng::seed_from_u64(seed), index: 0, model: BTreeMap::new() }
+        Self {
+            rng: StdRng::seed_from_u64(seed),
+            index: 0,
+            model: BTreeMap::new(),
+        }
     }
 
     fn next(&mut self) -> (u64, Command) {
         self.index += 1;
-        let ids: Vec<String> =
-            (0..self.rng.random_range(1..8)).map(|_| format!("i{}", self.rng.random_range(0..300))).collect();
+        let ids: Vec<String> = (0..self.rng.random_range(1..8))
+            .map(|_| format!("i{}", self.rng.random_range(0..300)))
+            .collect();
         if self.rng.random_bool(0.25) {
             ids.iter().for_each(|id| drop(self.model.remove(id)));
-            return (self.index, Command::Delete(DeleteRecords { ids, ..Default::default() }));
+            return (
+                self.index,
+                Command::Delete(DeleteRecords {
+                    ids,
+                    ..Default::default()
+                }),
+            );
         }
         let items: Vec<_> = ids.into_iter().map(|id| (id, unit(&mut self.rng))).collect();
         self.model.extend(items.iter().cloned());
@@ -101,7 +119,8 @@ impl History {
 
     fn run(&mut self, state: &ImageState, steps: usize) -> Vec<(u64, Command)> {
         let log: Vec<_> = (0..steps).map(|_| self.next()).collect();
-        log.iter().for_each(|(index, command)| drop(apply(state, *index, command.clone())));
+        log.iter()
+            .for_each(|(index, command)| drop(apply(state, *index, command.clone())));
         log
     }
 
@@ -109,9 +128,15 @@ impl History {
     fn check(&self, state: &ImageState) {
         let thumbnails: usize = self.model.values().map(|v| thumbnail_bytes(v)).sum();
         let stats = state.stats();
-        assert_eq!((stats.images, stats.thumbnail_bytes), (self.model.len() as u64, thumbnails as u64));
+        assert_eq!(
+            (stats.images, stats.thumbnail_bytes),
+            (self.model.len() as u64, thumbnails as u64)
+        );
         let ids: Vec<String> = (0..300).map(|i| format!("i{i}")).collect();
-        let found: Vec<_> = ids.iter().filter_map(|id| Some((id, state.embedding_of(id)?))).collect();
+        let found: Vec<_> = ids
+            .iter()
+            .filter_map(|id| Some((id, state.embedding_of(id)?)))
+            .collect();
         assert_eq!(found.len(), self.model.len());
         for (id, embedding) in found {
             let want = &self.model[id];
@@ -158,14 +183,26 @@ fn a_dropped_collection_leaves_nothing_behind() {
     assert_eq!(state.stats().images, 0);
     assert!(matches!(state.search(&[1.0; DIMENSION], 3), Err(StateError::Dropped)));
     assert!(matches!(state.get(UID, "i1", &[FIRST]), Err(StateError::Dropped)));
-    let stored = || keys::contents(UID).iter().map(|p| state.data().table.prefix(p).count()).sum::<usize>();
-    until("its records are removed", || state.data().collections.awaiting_cleanup().is_empty());
+    let stored = || {
+        keys::contents(UID)
+            .iter()
+            .map(|p| state.data().table.prefix(p).count())
+            .sum::<usize>()
+    };
+    until("its records are removed", || {
+        state.data().collections.awaiting_cleanup().is_empty()
+    });
     assert_eq!(stored(), 0);
     drop(state);
     // Without maintenance, which would clean up at once.
     let store = Store::open(dir.path(), 64 << 20).unwrap();
-    let data = Inner::open(store.clone(), 1, &ImagesConfig::default(), Default::default()).unwrap().data();
-    assert!(data.collections.awaiting_cleanup().is_empty(), "a restart does not clean up again");
+    let data = Inner::open(store.clone(), 1, &ImagesConfig::default(), Default::default())
+        .unwrap()
+        .data();
+    assert!(
+        data.collections.awaiting_cleanup().is_empty(),
+        "a restart does not clean up again"
+    );
     drop((data, store));
 
     let other = tempfile::tempdir().unwrap();
@@ -185,14 +222,21 @@ fn searches_find_an_image_once_while_it_is_replaced() {
     let mut rng = StdRng::seed_from_u64(seed());
     let target = unit(&mut rng);
     let opposite: Vec<f32> = target.iter().map(|x| -x).collect();
-    apply(&state, 1, put(&[("target".to_owned(), target.clone()), ("opposite".to_owned(), opposite)]));
+    apply(
+        &state,
+        1,
+        put(&[("target".to_owned(), target.clone()), ("opposite".to_owned(), opposite)]),
+    );
     let stop = std::sync::atomic::AtomicBool::new(false);
     std::thread::scope(|threads| {
         for _ in 0..2 {
             threads.spawn(|| {
                 while !stop.load(std::sync::atomic::Ordering::Relaxed) {
                     let hits = state.search(&target, 3).unwrap();
-                    assert_eq!(hits.iter().map(|hit| hit.id.as_str()).collect::<Vec<_>>(), ["target", "opposite"]);
+                    assert_eq!(
+                        hits.iter().map(|hit| hit.id.as_str()).collect::<Vec<_>>(),
+                        ["target", "opposite"]
+                    );
                     assert!(state.embedding_of("target").is_some());
                 }
             });
@@ -204,7 +248,11 @@ fn searches_find_an_image_once_while_it_is_replaced() {
             omma_common::vector::normalise(&mut next, DIMENSION).unwrap();
             let effects = apply(&state, index, put(&[("target".to_owned(), next.clone())])).effects;
             assert_eq!(effects, [PutEffect::Replaced as i32]);
-            assert_eq!(state.search(&next, 1).unwrap()[0].score, dot(&next, &next).min(1.0), "the one before");
+            assert_eq!(
+                state.search(&next, 1).unwrap()[0].score,
+                dot(&next, &next).min(1.0),
+                "the one before"
+            );
         }
         stop.store(true, std::sync::atomic::Ordering::Relaxed);
     });

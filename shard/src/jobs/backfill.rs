@@ -47,15 +47,36 @@ impl Step<'_> {
     pub(super) async fn backfill(&mut self, id: FieldId) -> Result<(), ApiError> {
         let (uid, header) = (self.uid, self.node.header_of(self.uid)?);
         let field = Schema::from(&header).get(id).ok_or(StateError::FieldDropped)?;
-        if self.shard.state.collection(uid).is_none_or(|stored| schema_of(&stored).last_id < id) {
+        if self
+            .shard
+            .state
+            .collection(uid)
+            .is_none_or(|stored| schema_of(&stored).last_id < id)
+        {
             self.shard.announce_schema(&header).await?;
         }
         self.begin_read().await?;
-        let (state, scan, goes_back) =
-            (self.shard.state.clone(), self.next_scan(field), self.part.last_doc != AT_OLDEST);
-        let (Scanned { documents, passed_over, cursor, is_end, .. }, total) = blocking(move || {
+        let (state, scan, goes_back) = (
+            self.shard.state.clone(),
+            self.next_scan(field),
+            self.part.last_doc != AT_OLDEST,
+        );
+        let (
+            Scanned {
+                documents,
+                passed_over,
+                cursor,
+                is_end,
+                ..
+            },
+            total,
+        ) = blocking(move || {
             let snapshot = state.snapshot_of(uid)?;
-            let found = if goes_back { snapshot.scan_back(&scan)? } else { snapshot.scan(&scan)? };
+            let found = if goes_back {
+                snapshot.scan_back(&scan)?
+            } else {
+                snapshot.scan(&scan)?
+            };
             let total = snapshot.missing(id, &scan.slots, found.is_end && !goes_back)?;
             Ok::<_, StateError>((found, total))
         })
@@ -64,7 +85,9 @@ impl Step<'_> {
         if count > 0 {
             // These hold if the step fails.
             (self.part.finished, self.part.remaining_count) = (false, total.saturating_sub(self.part.skipped_count));
-            self.node.check_can_store(self.shard, uid, Deadline::after(Duration::ZERO)).await?;
+            self.node
+                .check_can_store(self.shard, uid, Deadline::after(Duration::ZERO))
+                .await?;
             unusable = self.compute_and_store(&header, field, documents).await?;
         }
         let left = total.saturating_sub(count) + unusable;
@@ -74,7 +97,11 @@ impl Step<'_> {
             part.remaining_count = left.saturating_sub(part.skipped_count);
             return Ok(());
         }
-        part.skipped_count = if is_end { left } else { left.min(part.skipped_count + passed_over + unusable) };
+        part.skipped_count = if is_end {
+            left
+        } else {
+            left.min(part.skipped_count + passed_over + unusable)
+        };
         // An image that was replaced meanwhile may lack the field again. Only a further step can tell.
         let is_certain = self.done_count + unusable == count;
         (part.cursor, part.finished, part.remaining_count) = (cursor, is_end && is_certain, left - part.skipped_count);
@@ -101,14 +128,23 @@ impl Step<'_> {
             last_doc: DocId::MAX,
             slots: self.slots.clone(),
             // The first step only counts, so that people see at once how much there is to do.
-            most: self.part.report_time.map_or(0, |_| in_step_time.max(self.in_flight(field)).min(MAX_IMAGES)),
+            most: self
+                .part
+                .report_time
+                .map_or(0, |_| in_step_time.max(self.in_flight(field)).min(MAX_IMAGES)),
         }
     }
 
     /// How many pictures keep all nodes busy.
     fn in_flight(&self, field: FieldView) -> usize {
-        let of_model = self.node.models.get(field.space_id()).map_or(0, |model| model.job_capacity());
-        of_model.clamp(1, MAX_IN_FLIGHT).max(self.node.metadata.current().nodes.len().max(1) * 2 * cores())
+        let of_model = self
+            .node
+            .models
+            .get(field.space_id())
+            .map_or(0, |model| model.job_capacity());
+        of_model
+            .clamp(1, MAX_IN_FLIGHT)
+            .max(self.node.metadata.current().nodes.len().max(1) * 2 * cores())
     }
 
     /// Stores the values that can be computed. Returns the number of unusable images, or the first other error.
@@ -121,8 +157,10 @@ impl Step<'_> {
         let node = self.node;
         // All end by the same deadline, so that the step does.
         let deadline = Deadline::after(TIMEOUT);
-        let calls: Vec<_> =
-            documents.into_iter().map(|document| compute(node, header, field, document, deadline)).collect();
+        let calls: Vec<_> = documents
+            .into_iter()
+            .map(|document| compute(node, header, field, document, deadline))
+            .collect();
         let (in_flight, turn) = (self.in_flight(field), self.turn.take());
         let per_command = MAX_PER_COMMAND.min(MAX_NUMBERS / (field.dimension().max(1) * (MAX_REGIONS + 1)));
         // The models go on while a command is stored.
@@ -163,12 +201,25 @@ async fn compute(
     document: Document,
     deadline: Deadline,
 ) -> Result<ComputedValue, ApiError> {
-    let input_version = field.computed_from().and_then(|input| document.versions.get(&input.id)).copied().unwrap_or(0);
-    let flow = Flow { client: node.accounts.client_of(header.collection_uid), urgent: false };
-    let mut draft =
-        Draft { of_job: Some((header, &document.record.id)), ..Draft::new(node, flow, deadline, document.values) };
+    let input_version = field
+        .computed_from()
+        .and_then(|input| document.versions.get(&input.id))
+        .copied()
+        .unwrap_or(0);
+    let flow = Flow {
+        client: node.accounts.client_of(header.collection_uid),
+        urgent: false,
+    };
+    let mut draft = Draft {
+        of_job: Some((header, &document.record.id)),
+        ..Draft::new(node, flow, deadline, document.values)
+    };
     let (schema, mut computed) = (Schema::from(header), Values::new());
-    for own in Vec::from_iter(schema.added().filter(|other| other.id == field.id || other.base().id == field.id)) {
+    for own in Vec::from_iter(
+        schema
+            .added()
+            .filter(|other| other.id == field.id || other.base().id == field.id),
+    ) {
         let Some(deriver) = deriver_of(own)? else { continue };
         let value = match deriver.derive(own, &draft).await {
             // A decoder may crash by accident, and the cursor would pass the image for good.
@@ -179,5 +230,11 @@ async fn compute(
         computed.insert(own.id, value);
     }
     let value = computed.remove(&field.id).unwrap_or_default();
-    Ok(ComputedValue { doc: document.doc, value, input_version, dependents: computed, replaces: false })
+    Ok(ComputedValue {
+        doc: document.doc,
+        value,
+        input_version,
+        dependents: computed,
+        replaces: false,
+    })
 }

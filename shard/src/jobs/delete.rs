@@ -50,6 +50,9 @@ impl Step<'_> {
             return Ok(filter.clone());
         }
         let (header, deadline) = (self.node.header_of(self.uid)?, Deadline::after(STAND_INS_TIMEOUT));
-        Ok(RemoteCollection::new(self.node, header, Purpose::Job, deadline).vacancies().await?.resolve(filter.clone()))
+        Ok(RemoteCollection::new(self.node, header, Purpose::Job, deadline)
+            .vacancies()
+            .await?
+            .resolve(filter.clone()))
     }
 }

@@ -35,7 +35,12 @@ pub(super) struct Grouping {
 impl<'a> Step<'a> {
     /// For the collection as this node knows it now.
     fn finder(&self) -> Result<Finder<'a>, ApiError> {
-        Finder::new(self.node, self.node.header_of(self.uid)?, Purpose::Job, Deadline::after(TIMEOUT))
+        Finder::new(
+            self.node,
+            self.node.header_of(self.uid)?,
+            Purpose::Job,
+            Deadline::after(TIMEOUT),
+        )
     }
 
     /// Looks at some images: first at those that earlier jobs have skipped, then at the new ones.
@@ -47,12 +52,32 @@ impl<'a> Step<'a> {
             return Ok(());
         }
         let (state, last_doc) = (self.shard.state.clone(), scan.last_doc);
-        let behind = Scan { cursor: self.part.retry_cursor, last_doc: scan.cursor, ..scan.clone() };
-        let (is_retry, Scanned { documents, cursor, remaining, is_end, .. }) = blocking(move || {
+        let behind = Scan {
+            cursor: self.part.retry_cursor,
+            last_doc: scan.cursor,
+            ..scan.clone()
+        };
+        let (
+            is_retry,
+            Scanned {
+                documents,
+                cursor,
+                remaining,
+                is_end,
+                ..
+            },
+        ) = blocking(move || {
             let marked = state.scan_marked(uid, &behind)?;
             let is_retry = !marked.is_end || !marked.documents.is_empty();
-            let new = state.snapshot_of(uid)?.scan(&Scan { most: if is_retry { 0 } else { scan.most }, ..scan })?;
-            let retried = Scanned { remaining: marked.remaining + new.remaining, is_end: false, ..marked };
+            let new = state.snapshot_of(uid)?.scan(&Scan {
+                most: if is_retry { 0 } else { scan.most },
+                ..scan
+            })?;
+            let retried = Scanned {
+                remaining: marked.remaining + new.remaining,
+                is_end: false,
+                ..marked
+            };
             Ok::<_, ApiError>((is_retry, if is_retry { retried } else { new }))
         })
         .await?;
@@ -60,17 +85,35 @@ impl<'a> Step<'a> {
         let subject =
             |one: &Document| Subject::new(&one.record.id, &one.record.content_digest, &one.values, finder.field());
         let mut matches = Vec::new();
-        let result = finder.matches(documents.iter().map(subject).collect(), &mut matches).await;
+        let result = finder
+            .matches(documents.iter().map(subject).collect(), &mut matches)
+            .await;
         self.turn = None;
         let (done, not_yet) = documents.split_at(matches.len());
-        let values = done.iter().zip(matches).filter_map(|(one, found)| changed_value(&finder, one, found)).collect();
+        let values = done
+            .iter()
+            .zip(matches)
+            .filter_map(|(one, found)| changed_value(&finder, one, found))
+            .collect();
         self.set_values(MATCHES, &finder.collection.header, values).await?;
-        let (state, slots, is_end) = (self.shard.state.clone(), self.slots.clone(), is_end && not_yet.is_empty());
+        let (state, slots, is_end) = (
+            self.shard.state.clone(),
+            self.slots.clone(),
+            is_end && not_yet.is_empty(),
+        );
         self.part.skipped_count = blocking(move || state.count_not_compared(uid, &slots, is_end)).await?;
 
-        let cursor = not_yet.first().map_or(if is_end { cursor.max(last_doc) } else { cursor }, |first| first.doc - 1);
+        let cursor = not_yet
+            .first()
+            .map_or(if is_end { cursor.max(last_doc) } else { cursor }, |first| {
+                first.doc - 1
+            });
         let part = &mut *self.part;
-        (part.retry_cursor, part.cursor) = if is_retry { (cursor, part.cursor) } else { (DocId::MAX, cursor) };
+        (part.retry_cursor, part.cursor) = if is_retry {
+            (cursor, part.cursor)
+        } else {
+            (DocId::MAX, cursor)
+        };
         (part.last_doc, part.finished, part.remaining_count) = (last_doc, is_end, remaining + not_yet.len() as u64);
         (self.done_count, self.has_advanced) = (done.len() as u64, result.is_ok());
         result
@@ -88,7 +131,11 @@ impl<'a> Step<'a> {
             last_doc: Some(self.part.last_doc).filter(|doc| *doc != 0).unwrap_or(newest),
             slots: self.slots.clone(),
             // The first step only counts, so that people see at once how much there is to do.
-            most: if self.part.last_doc == 0 { 0 } else { in_step_time.clamp(IMAGES.0, IMAGES.1) },
+            most: if self.part.last_doc == 0 {
+                0
+            } else {
+                in_step_time.clamp(IMAGES.0, IMAGES.1)
+            },
         }
     }
 
@@ -96,14 +143,26 @@ impl<'a> Step<'a> {
     /// Fails if that job does not run.
     async fn awaits_backfill(&self, field: FieldId, own: &Scan) -> Result<bool, ApiError> {
         let (uid, metadata, state) = (self.uid, self.node.metadata.current(), self.shard.state.clone());
-        let job =
-            metadata.jobs.iter().rfind(|job| job.collection_uid == uid && job.work == Some(Work::Backfill(field)));
+        let job = metadata
+            .jobs
+            .iter()
+            .rfind(|job| job.collection_uid == uid && job.work == Some(Work::Backfill(field)));
         let Some(job) = job.filter(|job| !matches!(job.state(), JobState::Done | JobState::Cancelled)) else {
             return Ok(false);
         };
         let cursor = progress::resume(job, self.part.group_id, &self.part.slots).cursor;
-        let scan = Scan { lacking: field, needed: Some(THUMBNAIL), fields: Vec::new(), cursor, most: 1, ..own.clone() };
-        let is_behind = !blocking(move || state.snapshot_of(uid)?.scan(&scan)).await?.documents.is_empty();
+        let scan = Scan {
+            lacking: field,
+            needed: Some(THUMBNAIL),
+            fields: Vec::new(),
+            cursor,
+            most: 1,
+            ..own.clone()
+        };
+        let is_behind = !blocking(move || state.snapshot_of(uid)?.scan(&scan))
+            .await?
+            .documents
+            .is_empty();
         if is_behind && matches!(job.state(), JobState::Paused | JobState::Failed) {
             let JobEntry { id, field, .. } = job;
             let problem =
@@ -117,17 +176,23 @@ impl<'a> Step<'a> {
     pub(super) async fn form_groups(&mut self, job_id: u64) -> Result<(), Setback> {
         let (finder, begun) = (self.finder()?, Instant::now());
         if self.grouping.is_none() {
-            let begin = |only_one| Grouping { work: Regrouping::default(), _only_one: only_one };
+            let begin = |only_one| Grouping {
+                work: Regrouping::default(),
+                _only_one: only_one,
+            };
             *self.grouping = self.turns.begin_grouping(self.tenant).map(begin);
         }
-        let Some(Grouping { work, .. }) = self.grouping else { return Ok(()) };
+        let Some(Grouping { work, .. }) = self.grouping else {
+            return Ok(());
+        };
         while !work.is_done() {
             if begun.elapsed() >= STEP_TIME {
                 return Ok(());
             }
             self.shard.replica.check_leader()?;
             // What it has taken so far is only freed once the job has failed.
-            work.check_memory(&finder).map_err(|error| Setback(Obstacle::Lasting, error))?;
+            work.check_memory(&finder)
+                .map_err(|error| Setback(Obstacle::Lasting, error))?;
             work.advance(&finder).await?;
             self.has_advanced = true;
         }
@@ -145,5 +210,10 @@ fn changed_value(finder: &Finder, document: &Document, mut found: Matches) -> Op
     }
     let (value, old) = (matches_value(&found), document.values.get(&MATCHES));
     let differs = old.map_or(!value.is_empty(), |old| *old != value);
-    differs.then(|| ComputedValue { doc: document.doc, value, replaces: old.is_some(), ..ComputedValue::default() })
+    differs.then(|| ComputedValue {
+        doc: document.doc,
+        value,
+        replaces: old.is_some(),
+        ..ComputedValue::default()
+    })
 }

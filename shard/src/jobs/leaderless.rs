@@ -11,21 +11,36 @@ use crate::node::Node;
 
 /// Runs as long as the node, and acts while it leads the metadata group.
 pub(super) async fn watch(node: &Node) {
-    let (deadline, mut since) = (Duration::from_secs(node.config.flags.job_progress_deadline), HashMap::new());
+    let (deadline, mut since) = (
+        Duration::from_secs(node.config.flags.job_progress_deadline),
+        HashMap::new(),
+    );
     loop {
         tokio::time::sleep(deadline / 10).await;
         let (metadata, before) = (node.metadata.current(), std::mem::take(&mut since));
-        let running: Vec<&JobEntry> = metadata.jobs.iter().filter(|job| job.state() == JobState::Running).collect();
+        let running: Vec<&JobEntry> = metadata
+            .jobs
+            .iter()
+            .filter(|job| job.state() == JobState::Running)
+            .collect();
         if running.is_empty() || !node.metadata_replica.leads() {
             continue;
         }
-        let reports = node.observe_nodes(metadata.nodes.iter().collect(), PROPOSAL_TIMEOUT).await;
+        let reports = node
+            .observe_nodes(metadata.nodes.iter().collect(), PROPOSAL_TIMEOUT)
+            .await;
         let mut leaderless = Vec::from_iter(metadata.groups.iter().map(|group| group.group_id));
         leaderless.retain(|group| {
-            !reports.values().flat_map(|of| &of.replicas).any(|own| own.group_id == *group && own.leads)
+            !reports
+                .values()
+                .flat_map(|of| &of.replicas)
+                .any(|own| own.group_id == *group && own.leads)
         });
         for job in running {
-            let Some(&group) = leaderless.iter().find(|group| progress::has_work(&metadata, job, **group)) else {
+            let Some(&group) = leaderless
+                .iter()
+                .find(|group| progress::has_work(&metadata, job, **group))
+            else {
                 continue;
             };
             let key = (job.id, job.attempt, group);

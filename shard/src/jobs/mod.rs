@@ -83,9 +83,17 @@ async fn start_workers(node: &Node) {
     let (mut workers, mut running) = (FuturesUnordered::new(), HashSet::new());
     loop {
         let metadata = changes.borrow_and_update().clone();
-        for shard in node.local_replicas().iter().filter(|shard| shard.replica.status().role == Role::Leader) {
+        for shard in node
+            .local_replicas()
+            .iter()
+            .filter(|shard| shard.replica.status().role == Role::Leader)
+        {
             let group = shard.replica.group();
-            for job in metadata.jobs.iter().filter(|job| progress::has_work(&metadata, job, group)) {
+            for job in metadata
+                .jobs
+                .iter()
+                .filter(|job| progress::has_work(&metadata, job, group))
+            {
                 if running.insert((job.id, group)) {
                     let (id, turns) = (job.id, &turns);
                     workers.push(async move {
@@ -106,15 +114,21 @@ async fn start_workers(node: &Node) {
 
 /// Takes steps for as long as this node leads the group, and the job has work in it.
 async fn work(node: &Node, id: u64, group: GroupId, turns: &Turns) {
-    let (mut reporter, deadline) =
-        (Reporter::new(node, id), Duration::from_secs(node.config.flags.job_progress_deadline));
+    let (mut reporter, deadline) = (
+        Reporter::new(node, id),
+        Duration::from_secs(node.config.flags.job_progress_deadline),
+    );
     let (mut part, mut stall, mut attempt, mut grouping) = (JobPart::default(), Stall::default(), None, None);
     while let Some(job) = job_with_work(node, id, group) {
         let (asked, tenant) = (Instant::now(), node.accounts.client_of(job.collection_uid));
         let turn = turns.take(&job, tenant).await;
         // It may have been paused meanwhile.
-        let shard = node.local_replica(group).filter(|shard| shard.replica.status().role == Role::Leader);
-        let (Some(job), Some(shard)) = (job_with_work(node, id, group), shard) else { break };
+        let shard = node
+            .local_replica(group)
+            .filter(|shard| shard.replica.status().role == Role::Leader);
+        let (Some(job), Some(shard)) = (job_with_work(node, id, group), shard) else {
+            break;
+        };
         let slots = progress::slots_of(&node.metadata.current(), group).to_vec();
         if part.slots != slots {
             part = progress::resume(&job, group, &slots);
@@ -161,7 +175,9 @@ async fn work(node: &Node, id: u64, group: GroupId, turns: &Turns) {
         // A tenant may have hundreds of jobs that only follow writes.
         while is_idle
             && begun.elapsed() < IDLE_TIME
-            && node.local_replica(group).is_some_and(|shard| shard.state.collection(uid) == before)
+            && node
+                .local_replica(group)
+                .is_some_and(|shard| shard.state.collection(uid) == before)
         {
             tokio::time::sleep(TICK).await;
         }
@@ -174,7 +190,11 @@ async fn work(node: &Node, id: u64, group: GroupId, turns: &Turns) {
 /// A job, if it has work in the group.
 fn job_with_work(node: &Node, id: u64, group: GroupId) -> Option<JobEntry> {
     let metadata = node.metadata.current();
-    metadata.jobs.iter().find(|job| job.id == id && progress::has_work(&metadata, job, group)).cloned()
+    metadata
+        .jobs
+        .iter()
+        .find(|job| job.id == id && progress::has_work(&metadata, job, group))
+        .cloned()
 }
 
 /// The wait after a step that has not failed, and `took` so long.
@@ -202,7 +222,9 @@ impl Step<'_> {
             }
             Some(Work::UpdateMatching(update)) => {
                 report::confirm(self.node, job.id).await?;
-                Ok(self.update(MatchingUpdate::decode(update.clone()).map_err(|_| unreadable())?).await?)
+                Ok(self
+                    .update(MatchingUpdate::decode(update.clone()).map_err(|_| unreadable())?)
+                    .await?)
             }
             Some(Work::Backfill(field)) => Ok(self.backfill(*field).await?),
             Some(Work::FindDuplicates(_)) if job.work == GROUPING => self.form_groups(job.id).await,
@@ -213,7 +235,10 @@ impl Step<'_> {
 
     /// Waits until the replica has all acknowledged writes.
     async fn begin_read(&mut self) -> Result<(), ApiError> {
-        let barrier = self.shard.replica.read_barrier(Barrier::Linearizable, Deadline::after(PROPOSAL_TIMEOUT));
+        let barrier = self
+            .shard
+            .replica
+            .read_barrier(Barrier::Linearizable, Deadline::after(PROPOSAL_TIMEOUT));
         self.part.applied_index = barrier.await?;
         Ok(())
     }
@@ -228,9 +253,19 @@ impl Step<'_> {
         if values.is_empty() {
             return Ok(0);
         }
-        let set = Command::SetFields(SetFields { schema: Some(stored::of(header)), field_id, values });
-        let (outcome, index) = self.shard.propose("", self.uid, set, Deadline::after(PROPOSAL_TIMEOUT)).await?;
+        let set = Command::SetFields(SetFields {
+            schema: Some(stored::of(header)),
+            field_id,
+            values,
+        });
+        let (outcome, index) = self
+            .shard
+            .propose("", self.uid, set, Deadline::after(PROPOSAL_TIMEOUT))
+            .await?;
         self.part.applied_index = index;
-        Ok(outcome.effects().filter(|effect| *effect == PutEffect::Replaced).count() as u64)
+        Ok(outcome
+            .effects()
+            .filter(|effect| *effect == PutEffect::Replaced)
+            .count() as u64)
     }
 }

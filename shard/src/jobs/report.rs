@@ -31,7 +31,12 @@ pub(super) struct Reporter<'a> {
 
 impl<'a> Reporter<'a> {
     pub(super) fn new(node: &'a Node, job_id: u64) -> Self {
-        Self { node, job_id, done_count: 0, reported_at: None }
+        Self {
+            node,
+            job_id,
+            done_count: 0,
+            reported_at: None,
+        }
     }
 
     /// Reports a step, or keeps its count for the next report.
@@ -61,7 +66,11 @@ impl<'a> Reporter<'a> {
         // If the report is lost, so is its count. The next one says how far the job is.
         let _ = propose(
             self.node,
-            Command::ReportJob(ReportJob { job_id: self.job_id, part: Some(part.clone()), done_count }),
+            Command::ReportJob(ReportJob {
+                job_id: self.job_id,
+                part: Some(part.clone()),
+                done_count,
+            }),
         )
         .await;
     }
@@ -69,38 +78,77 @@ impl<'a> Reporter<'a> {
 
 /// Fails unless the leader of the metadata says that a step may begin.
 pub(super) async fn confirm(node: &Node, job_id: u64) -> Result<(), ApiError> {
-    propose(node, Command::ReportJob(ReportJob { job_id, ..ReportJob::default() })).await
+    propose(
+        node,
+        Command::ReportJob(ReportJob {
+            job_id,
+            ..ReportJob::default()
+        }),
+    )
+    .await
 }
 
 /// Gives up on a job. If that is lost, the caller comes to the same decision again.
 pub(super) async fn fail(node: &Node, job: &JobEntry, failure: String) {
     tracing::warn!(job = job.id, collection = job.collection, "a job has failed: {failure}");
-    let _ = propose(node, Command::FailJob(FailJob { job_id: job.id, attempt: job.attempt, failure })).await;
+    let _ = propose(
+        node,
+        Command::FailJob(FailJob {
+            job_id: job.id,
+            attempt: job.attempt,
+            failure,
+        }),
+    )
+    .await;
 }
 
 /// Ends a job whose groups of duplicates are stored.
 pub(super) async fn complete_duplicates(node: &Node, job_id: u64) -> Result<(), ApiError> {
-    propose(node, Command::CompleteDuplicates(CompleteDuplicates { job_id, time: Some(SystemTime::now().into()) }))
-        .await
+    propose(
+        node,
+        Command::CompleteDuplicates(CompleteDuplicates {
+            job_id,
+            time: Some(SystemTime::now().into()),
+        }),
+    )
+    .await
 }
 
 /// Sends a report to the leader of the metadata, again if its outcome is unknown.
 async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
-    let command = MetadataCommand { command: Some(report), request: None };
+    let command = MetadataCommand {
+        command: Some(report),
+        request: None,
+    };
     let (deadline, mut backoff) = (Deadline::after(PROPOSAL_TIMEOUT), Backoff::in_cluster());
     let outcome = loop {
-        let leader = node.metadata_replica.status().leader.filter(|leader| *leader != node.node_id);
+        let leader = node
+            .metadata_replica
+            .status()
+            .leader
+            .filter(|leader| *leader != node.node_id);
         let answer = match leader.and_then(|leader| node.addresses.get(leader)) {
             None => node.propose(command.clone(), deadline).await.ok(),
             Some(address) => {
-                let request = ProposeMetadataRequest { command: Some(command.clone()), ..Default::default() };
-                peers::propose_metadata(&node.dialer, &address, request).await.ok().and_then(|answer| answer.outcome)
+                let request = ProposeMetadataRequest {
+                    command: Some(command.clone()),
+                    ..Default::default()
+                };
+                peers::propose_metadata(&node.dialer, &address, request)
+                    .await
+                    .ok()
+                    .and_then(|answer| answer.outcome)
             }
         };
         match answer {
             Some(answer) => break answer.outcome,
             None if backoff.sleep(deadline).await => {}
-            None => return Err(ApiError::new(Reason::GroupUnavailable, "the metadata group has no leader")),
+            None => {
+                return Err(ApiError::new(
+                    Reason::GroupUnavailable,
+                    "the metadata group has no leader",
+                ));
+            }
         }
     };
     match outcome {

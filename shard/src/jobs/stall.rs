@@ -65,7 +65,9 @@ impl Stall {
         deadline: Duration,
     ) -> Result<Duration, String> {
         let Setback(obstacle, ApiError { message, .. }) = setback;
-        self.failures[..=*obstacle as usize].iter_mut().for_each(|count| *count += 1);
+        self.failures[..=*obstacle as usize]
+            .iter_mut()
+            .for_each(|count| *count += 1);
         let is_confirmed = self.failures[*obstacle as usize] >= TRIES;
         let problem = &message[..message.floor_char_boundary(MAX_PROBLEM_BYTES)];
         if is_confirmed && *obstacle != Obstacle::Busy {
@@ -78,7 +80,10 @@ impl Stall {
         };
         let stalled = part.stalled_seconds + took.as_secs_f64();
         if is_confirmed && stalled >= patience.as_secs_f64() {
-            return Err(format!("shard group {} has made no progress for {stalled:.0} s: {problem}", part.group_id));
+            return Err(format!(
+                "shard group {} has made no progress for {stalled:.0} s: {problem}",
+                part.group_id
+            ));
         }
         let wait = Duration::try_from_secs_f64((stalled / 10.0).clamp(RETRY_WAIT.0, RETRY_WAIT.1)).unwrap_or(deadline);
         part.stalled_seconds = stalled + wait.as_secs_f64();
@@ -93,27 +98,49 @@ mod tests {
     /// Seconds until a job fails whose steps fail for these reasons in turn, and whether it has shown a problem before.
     fn given_up(reasons: &[Reason]) -> (u32, bool) {
         let (mut stall, mut part) = (Stall::default(), JobPart::default());
-        let setbacks = reasons.iter().cycle().map(|reason| Setback::from(ApiError::new(*reason, "why")));
-        let failure = setbacks
-            .take(10_000)
-            .find_map(|one| stall.note(&mut part, &one, Duration::ZERO, Duration::from_secs(300)).err());
+        let setbacks = reasons
+            .iter()
+            .cycle()
+            .map(|reason| Setback::from(ApiError::new(*reason, "why")));
+        let failure = setbacks.take(10_000).find_map(|one| {
+            stall
+                .note(&mut part, &one, Duration::ZERO, Duration::from_secs(300))
+                .err()
+        });
         assert!(failure.unwrap().ends_with(": why"));
         (part.stalled_seconds as u32, !part.last_error.is_empty())
     }
 
     #[test]
     fn no_error_is_tried_for_ever_and_a_busy_machine_is_no_problem() {
-        assert!(Reason::ALL.iter().all(|reason| (15..3606).contains(&given_up(&[*reason]).0)));
-        assert!(matches!(given_up(&[Reason::DeadlineExceeded, Reason::Overloaded]), (3600.., false)));
-        assert!(matches!(given_up(&[Reason::WorkerKilled, Reason::Overloaded]), (300..311, true)));
+        assert!(
+            Reason::ALL
+                .iter()
+                .all(|reason| (15..3606).contains(&given_up(&[*reason]).0))
+        );
+        assert!(matches!(
+            given_up(&[Reason::DeadlineExceeded, Reason::Overloaded]),
+            (3600.., false)
+        ));
+        assert!(matches!(
+            given_up(&[Reason::WorkerKilled, Reason::Overloaded]),
+            (300..311, true)
+        ));
         assert!(matches!(given_up(&[Reason::MessageTooLarge]), (15..18, true)));
     }
 
     #[test]
     fn one_error_after_a_long_busy_time_fails_no_job() {
-        let mut part = JobPart { stalled_seconds: 1000.0, ..JobPart::default() };
+        let mut part = JobPart {
+            stalled_seconds: 1000.0,
+            ..JobPart::default()
+        };
         let election = ApiError::new(Reason::GroupUnavailable, "why").into();
-        assert!(Stall::default().note(&mut part, &election, Duration::ZERO, Duration::from_secs(300)).is_ok());
+        assert!(
+            Stall::default()
+                .note(&mut part, &election, Duration::ZERO, Duration::from_secs(300))
+                .is_ok()
+        );
         assert_eq!(part.last_error, "");
     }
 }

@@ -27,7 +27,13 @@ impl Turns {
         // The limit of jobs bounds the queues.
         let [backfills, filter_jobs, matches, groupings] =
             [4, 8, 2, 2].map(|turns| FairSemaphore::new(turns, usize::MAX));
-        Self { backfills, filter_jobs, matches, groupings, grouping_tenants: Mutex::default() }
+        Self {
+            backfills,
+            filter_jobs,
+            matches,
+            groupings,
+            grouping_tenants: Mutex::default(),
+        }
     }
 
     /// Waits until a job of `tenant` may take a step.
@@ -61,9 +67,16 @@ mod tests {
     #[test]
     fn a_hundred_jobs_of_one_tenant_leave_a_turn_of_each_kind_to_another() {
         let turns = Turns::new();
-        let kinds = [Work::Backfill(16), Work::DeleteMatching(Default::default()), Work::FindDuplicates(1)];
+        let kinds = [
+            Work::Backfill(16),
+            Work::DeleteMatching(Default::default()),
+            Work::FindDuplicates(1),
+        ];
         for work in kinds.map(Some).into_iter().chain([GROUPING]) {
-            let job = JobEntry { work, ..JobEntry::default() };
+            let job = JobEntry {
+                work,
+                ..JobEntry::default()
+            };
             let mut hundred = Box::pin(join_all((0..100).map(|_| turns.take(&job, 1))));
             assert!(hundred.as_mut().now_or_never().is_none() && turns.take(&job, 1).now_or_never().is_none());
             assert!(turns.take(&job, 2).now_or_never().flatten().is_some(), "{job:?}");

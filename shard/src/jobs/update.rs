@@ -35,29 +35,55 @@ impl Step<'_> {
             _ => 0,
         });
         let values = update.set.len() + update.remove.len() + texts.sum::<usize>();
-        let (most, step_begun) =
-            ((MAX_BYTES / bytes.max(1)).min(MAX_VALUES / values.max(1)).clamp(1, MAX_IMAGES), Instant::now());
+        let (most, step_begun) = (
+            (MAX_BYTES / bytes.max(1))
+                .min(MAX_VALUES / values.max(1))
+                .clamp(1, MAX_IMAGES),
+            Instant::now(),
+        );
         while step_begun.elapsed() < STEP_TIME {
             let begun = Instant::now();
             self.begin_read().await?;
-            let (state, wanted, slots, cursor) =
-                (self.shard.state.clone(), filter.clone(), self.slots.clone(), self.part.cursor);
+            let (state, wanted, slots, cursor) = (
+                self.shard.state.clone(),
+                filter.clone(),
+                self.slots.clone(),
+                self.part.cursor,
+            );
             let (found, following) = blocking(move || state.next_matching(uid, &wanted, &slots, cursor, most)).await?;
             (self.part.finished, self.part.remaining_count) = (found.is_empty(), (found.len() + following) as u64);
             if self.part.finished {
                 break;
             }
             self.node.check_has_space(self.shard)?;
-            let header = &GroupRequestHeader { group_id: self.shard.replica.group(), ..self.node.header_of(uid)? };
+            let header = &GroupRequestHeader {
+                group_id: self.shard.replica.group(),
+                ..self.node.header_of(uid)?
+            };
             let record = |(_, id): &(_, String)| PutRecord {
                 id: id.clone(),
                 update: Some(update.clone()),
                 ..PutRecord::default()
             };
-            let command = PutRecords { limits, ..put_of(header, found.iter().map(record).collect()) };
+            let command = PutRecords {
+                limits,
+                ..put_of(header, found.iter().map(record).collect())
+            };
             let condition = filter.condition.is_some().then(|| filter.clone());
-            let passed = self.propose_updates(Put { header, request_id: "", command, condition }).await?;
-            self.part.cursor = found.iter().take(passed).next_back().ok_or_else(|| self.node.too_many_events())?.0;
+            let passed = self
+                .propose_updates(Put {
+                    header,
+                    request_id: "",
+                    command,
+                    condition,
+                })
+                .await?;
+            self.part.cursor = found
+                .iter()
+                .take(passed)
+                .next_back()
+                .ok_or_else(|| self.node.too_many_events())?
+                .0;
             self.part.remaining_count -= passed as u64;
             // Looking again would never end while new images keep coming.
             (self.has_advanced, self.part.finished) = (true, self.part.remaining_count == 0);
@@ -73,10 +99,16 @@ impl Step<'_> {
     /// Returns how many of the first records are dealt with.
     async fn propose_updates(&mut self, put: Put<'_>) -> Result<usize, ApiError> {
         let (outcome, index) = self.node.propose_put(self.shard, put, Deadline::after(TIMEOUT)).await?;
-        let skipped = outcome.remarks.values().filter(|remark| remark.problem() != RecordProblem::ConditionNotMet);
+        let skipped = outcome
+            .remarks
+            .values()
+            .filter(|remark| remark.problem() != RecordProblem::ConditionNotMet);
         self.part.applied_index = index;
         self.part.skipped_count += skipped.count() as u64;
-        self.done_count += outcome.effects().filter(|effect| *effect == PutEffect::Replaced).count() as u64;
+        self.done_count += outcome
+            .effects()
+            .filter(|effect| *effect == PutEffect::Replaced)
+            .count() as u64;
         Ok(outcome.effects.len())
     }
 }

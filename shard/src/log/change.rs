@@ -99,15 +99,25 @@ fn take<'a>(bytes: &mut &'a [u8]) -> Option<RecordHeader<'a>> {
     let (tag, group) = (header.get_u8(), header.get_u32_le());
     let (number, length) = (header.get_u64_le(), header.get_u32_le());
     let record_header = match tag {
-        ENTRY => RecordHeader::Entry { group, index: number, length },
+        ENTRY => RecordHeader::Entry {
+            group,
+            index: number,
+            length,
+        },
         GROUP_METADATA => {
             let (value, after) = rest.split_at_checked(length as usize)?;
             rest = after;
-            RecordHeader::GroupMetadata { group, kind: number.try_into().ok()?, value }
+            RecordHeader::GroupMetadata {
+                group,
+                kind: number.try_into().ok()?,
+                value,
+            }
         }
         TRUNCATE => RecordHeader::Truncate { group, from: number },
         PURGE => RecordHeader::Purge { group, to: number },
-        OLDEST => RecordHeader::Oldest { segment: number.try_into().ok()? },
+        OLDEST => RecordHeader::Oldest {
+            segment: number.try_into().ok()?,
+        },
         _ => return None,
     };
     *bytes = rest;
@@ -122,24 +132,57 @@ mod tests {
     #[test]
     fn record_headers_describe_the_changes() {
         let mut contents = FrameContents::default();
-        contents.add(&Change::Entry { group: 1, index: 9, value: b"entry".to_vec() });
-        contents.add(&Change::GroupMetadata { group: 2, kind: 3, value: b"note".to_vec() });
-        contents.add(&Change::GroupMetadata { group: 2, kind: 4, value: Vec::new() });
-        contents.add(&Change::Truncate { group: 3, from: 1 << 40 });
+        contents.add(&Change::Entry {
+            group: 1,
+            index: 9,
+            value: b"entry".to_vec(),
+        });
+        contents.add(&Change::GroupMetadata {
+            group: 2,
+            kind: 3,
+            value: b"note".to_vec(),
+        });
+        contents.add(&Change::GroupMetadata {
+            group: 2,
+            kind: 4,
+            value: Vec::new(),
+        });
+        contents.add(&Change::Truncate {
+            group: 3,
+            from: 1 << 40,
+        });
         contents.add(&Change::Purge { group: 4, to: 7 });
         contents.oldest(5);
         let read: Vec<_> = record_headers(&contents.record_headers).map(Option::unwrap).collect();
         let expected = [
-            RecordHeader::Entry { group: 1, index: 9, length: 5 },
-            RecordHeader::GroupMetadata { group: 2, kind: 3, value: b"note" },
-            RecordHeader::GroupMetadata { group: 2, kind: 4, value: b"" },
-            RecordHeader::Truncate { group: 3, from: 1 << 40 },
+            RecordHeader::Entry {
+                group: 1,
+                index: 9,
+                length: 5,
+            },
+            RecordHeader::GroupMetadata {
+                group: 2,
+                kind: 3,
+                value: b"note",
+            },
+            RecordHeader::GroupMetadata {
+                group: 2,
+                kind: 4,
+                value: b"",
+            },
+            RecordHeader::Truncate {
+                group: 3,
+                from: 1 << 40,
+            },
             RecordHeader::Purge { group: 4, to: 7 },
             RecordHeader::Oldest { segment: 5 },
         ];
         assert_eq!(read, expected);
         assert_eq!(contents.entries, b"entry");
-        assert!(record_headers(&contents.record_headers[..40]).last().unwrap().is_none(), "truncated metadata");
+        assert!(
+            record_headers(&contents.record_headers[..40]).last().unwrap().is_none(),
+            "truncated metadata"
+        );
     }
 
     proptest! {

@@ -26,7 +26,10 @@ const END: u8 = 0xE5;
 
 /// The bytes of a frame that is written at offset `at`.
 pub(super) fn frame(contents: &FrameContents, at: usize, salt: u32, number: u64) -> Vec<u8> {
-    let FrameContents { record_headers, entries } = contents;
+    let FrameContents {
+        record_headers,
+        entries,
+    } = contents;
     let mut frame = Vec::with_capacity(HEADER + record_headers.len() + entries.len() + 1);
     frame.extend([0; HEADER]);
     frame.extend_from_slice(record_headers);
@@ -119,25 +122,41 @@ pub(super) struct Frames<'a> {
 impl<'a> Frames<'a> {
     /// For a segment whose first frame is at `at`.
     pub(super) fn new(segment: &'a [u8], at: usize, salt: u32, number: u64, until: Option<u64>) -> Self {
-        Self { segment, salt, at, number, until, over: false }
+        Self {
+            segment,
+            salt,
+            at,
+            number,
+            until,
+            over: false,
+        }
     }
 
     /// The next frame; `None` if there is none, or only a torn write.
     fn read_next(&self) -> Result<Option<Frame<'a>>, &'static str> {
         let rest = self.segment.get(self.at..).unwrap_or_default();
-        let Some(bytes) = rest.first_chunk::<HEADER>() else { return self.unwritten(None) };
+        let Some(bytes) = rest.first_chunk::<HEADER>() else {
+            return self.unwritten(None);
+        };
         let Some(header) = Header::read(bytes, self.salt) else {
             // A torn write may have left only its first bytes, or everything but these.
             let is_torn = is_zero(bytes) || is_zero(&rest[HEADER..]);
-            return if is_torn { self.unwritten(None) } else { Err("a frame's header is damaged") };
+            return if is_torn {
+                self.unwritten(None)
+            } else {
+                Err("a frame's header is damaged")
+            };
         };
         if header.number != self.number {
             return Err("a frame has a wrong number");
         }
         let record_headers = self.at + HEADER..self.at + HEADER + header.record_headers;
         let entries = record_headers.end..record_headers.end + header.entries;
-        let read =
-            |range: &Range<usize>, crc| self.segment.get(range.clone()).filter(|bytes| crc32fast::hash(bytes) == crc);
+        let read = |range: &Range<usize>, crc| {
+            self.segment
+                .get(range.clone())
+                .filter(|bytes| crc32fast::hash(bytes) == crc)
+        };
         let intact = read(&entries, header.entries_crc).is_some();
         let frame = read(&record_headers, header.record_headers_crc).map(|record_headers| Frame {
             record_headers,
@@ -148,8 +167,10 @@ impl<'a> Frames<'a> {
             return Ok(frame);
         }
         // A file can end where nothing more was written.
-        let body =
-            self.segment.get(record_headers.start..(entries.end + 1).min(self.segment.len())).unwrap_or_default();
+        let body = self
+            .segment
+            .get(record_headers.start..(entries.end + 1).min(self.segment.len()))
+            .unwrap_or_default();
         let ended = self.segment.get(entries.end).is_some_and(|end| *end != 0);
         if !ended || blank_sectors(body, record_headers.start) > header.blank {
             return self.unwritten(frame);
@@ -161,7 +182,9 @@ impl<'a> Frames<'a> {
     /// then it was on disk.
     fn unwritten(&self, readable: Option<Frame<'a>>) -> Result<Option<Frame<'a>>, &'static str> {
         match self.until.map_or_else(|| self.has_later(), |until| self.number < until) {
-            true => readable.map(|frame| Some(Frame { intact: false, ..frame })).ok_or("a frame is missing"),
+            true => readable
+                .map(|frame| Some(Frame { intact: false, ..frame }))
+                .ok_or("a frame is missing"),
             false => Ok(None),
         }
     }
@@ -170,7 +193,9 @@ impl<'a> Frames<'a> {
         let most = (self.segment.len() / ALIGN) as u64;
         let later = self.number.saturating_add(1)..=self.number.saturating_add(most);
         let rest = self.segment.get(self.at + ALIGN..).unwrap_or_default();
-        let mut headers = rest.chunks_exact(ALIGN).filter_map(|bytes| bytes.first_chunk::<HEADER>());
+        let mut headers = rest
+            .chunks_exact(ALIGN)
+            .filter_map(|bytes| bytes.first_chunk::<HEADER>());
         // The numbers are compared first, because there can be many places to look at.
         headers.any(|bytes| {
             let number = bytes.last_chunk().map(|number| u64::from_le_bytes(*number));

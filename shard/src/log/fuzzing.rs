@@ -18,7 +18,9 @@ const MAX_ENTRY_INDEX: u64 = 1 << 12;
 ///
 /// If frames are not read as they were written, if a changed byte causes undetected damage, or if the index miscounts.
 pub fn segments(bytes: &[u8]) {
-    let Some(([low, high, byte], bytes)) = bytes.split_first_chunk() else { return };
+    let Some(([low, high, byte], bytes)) = bytes.split_first_chunk() else {
+        return;
+    };
     let frames = frames(bytes);
     let (mut segment, _) = segment(&frames, TRAILING_ZEROS);
     assert!(same(&read(&segment), &segment, &frames), "not read as written");
@@ -27,7 +29,10 @@ pub fn segments(bytes: &[u8]) {
     // A sector that becomes all zeros looks as if it was never written.
     if *byte != 0 {
         segment[at] = *byte;
-        assert!(is_reported_or_harmless(&segment, &frames), "byte {at} became {byte} unnoticed");
+        assert!(
+            is_reported_or_harmless(&segment, &frames),
+            "byte {at} became {byte} unnoticed"
+        );
     }
     check_any_header(bytes);
 }
@@ -38,7 +43,10 @@ fn frames(mut bytes: &[u8]) -> Vec<FrameContents> {
     while let [record_headers, entries, rest @ ..] = bytes {
         let (record_headers, rest) = rest.split_at(rest.len().min((*record_headers).into()));
         let (entries, rest) = rest.split_at(rest.len().min((*entries).into()));
-        frames.push(FrameContents { record_headers: record_headers.to_vec(), entries: entries.to_vec() });
+        frames.push(FrameContents {
+            record_headers: record_headers.to_vec(),
+            entries: entries.to_vec(),
+        });
         bytes = rest;
     }
     frames
@@ -72,7 +80,9 @@ fn same(read: &[Result<Frame<'_>, &str>], segment: &[u8], frames: &[FrameContent
 /// Whether damage is reported, or there is none.
 pub(super) fn is_reported_or_harmless(segment: &[u8], frames: &[FrameContents]) -> bool {
     let read = read(segment);
-    let wrong = read.iter().any(|found| found.as_ref().map_or(true, |frame| !frame.intact));
+    let wrong = read
+        .iter()
+        .any(|found| found.as_ref().map_or(true, |frame| !frame.intact));
     wrong || same(&read, segment, frames)
 }
 
@@ -89,11 +99,17 @@ fn check_index<'a>(frames: impl Iterator<Item = Frame<'a>>) {
         }
     }
     let entries = (1..=segments).flat_map(|segment| index.entries_of(segment));
-    let bytes: u64 =
-        entries.filter_map(|(group, at)| index.location(group, at)).map(|location| u64::from(location.length)).sum();
+    let bytes: u64 = entries
+        .filter_map(|(group, at)| index.location(group, at))
+        .map(|location| u64::from(location.length))
+        .sum();
     assert_eq!(index.live_bytes(), bytes);
     let (known, mut again) = (index.metadata_snapshot(), Index::default());
-    let first = Frame { record_headers: &known.record_headers, entries: 0..0, intact: true };
+    let first = Frame {
+        record_headers: &known.record_headers,
+        entries: 0..0,
+        intact: true,
+    };
     assert!(again.apply(1, &first).is_some());
     assert!(
         again.metadata_snapshot().record_headers == known.record_headers,
@@ -104,7 +120,9 @@ fn check_index<'a>(frames: impl Iterator<Item = Frame<'a>>) {
 /// Reads a frame with an arbitrary header whose checksum is right.
 fn check_any_header(bytes: &[u8]) {
     let mut bytes = bytes.to_vec();
-    let Some(header) = bytes.first_chunk_mut::<HEADER>() else { return };
+    let Some(header) = bytes.first_chunk_mut::<HEADER>() else {
+        return;
+    };
     let sum = checksum(SALT, header);
     header[..4].copy_from_slice(&sum.to_le_bytes());
     let number = header.last_chunk().map_or(0, |number| u64::from_le_bytes(*number));

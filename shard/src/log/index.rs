@@ -20,7 +20,11 @@ pub(super) struct EntryLocation {
 
 /// Placeholder for an entry that a start has yet to read: it was written again, to a later segment than the entries after
 /// it.
-const MISSING: EntryLocation = EntryLocation { segment: 0, offset: 0, length: 0 };
+const MISSING: EntryLocation = EntryLocation {
+    segment: 0,
+    offset: 0,
+    length: 0,
+};
 /// No valid log has this many entries. A frame that claims more is refused, to save memory.
 const MAX_ENTRIES: u64 = 1 << 26;
 
@@ -39,7 +43,10 @@ impl Group {
     }
 
     fn nth(&self, index: u64) -> Option<usize> {
-        index.checked_sub(self.first).filter(|nth| *nth < self.locations.len() as u64).map(|nth| nth as usize)
+        index
+            .checked_sub(self.first)
+            .filter(|nth| *nth < self.locations.len() as u64)
+            .map(|nth| nth as usize)
     }
 
     /// Returns the entry's earlier location. `None` if the entry is too far from the others.
@@ -59,7 +66,9 @@ impl Group {
             self.locations.push_back(MISSING);
         }
         let nth = self.nth(index)?;
-        self.locations.get_mut(nth).map(|known| std::mem::replace(known, location))
+        self.locations
+            .get_mut(nth)
+            .map(|known| std::mem::replace(known, location))
     }
 
     fn truncate(&mut self, from: u64) -> VecDeque<EntryLocation> {
@@ -93,7 +102,11 @@ impl Index {
         for record_header in record_headers(frame.record_headers) {
             let gone = match record_header? {
                 RecordHeader::Entry { group, index, length } => {
-                    let location = EntryLocation { segment, offset: offset.try_into().ok()?, length };
+                    let location = EntryLocation {
+                        segment,
+                        offset: offset.try_into().ok()?,
+                        length,
+                    };
                     offset += length as usize;
                     if length == 0 || offset > frame.entries.end {
                         return None;
@@ -139,18 +152,31 @@ impl Index {
 
     pub(super) fn location(&self, group: GroupId, index: u64) -> Option<EntryLocation> {
         let group = self.groups.get(&group)?;
-        group.locations.get(group.nth(index)?).copied().filter(|location| *location != MISSING)
+        group
+            .locations
+            .get(group.nth(index)?)
+            .copied()
+            .filter(|location| *location != MISSING)
     }
 
     /// Indexes of the first entry and after the last one, if there are entries.
     pub(crate) fn range(&self, group: GroupId) -> Option<(u64, u64)> {
-        self.groups.get(&group).filter(|group| !group.locations.is_empty()).map(|group| (group.first, group.end()))
+        self.groups
+            .get(&group)
+            .filter(|group| !group.locations.is_empty())
+            .map(|group| (group.first, group.end()))
     }
 
     /// If the entries of `group` take more than `most` bytes: the index from which on they take half of that.
     pub(crate) fn trim_index(&self, group: GroupId, most: u64) -> Option<u64> {
         let group = self.groups.get(&group)?;
-        if group.locations.iter().map(|location| u64::from(location.length)).sum::<u64>() <= most {
+        if group
+            .locations
+            .iter()
+            .map(|location| u64::from(location.length))
+            .sum::<u64>()
+            <= most
+        {
             return None;
         }
         let mut bytes = 0;
@@ -195,7 +221,10 @@ impl Index {
         let mut contents = FrameContents::default();
         contents.oldest(self.oldest);
         for (id, group) in &self.groups {
-            group.metadata_by_kind.iter().for_each(|(kind, value)| contents.group_metadata(*id, *kind, value));
+            group
+                .metadata_by_kind
+                .iter()
+                .for_each(|(kind, value)| contents.group_metadata(*id, *kind, value));
         }
         contents
     }
@@ -211,11 +240,24 @@ mod tests {
         let mut contents = FrameContents::default();
         changes.iter().for_each(|change| contents.add(change));
         let entries = 100..100 + contents.entries.len();
-        index.apply(segment, &Frame { record_headers: &contents.record_headers, entries, intact: true }).is_some()
+        index
+            .apply(
+                segment,
+                &Frame {
+                    record_headers: &contents.record_headers,
+                    entries,
+                    intact: true,
+                },
+            )
+            .is_some()
     }
 
     fn entry(group: GroupId, index: u64) -> Change {
-        Change::Entry { group, index, value: vec![7; 10] }
+        Change::Entry {
+            group,
+            index,
+            value: vec![7; 10],
+        }
     }
 
     #[test]
@@ -223,15 +265,42 @@ mod tests {
         let mut index = Index::default();
         assert!(apply(&mut index, 1, &[entry(1, 5), entry(1, 6), entry(2, 0)]));
         assert!(apply(&mut index, 2, &[entry(1, 7), entry(1, 8)]));
-        assert_eq!((index.range(1), index.live_bytes(), index.first_needed()), (Some((5, 9)), 50, Some(1)));
-        assert_eq!(index.location(2, 0), Some(EntryLocation { segment: 1, offset: 120, length: 10 }));
-        assert!(apply(&mut index, 2, &[Change::Purge { group: 1, to: 7 }, Change::Truncate { group: 1, from: 8 }]));
+        assert_eq!(
+            (index.range(1), index.live_bytes(), index.first_needed()),
+            (Some((5, 9)), 50, Some(1))
+        );
+        assert_eq!(
+            index.location(2, 0),
+            Some(EntryLocation {
+                segment: 1,
+                offset: 120,
+                length: 10
+            })
+        );
+        assert!(apply(
+            &mut index,
+            2,
+            &[
+                Change::Purge { group: 1, to: 7 },
+                Change::Truncate { group: 1, from: 8 }
+            ]
+        ));
         assert_eq!((index.range(1), index.entries_of(1)), (Some((7, 8)), [(2, 0)].into()));
         // Written again in a later segment.
         assert!(apply(&mut index, 3, &[entry(2, 0)]));
         assert_eq!((index.first_needed(), index.live_bytes()), (Some(2), 20));
-        assert!(apply(&mut index, 3, &[Change::Truncate { group: 1, from: 0 }, Change::Purge { group: 2, to: 99 }]));
-        assert_eq!((index.range(1), index.range(2), index.first_needed()), (None, None, None));
+        assert!(apply(
+            &mut index,
+            3,
+            &[
+                Change::Truncate { group: 1, from: 0 },
+                Change::Purge { group: 2, to: 99 }
+            ]
+        ));
+        assert_eq!(
+            (index.range(1), index.range(2), index.first_needed()),
+            (None, None, None)
+        );
     }
 
     #[test]
@@ -247,9 +316,17 @@ mod tests {
     #[test]
     fn a_group_is_trimmed_once_it_exceeds_its_limit() {
         let mut index = Index::default();
-        assert!(apply(&mut index, 1, &(5..15).map(|at| entry(1, at)).collect::<Vec<_>>()));
+        assert!(apply(
+            &mut index,
+            1,
+            &(5..15).map(|at| entry(1, at)).collect::<Vec<_>>()
+        ));
         assert_eq!(
-            (index.trim_index(1, 100), index.trim_index(1, 99), index.trim_index(1, 0)),
+            (
+                index.trim_index(1, 100),
+                index.trim_index(1, 99),
+                index.trim_index(1, 0)
+            ),
             (None, Some(11), Some(15))
         );
         assert_eq!(index.trim_index(2, 0), None);
@@ -261,6 +338,14 @@ mod tests {
         assert!(apply(&mut index, 1, &[entry(1, 5)]));
         assert!(!apply(&mut index, 1, &[entry(1, u64::MAX)]));
         assert!(!apply(&mut index, 1, &[entry(1, 5 + MAX_ENTRIES)]));
-        assert!(!apply(&mut index, 1, &[Change::Entry { group: 1, index: 6, value: Vec::new() }]));
+        assert!(!apply(
+            &mut index,
+            1,
+            &[Change::Entry {
+                group: 1,
+                index: 6,
+                value: Vec::new()
+            }]
+        ));
     }
 }

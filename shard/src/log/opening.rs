@@ -41,20 +41,34 @@ pub(crate) fn open(folder: &Path, size: usize, disk_space: DiskSpace) -> Result<
     };
     if !folder.exists() {
         let created = std::fs::create_dir_all(folder);
-        created.and_then(|()| folder.parent().map_or(Ok(()), segment::sync_folder)).map_err(failed)?;
+        created
+            .and_then(|()| folder.parent().map_or(Ok(()), segment::sync_folder))
+            .map_err(failed)?;
     }
     let lock = lock(folder).map_err(failed)?;
     let mut found = LogScan::read(folder)?;
     found.remove_old(folder).map_err(failed)?;
     let contents = Mutex::new(found.contents);
-    let shared = Shared { folder: folder.to_owned(), contents, fatal_error: OnceLock::new() };
+    let shared = Shared {
+        folder: folder.to_owned(),
+        contents,
+        fatal_error: OnceLock::new(),
+    };
     let reader = Reader(Arc::new(shared));
     let writer = Writer::new(reader.clone(), found.last, found.next, size, disk_space, lock).map_err(failed)?;
-    Ok(Opened { writer, reader, suspects: found.suspects })
+    Ok(Opened {
+        writer,
+        reader,
+        suspects: found.suspects,
+    })
 }
 
 fn lock(folder: &Path) -> io::Result<File> {
-    let lock = File::options().create(true).truncate(false).write(true).open(folder.join("lock"))?;
+    let lock = File::options()
+        .create(true)
+        .truncate(false)
+        .write(true)
+        .open(folder.join("lock"))?;
     let begun = Instant::now();
     loop {
         match lock.try_lock() {
@@ -81,16 +95,21 @@ impl LogScan {
         let numbers = segment::numbers(folder).map_err(|e| StoreError::of(folder, e))?;
         // Segments before a gap are no longer needed. They are deleted from the first on, but a power failure can bring some
         // back.
-        let consecutive = numbers.windows(2).rev().take_while(|pair| pair[0] + 1 == pair[1]).count();
+        let consecutive = numbers
+            .windows(2)
+            .rev()
+            .take_while(|pair| pair[0] + 1 == pair[1])
+            .count();
         let numbers = &numbers[numbers.len().saturating_sub(consecutive + 1)..];
         let mut found = Self::default();
         for (nth, number) in numbers.iter().enumerate() {
             found.read_segment(folder, *number, nth + 1 == numbers.len())?;
         }
         match numbers.first() {
-            Some(first) if found.contents.index.oldest < *first => {
-                Err(damaged(&segment::path(folder, found.contents.index.oldest), "it is missing"))
-            }
+            Some(first) if found.contents.index.oldest < *first => Err(damaged(
+                &segment::path(folder, found.contents.index.oldest),
+                "it is missing",
+            )),
             _ => Ok(found),
         }
     }
@@ -105,9 +124,16 @@ impl LogScan {
             return Err(damaged(&path, "it is truncated"));
         }
         if self.last.is_some() && start.first != self.next {
-            return Err(damaged(&path, format!("it begins with frame {}, not {}", start.first, self.next)));
+            return Err(damaged(
+                &path,
+                format!("it begins with frame {}, not {}", start.first, self.next),
+            ));
         }
-        let until = if is_last { None } else { Self::first_frame_after(folder, number)? };
+        let until = if is_last {
+            None
+        } else {
+            Self::first_frame_after(folder, number)?
+        };
         let mut frames = Frames::new(&bytes, SEGMENT_HEADER_BYTES, start.salt, start.first, until);
         while let Some(frame) = frames.next() {
             let at = frames.at;
@@ -129,7 +155,13 @@ impl LogScan {
         let (at, file) = (frames.at, Arc::new(file));
         self.contents.segments.insert(number, file.clone());
         self.next = frames.number;
-        self.last = Some(ActiveSegment { number, file, salt: start.salt, at, prepared: start.size });
+        self.last = Some(ActiveSegment {
+            number,
+            file,
+            salt: start.salt,
+            at,
+            prepared: start.size,
+        });
         Ok(())
     }
 

@@ -33,7 +33,15 @@ impl SegmentPreallocator {
     /// Starts to prepare a segment of `size` bytes.
     pub(super) fn start(folder: &Path, size: usize, disk_space: DiskSpace) -> Self {
         let (path, stopped) = (folder.join(NAME), Arc::default());
-        let mut preallocated = Self { path, size, disk_space, preparing: None, ready: None, removing: None, stopped };
+        let mut preallocated = Self {
+            path,
+            size,
+            disk_space,
+            preparing: None,
+            ready: None,
+            removing: None,
+            stopped,
+        };
         preallocated.prepare();
         preallocated
     }
@@ -77,7 +85,10 @@ impl SegmentPreallocator {
 
 /// Without a thread to prepare them, segments grow.
 fn spawn<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<JoinHandle<T>> {
-    std::thread::Builder::new().name("raft-log-spare".to_owned()).spawn(work).ok()
+    std::thread::Builder::new()
+        .name("raft-log-spare".to_owned())
+        .spawn(work)
+        .ok()
 }
 
 impl Drop for SegmentPreallocator {
@@ -102,7 +113,12 @@ fn prepare(path: &Path, size: usize, disk_space: &DiskSpace, stopped: &AtomicBoo
 }
 
 fn fill(path: &Path, size: usize, stopped: &AtomicBool) -> io::Result<File> {
-    let file = File::options().read(true).write(true).create(true).truncate(true).open(path)?;
+    let file = File::options()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(path)?;
     let zeros = vec![0; WRITE_BYTES.min(size)];
     for at in (0..size).step_by(WRITE_BYTES) {
         if stopped.load(Ordering::Relaxed) {

@@ -60,10 +60,17 @@ pub(crate) fn run(mut queue: mpsc::Receiver<Job>, mut log: Writer) {
 /// Writes all operations at once and reports them done. Returns false after a failure; then the log accepts nothing more.
 fn write(log: &mut Writer, mut ops: Vec<WriteOperation>) -> bool {
     let changes: Vec<Change> = ops.iter_mut().flat_map(|op| std::mem::take(&mut op.changes)).collect();
-    let entries = changes.iter().filter(|change| matches!(change, Change::Entry { .. })).count();
+    let entries = changes
+        .iter()
+        .filter(|change| matches!(change, Change::Entry { .. }))
+        .count();
     let begun = Instant::now();
     let failure = log.write(&changes).err().map(|error| error.to_string());
-    let flush = Flushed { begun, done: Instant::now(), entries };
+    let flush = Flushed {
+        begun,
+        done: Instant::now(),
+        entries,
+    };
     if let Some(reason) = &failure {
         tracing::error!(reason, "the Raft log cannot be written");
     } else {
@@ -74,7 +81,10 @@ fn write(log: &mut Writer, mut ops: Vec<WriteOperation>) -> bool {
         if failure.is_none() {
             op.written.0.fetch_max(op.written.1, Ordering::Release);
         }
-        (op.done)(flush, failure.clone().map_or(Ok(()), |reason| Err(io::Error::other(reason))));
+        (op.done)(
+            flush,
+            failure.clone().map_or(Ok(()), |reason| Err(io::Error::other(reason))),
+        );
     }
     failure.is_none()
 }
@@ -110,7 +120,11 @@ mod tests {
         let (jobs, mut queue) = mpsc::channel(QUEUE_LENGTH);
         for (group, index) in (1..=3).flat_map(|group| (1..=100).map(move |index| (group, index))) {
             let operation = WriteOperation {
-                changes: vec![Change::Entry { group, index, value: vec![7; 2500] }],
+                changes: vec![Change::Entry {
+                    group,
+                    index,
+                    value: vec![7; 2500],
+                }],
                 written: Default::default(),
                 done: Box::new(|_, _| ()),
             };
@@ -118,7 +132,10 @@ mod tests {
         }
         assert!(jobs.try_send(Job::Stop).is_ok());
         let (first, mut ops) = (queue.blocking_recv().unwrap(), Vec::new());
-        assert!(fill_batch(first, &mut queue, &mut ops), "everything before the end is one batch");
+        assert!(
+            fill_batch(first, &mut queue, &mut ops),
+            "everything before the end is one batch"
+        );
         assert_eq!(ops.len(), 300);
         let folder = tempfile::tempdir().unwrap();
         let Opened { mut writer, reader, .. } =

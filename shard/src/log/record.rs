@@ -37,7 +37,10 @@ pub(crate) fn damaged(group: GroupId, kind: RecordKind, index: u64, reason: impl
         RecordKind::Erased => "erased log id",
     };
     let reason = format!("the log of group {group} is damaged at {what} {index}: {reason}");
-    Damage { reason, vote_lost: kind == RecordKind::Vote }
+    Damage {
+        reason,
+        vote_lost: kind == RecordKind::Vote,
+    }
 }
 
 /// Encodes `message` as the record of `group`, `kind` and `index`.
@@ -60,8 +63,9 @@ pub(crate) fn decode_record<M: Message + Default>(
     record: &[u8],
 ) -> Result<M, Damage> {
     let bad = |reason: &str| damaged(group, kind, index, reason);
-    let (&[version, c0, c1, c2, c3], message) =
-        record.split_first_chunk::<HEADER_BYTES>().ok_or_else(|| bad("the record is too short"))?;
+    let (&[version, c0, c1, c2, c3], message) = record
+        .split_first_chunk::<HEADER_BYTES>()
+        .ok_or_else(|| bad("the record is too short"))?;
     if version != FORMAT {
         return Err(bad(&format!("unknown format version {version}")));
     }
@@ -87,15 +91,25 @@ mod tests {
 
     #[test]
     fn damaged_and_misplaced_records_are_refused() {
-        let vote = RaftVote { term: 3, node_id: 9, committed: true };
+        let vote = RaftVote {
+            term: 3,
+            node_id: 9,
+            committed: true,
+        };
         let record = encode_record(7, RecordKind::Vote, 0, &vote);
-        assert_eq!(decode_record::<RaftVote>(7, RecordKind::Vote, 0, &record).unwrap(), vote);
+        assert_eq!(
+            decode_record::<RaftVote>(7, RecordKind::Vote, 0, &record).unwrap(),
+            vote
+        );
         assert!(decode_record::<RaftVote>(8, RecordKind::Vote, 0, &record).is_err());
         for at in 0..record.len() {
             let mut broken = record.clone();
             broken[at] ^= 0x10;
             let damage = decode_record::<RaftVote>(7, RecordKind::Vote, 0, &broken).unwrap_err();
-            assert!(damage.vote_lost && damage.reason.contains("the log of group 7 is damaged at vote"), "{damage}");
+            assert!(
+                damage.vote_lost && damage.reason.contains("the log of group 7 is damaged at vote"),
+                "{damage}"
+            );
         }
         assert!(decode_record::<RaftVote>(7, RecordKind::Vote, 0, &record[..4]).is_err());
     }
@@ -103,7 +117,16 @@ mod tests {
     /// The checksum of an existing log's records must stay the same.
     #[test]
     fn the_stored_format_does_not_change() {
-        let record = encode_record(7, RecordKind::Entry, 258, &RaftVote { term: 3, node_id: 9, committed: true });
+        let record = encode_record(
+            7,
+            RecordKind::Entry,
+            258,
+            &RaftVote {
+                term: 3,
+                node_id: 9,
+                committed: true,
+            },
+        );
         assert_eq!(record, [1, 182, 118, 158, 108, 8, 3, 16, 9, 24, 1]);
     }
 }

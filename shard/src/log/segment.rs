@@ -27,7 +27,10 @@ pub(super) struct SegmentHeader {
 }
 
 pub(super) fn damaged(path: &Path, reason: impl ToString) -> StoreError {
-    StoreError::Damaged { path: path.to_owned(), reason: reason.to_string() }
+    StoreError::Damaged {
+        path: path.to_owned(),
+        reason: reason.to_string(),
+    }
 }
 
 impl SegmentHeader {
@@ -43,7 +46,9 @@ impl SegmentHeader {
 
     /// Reads the header at the beginning of the segment `path`.
     pub(super) fn read(path: &Path, segment: &[u8]) -> Result<Self, StoreError> {
-        let header = segment.first_chunk::<SEGMENT_HEADER_BYTES>().ok_or_else(|| damaged(path, "it is truncated"))?;
+        let header = segment
+            .first_chunk::<SEGMENT_HEADER_BYTES>()
+            .ok_or_else(|| damaged(path, "it is truncated"))?;
         let mut fields = &header[MAGIC.len()..];
         let (version, salt) = (fields.get_u32_le(), fields.get_u32_le());
         let (first, size) = (fields.get_u64_le(), fields.get_u32_le());
@@ -52,7 +57,10 @@ impl SegmentHeader {
         }
         if version != VERSION {
             let reason = format!("it has format {version}, which needs a newer version of this program");
-            return Err(StoreError::Open { path: path.to_owned(), source: Arc::new(io::Error::other(reason)) });
+            return Err(StoreError::Open {
+                path: path.to_owned(),
+                source: Arc::new(io::Error::other(reason)),
+            });
         }
         Ok(Self { salt, first, size })
     }
@@ -67,7 +75,10 @@ pub(super) fn numbers(folder: &Path) -> io::Result<Vec<u32>> {
     let mut numbers = Vec::new();
     for file in std::fs::read_dir(folder)? {
         let name = file?.file_name();
-        let digits = name.to_str().and_then(|name| name.strip_suffix(EXTENSION)).filter(|digits| digits.len() == 8);
+        let digits = name
+            .to_str()
+            .and_then(|name| name.strip_suffix(EXTENSION))
+            .filter(|digits| digits.len() == 8);
         numbers.extend(digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()));
     }
     numbers.sort_unstable();
@@ -85,20 +96,33 @@ mod tests {
 
     #[test]
     fn a_damaged_segment_header_is_reported() {
-        let start = SegmentHeader { salt: 7, first: 1 << 40 | 3, size: 40 };
+        let start = SegmentHeader {
+            salt: 7,
+            first: 1 << 40 | 3,
+            size: 40,
+        };
         let (path, mut segment) = (Path::new("0000000a.log"), start.write());
-        assert!(matches!(SegmentHeader::read(path, &segment[..31]), Err(StoreError::Damaged { .. })));
+        assert!(matches!(
+            SegmentHeader::read(path, &segment[..31]),
+            Err(StoreError::Damaged { .. })
+        ));
         segment.resize(40, 0);
         assert_eq!(SegmentHeader::read(path, &segment).unwrap(), start);
         for at in 0..SEGMENT_HEADER_BYTES {
             segment[at] ^= 4;
-            assert!(matches!(SegmentHeader::read(path, &segment), Err(StoreError::Damaged { .. })), "{at}");
+            assert!(
+                matches!(SegmentHeader::read(path, &segment), Err(StoreError::Damaged { .. })),
+                "{at}"
+            );
             segment[at] ^= 4;
         }
         segment[8] = 2;
         let crc = crc32fast::hash(&segment[..28]);
         segment[28..32].copy_from_slice(&crc.to_le_bytes());
-        assert!(matches!(SegmentHeader::read(path, &segment), Err(StoreError::Open { .. })));
+        assert!(matches!(
+            SegmentHeader::read(path, &segment),
+            Err(StoreError::Open { .. })
+        ));
     }
 
     #[test]

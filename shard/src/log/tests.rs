@@ -17,7 +17,9 @@ fn opened(folder: &Path) -> Result<Opened, StoreError> {
 }
 
 fn value(group: GroupId, index: u64, length: usize) -> Vec<u8> {
-    (0..length).map(|i| (i as u64 ^ index.wrapping_mul(31)) as u8 ^ group as u8).collect()
+    (0..length)
+        .map(|i| (i as u64 ^ index.wrapping_mul(31)) as u8 ^ group as u8)
+        .collect()
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,7 +34,12 @@ type Model = BTreeMap<GroupId, Group>;
 
 fn matches(model: &Model, log: &Reader) -> Result<(), String> {
     for (id, group) in model {
-        let ends = group.entries.keys().next().zip(group.entries.keys().last()).map(|(first, last)| (*first, last + 1));
+        let ends = group
+            .entries
+            .keys()
+            .next()
+            .zip(group.entries.keys().last())
+            .map(|(first, last)| (*first, last + 1));
         let range = log.index().range(*id);
         if range != ends {
             return Err(format!("group {id}: entries {range:?}, not {ends:?}"));
@@ -94,7 +101,11 @@ fn take(model: &mut Model, step: &Step) -> Vec<Change> {
                 let (index, value) = (group.next, value(*id, group.next, *length));
                 group.next += 1;
                 group.entries.insert(index, value.clone());
-                Change::Entry { group: *id, index, value }
+                Change::Entry {
+                    group: *id,
+                    index,
+                    value,
+                }
             };
             lengths.iter().map(append).collect()
         }
@@ -102,7 +113,10 @@ fn take(model: &mut Model, step: &Step) -> Vec<Change> {
             let group = model.entry(*id).or_default();
             group.next -= (group.entries.len() as f64 * part) as u64;
             group.entries.split_off(&group.next);
-            vec![Change::Truncate { group: *id, from: group.next }]
+            vec![Change::Truncate {
+                group: *id,
+                from: group.next,
+            }]
         }
         Step::Purge { group: id, part } => {
             let group = model.entry(*id).or_default();
@@ -118,7 +132,11 @@ fn take(model: &mut Model, step: &Step) -> Vec<Change> {
                 0 => metadata_by_kind.remove(kind),
                 _ => metadata_by_kind.insert(*kind, value.clone()),
             };
-            vec![Change::GroupMetadata { group: *group, kind: *kind, value }]
+            vec![Change::GroupMetadata {
+                group: *group,
+                kind: *kind,
+                value,
+            }]
         }
         Step::Reopen => Vec::new(),
     }
@@ -126,7 +144,10 @@ fn take(model: &mut Model, step: &Step) -> Vec<Change> {
 
 fn size(folder: &Path) -> u64 {
     let numbers = segment::numbers(folder).unwrap();
-    numbers.iter().map(|number| std::fs::metadata(segment::path(folder, *number)).map_or(0, |file| file.len())).sum()
+    numbers
+        .iter()
+        .map(|number| std::fs::metadata(segment::path(folder, *number)).map_or(0, |file| file.len()))
+        .sum()
 }
 
 proptest! {
@@ -156,7 +177,14 @@ fn example(folder: &Path) -> Model {
     let (mut model, mut log) = (Model::new(), opened(folder).unwrap().writer);
     for round in 0..12 {
         let lengths = vec![300 + round, 500];
-        for step in [Step::GroupMetadata { group: 1, kind: 0, length: 9 + round }, Step::Append { group: 1, lengths }] {
+        for step in [
+            Step::GroupMetadata {
+                group: 1,
+                kind: 0,
+                length: 9 + round,
+            },
+            Step::Append { group: 1, lengths },
+        ] {
             log.write(&take(&mut model, &step)).unwrap();
         }
     }
@@ -185,7 +213,9 @@ fn a_torn_last_write_is_complete_or_absent() {
     group.entries.pop_last();
     group.entries.pop_last();
     let (path, bytes, locations) = newest(dir.path());
-    let [.., begin, end] = locations[..] else { panic!("{locations:?}") };
+    let [.., begin, end] = locations[..] else {
+        panic!("{locations:?}")
+    };
     // The tests of frames try every byte. Padding after the last frame does not belong to it.
     for cut in (begin..end - 64).step_by(37) {
         let copy = tempfile::tempdir().unwrap();
@@ -200,7 +230,15 @@ fn a_torn_last_write_is_complete_or_absent() {
         // What was removed does not disturb later writes.
         let mut model = without.clone();
         model.get_mut(&1).unwrap().next -= 2;
-        log.writer.write(&take(&mut model, &Step::Append { group: 1, lengths: vec![10] })).unwrap();
+        log.writer
+            .write(&take(
+                &mut model,
+                &Step::Append {
+                    group: 1,
+                    lengths: vec![10],
+                },
+            ))
+            .unwrap();
         drop(log);
         matches(&model, &opened(copy.path()).unwrap().reader).unwrap_or_else(|why| panic!("{cut}: {why}"));
     }
@@ -233,7 +271,11 @@ fn a_flipped_bit_is_harmless_or_reported() {
                     let there = &mut others.get_mut(&1).unwrap().entries;
                     let differs =
                         |(_, index): &(GroupId, u64)| log.reader.entry(1, *index).unwrap().as_ref() != there.get(index);
-                    assert_eq!(log.suspects.iter().filter(|suspect| differs(suspect)).count(), 1, "{number}, {at}");
+                    assert_eq!(
+                        log.suspects.iter().filter(|suspect| differs(suspect)).count(),
+                        1,
+                        "{number}, {at}"
+                    );
                     2
                 }
             };
@@ -254,11 +296,17 @@ fn a_missing_or_shortened_segment_is_damage() {
         let path = segment::path(dir.path(), *number);
         let bytes = std::fs::read(&path).unwrap();
         std::fs::remove_file(&path).unwrap();
-        assert!(matches!(opened(dir.path()), Err(StoreError::Damaged { .. })), "{number}");
+        assert!(
+            matches!(opened(dir.path()), Err(StoreError::Damaged { .. })),
+            "{number}"
+        );
         std::fs::write(&path, &bytes[..bytes.len() / 2]).unwrap();
         // If only entries are cut off, reading them reports it.
         let told = match opened(dir.path()) {
-            Ok(log) => log.suspects.iter().any(|(group, index)| log.reader.entry(*group, *index).is_err()),
+            Ok(log) => log
+                .suspects
+                .iter()
+                .any(|(group, index)| log.reader.entry(*group, *index).is_err()),
             Err(error) => matches!(error, StoreError::Damaged { .. }),
         };
         assert!(told, "{number}");
@@ -274,11 +322,19 @@ fn a_group_that_lags_does_not_keep_the_space_of_others() {
     for part in 0..5 {
         let mut log = opened(dir.path()).unwrap();
         for round in 0..200 {
-            let mut steps =
-                vec![Step::Append { group: 1, lengths: vec![200, 150] }, Step::Purge { group: 1, part: 0.3 }];
+            let mut steps = vec![
+                Step::Append {
+                    group: 1,
+                    lengths: vec![200, 150],
+                },
+                Step::Purge { group: 1, part: 0.3 },
+            ];
             // This group grows now and then, and keeps everything.
             if round % 20 == 0 {
-                steps.push(Step::Append { group: 2, lengths: vec![100] });
+                steps.push(Step::Append {
+                    group: 2,
+                    lengths: vec![100],
+                });
             }
             for step in steps {
                 log.writer.write(&take(&mut model, &step)).unwrap();
@@ -287,10 +343,18 @@ fn a_group_that_lags_does_not_keep_the_space_of_others() {
         }
         // All deletions are finished after this.
         drop(log);
-        let live: usize = model.values().flat_map(|group| group.entries.values()).map(Vec::len).sum();
+        let live: usize = model
+            .values()
+            .flat_map(|group| group.entries.values())
+            .map(Vec::len)
+            .sum();
         // Besides the allowed size: the segment that is written, and what is written while the oldest is cleared.
         let allowed = 2 * live + 4 * SEGMENT + 3 * SEGMENT;
-        assert!(size(dir.path()) <= allowed as u64, "part {part}: {} bytes, {live} live", size(dir.path()));
+        assert!(
+            size(dir.path()) <= allowed as u64,
+            "part {part}: {} bytes, {live} live",
+            size(dir.path())
+        );
     }
     matches(&model, &opened(dir.path()).unwrap().reader).unwrap();
 }
@@ -302,11 +366,21 @@ fn a_purge_frees_its_space_without_further_writes() {
     let (mut model, mut log) = (Model::new(), opened(dir.path()).unwrap());
     // Each segment gets a few entries of a group that keeps them.
     for (group, length) in [(2, 10), (1, 1_500)].repeat(40) {
-        log.writer.write(&take(&mut model, &Step::Append { group, lengths: vec![length] })).unwrap();
+        log.writer
+            .write(&take(
+                &mut model,
+                &Step::Append {
+                    group,
+                    lengths: vec![length],
+                },
+            ))
+            .unwrap();
         log.writer.compact(|| true).unwrap();
     }
     assert!(size(dir.path()) > 15 * SEGMENT as u64);
-    log.writer.write(&take(&mut model, &Step::Purge { group: 1, part: 0.99 })).unwrap();
+    log.writer
+        .write(&take(&mut model, &Step::Purge { group: 1, part: 0.99 }))
+        .unwrap();
     log.writer.compact(|| true).unwrap();
     drop(log);
     assert!(size(dir.path()) <= 6 * SEGMENT as u64, "{} bytes", size(dir.path()));
@@ -318,7 +392,10 @@ fn only_one_process_has_the_log_open_and_the_next_waits() {
     let dir = tempfile::tempdir().unwrap();
     let log = opened(dir.path()).unwrap();
     let error = opened(dir.path()).err().unwrap();
-    assert!(matches!(error, StoreError::Open { .. }) && error.to_string().contains("another process"), "{error}");
+    assert!(
+        matches!(error, StoreError::Open { .. }) && error.to_string().contains("another process"),
+        "{error}"
+    );
     std::thread::scope(|scope| {
         let next = scope.spawn(|| opened(dir.path()).is_ok());
         drop(log);
@@ -331,7 +408,8 @@ fn a_write_larger_than_a_segment_gets_its_own_segment() {
     let dir = tempfile::tempdir().unwrap();
     let (mut model, mut log) = (Model::new(), opened(dir.path()).unwrap().writer);
     for lengths in [vec![100], vec![3 * SEGMENT; 2], vec![100]] {
-        log.write(&take(&mut model, &Step::Append { group: 1, lengths })).unwrap();
+        log.write(&take(&mut model, &Step::Append { group: 1, lengths }))
+            .unwrap();
         log.compact(|| false).unwrap();
     }
     drop(log);
@@ -345,7 +423,15 @@ fn a_full_disk_stops_preallocation_but_not_the_log() {
     let mut model = Model::new();
     let mut log = super::open(dir.path(), SEGMENT, disk_space).unwrap();
     for _ in 0..30 {
-        log.writer.write(&take(&mut model, &Step::Append { group: 1, lengths: vec![700] })).unwrap();
+        log.writer
+            .write(&take(
+                &mut model,
+                &Step::Append {
+                    group: 1,
+                    lengths: vec![700],
+                },
+            ))
+            .unwrap();
     }
     assert!(size(dir.path()) < 30 * 1000, "{} bytes", size(dir.path()));
     drop(log);
@@ -356,12 +442,23 @@ fn a_full_disk_stops_preallocation_but_not_the_log() {
 fn nothing_is_written_after_a_failure() {
     let dir = tempfile::tempdir().unwrap();
     let (mut model, mut log) = (Model::new(), opened(dir.path()).unwrap());
-    log.writer.write(&take(&mut model, &Step::Append { group: 1, lengths: vec![700] })).unwrap();
+    log.writer
+        .write(&take(
+            &mut model,
+            &Step::Append {
+                group: 1,
+                lengths: vec![700],
+            },
+        ))
+        .unwrap();
     let kept = model.clone();
     // The next segment cannot be created.
     let folder = dir.path().with_extension("moved");
     std::fs::rename(dir.path(), &folder).unwrap();
-    let more = Step::Append { group: 1, lengths: vec![SEGMENT] };
+    let more = Step::Append {
+        group: 1,
+        lengths: vec![SEGMENT],
+    };
     assert!(log.writer.write(&take(&mut model, &more)).is_err());
     std::fs::rename(&folder, dir.path()).unwrap();
     assert!(log.writer.write(&[Change::Truncate { group: 1, from: 0 }]).is_err() && log.reader.fatal_error().is_some());

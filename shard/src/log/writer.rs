@@ -86,8 +86,9 @@ impl Writer {
     pub(crate) fn write(&mut self, changes: &[Change]) -> Result<(), StoreError> {
         let mut contents = FrameContents::default();
         changes.iter().for_each(|change| contents.add(change));
-        self.has_removed |=
-            changes.iter().any(|change| matches!(change, Change::Purge { .. } | Change::Truncate { .. }));
+        self.has_removed |= changes
+            .iter()
+            .any(|change| matches!(change, Change::Purge { .. } | Change::Truncate { .. }));
         self.attempt(|log| log.append(&contents))
     }
 
@@ -119,7 +120,9 @@ impl Writer {
             return Err(fatal_error);
         }
         let done = work(self);
-        let Shared { folder, fatal_error, .. } = &*self.reader.0;
+        let Shared {
+            folder, fatal_error, ..
+        } = &*self.reader.0;
         done.map_err(|source| fatal_error.get_or_init(|| StoreError::of(folder, source)).clone())
     }
 
@@ -151,7 +154,12 @@ impl Writer {
     }
 
     fn start_next_segment(&mut self) -> io::Result<()> {
-        let next = create_segment(&self.reader, self.active.number + 1, self.next, self.preallocated.take())?;
+        let next = create_segment(
+            &self.reader,
+            self.active.number + 1,
+            self.next,
+            self.preallocated.take(),
+        )?;
         self.next += 1;
         self.preallocated.prepare();
         self.active = next;
@@ -163,7 +171,10 @@ impl Writer {
     fn segment_to_clear(&self) -> Option<u32> {
         let contents = self.reader.0.contents.lock();
         let oldest = contents.index.first_needed()?;
-        let full = contents.segments.iter().filter(|(number, _)| **number != self.active.number);
+        let full = contents
+            .segments
+            .iter()
+            .filter(|(number, _)| **number != self.active.number);
         let taken: u64 = full.map(|(_, file)| file.metadata().map_or(0, |file| file.len())).sum();
         let allowed = 2 * contents.index.live_bytes() + EXTRA_SEGMENTS * self.segment_bytes as u64;
         (taken > allowed || contents.index.live_bytes_of(oldest) <= self.piece() as u64).then_some(oldest)
@@ -173,7 +184,9 @@ impl Writer {
     fn rewrite_live_entries(&mut self, end: u32) -> io::Result<bool> {
         (self.since_rewrite, self.has_removed) = (0, false);
         if self.rewriting.1.is_empty() {
-            let Some(oldest) = self.segment_to_clear().filter(|oldest| *oldest < end) else { return Ok(false) };
+            let Some(oldest) = self.segment_to_clear().filter(|oldest| *oldest < end) else {
+                return Ok(false);
+            };
             self.rewriting = (oldest, self.reader.index().entries_of(oldest));
         }
         let mut contents = FrameContents::default();
@@ -210,7 +223,8 @@ impl Writer {
         let mut contents = self.reader.0.contents.lock();
         let kept = contents.segments.split_off(&needed);
         let old = std::mem::replace(&mut contents.segments, kept).into_keys();
-        self.preallocated.remove(old.map(|number| segment::path(&self.reader.0.folder, number)).collect());
+        self.preallocated
+            .remove(old.map(|number| segment::path(&self.reader.0.folder, number)).collect());
         Ok(())
     }
 }
@@ -228,18 +242,40 @@ fn create_segment(
         Some(prepared) => prepared,
         None => {
             let path = folder.join(NEW_SEGMENT_NAME);
-            (File::options().read(true).write(true).create(true).truncate(true).open(&path)?, path)
+            (
+                File::options()
+                    .read(true)
+                    .write(true)
+                    .create(true)
+                    .truncate(true)
+                    .open(&path)?,
+                path,
+            )
         }
     };
     let size = file.metadata()?.len() as u32;
-    let start = SegmentHeader { salt: rand::random(), first, size };
+    let start = SegmentHeader {
+        salt: rand::random(),
+        first,
+        size,
+    };
     let metadata_snapshot = reader.index().metadata_snapshot();
-    let bytes = [&start.write()[..], &frame(&metadata_snapshot, SEGMENT_HEADER_BYTES, start.salt, first)].concat();
+    let bytes = [
+        &start.write()[..],
+        &frame(&metadata_snapshot, SEGMENT_HEADER_BYTES, start.salt, first),
+    ]
+    .concat();
     file.write_all_at(&bytes, 0)?;
     file.sync_all()?;
     std::fs::rename(path, segment::path(folder, number))?;
     segment::sync_folder(folder)?;
     let file = Arc::new(file);
     reader.0.contents.lock().segments.insert(number, file.clone());
-    Ok(ActiveSegment { number, file, salt: start.salt, at: aligned(bytes.len()), prepared: size })
+    Ok(ActiveSegment {
+        number,
+        file,
+        salt: start.salt,
+        at: aligned(bytes.len()),
+        prepared: size,
+    })
 }

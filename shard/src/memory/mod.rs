@@ -48,7 +48,10 @@ fn measure(max_bytes: Option<u64>) -> Option<Usage> {
 impl Memory {
     /// The process may take what its container and its machine allow, and at most `max_bytes`.
     pub(crate) fn new(max_bytes: Option<u64>) -> Self {
-        Self(Some(Arc::new(Gauge { max_bytes, last: Mutex::new((Instant::now(), measure(max_bytes))) })))
+        Self(Some(Arc::new(Gauge {
+            max_bytes,
+            last: Mutex::new((Instant::now(), measure(max_bytes))),
+        })))
     }
 
     fn usage(&self) -> Option<Usage> {
@@ -78,12 +81,14 @@ impl Memory {
     /// Whether this process would be well short of [`Memory::is_half_full`] even with `bytes` more.
     pub(crate) fn has_plenty_for(&self, bytes: usize) -> bool {
         let bytes = bytes as u64;
-        self.usage().is_none_or(|usage| usage.tightest.free.saturating_sub(bytes) >= (usage.taken + bytes) / 4 * 5)
+        self.usage()
+            .is_none_or(|usage| usage.tightest.free.saturating_sub(bytes) >= (usage.taken + bytes) / 4 * 5)
     }
 
     /// The bytes that this process has taken, and those that it may take until it refuses images.
     pub(crate) fn used_and_free(&self) -> Option<(u64, u64)> {
-        self.usage().map(|usage| (usage.taken, usage.tightest.free.saturating_sub(reserve(usage))))
+        self.usage()
+            .map(|usage| (usage.taken, usage.tightest.free.saturating_sub(reserve(usage))))
     }
 
     /// Checks whether new images may be stored.
@@ -93,18 +98,25 @@ impl Memory {
 
     /// Checks whether work that can wait may take `bytes` for a while, also from the reserve.
     pub(crate) fn check_for_work(&self, bytes: usize) -> Result<(), MemoryFull> {
-        self.usage().map_or(Ok(()), |usage| check(usage, bytes as u64 + MIN_RESERVE / 2))
+        self.usage()
+            .map_or(Ok(()), |usage| check(usage, bytes as u64 + MIN_RESERVE / 2))
     }
 
     /// Checks whether `bytes` are free above the reserve, so that a job can take them and nobody's images are refused.
     pub(crate) fn check_for_job(&self, bytes: usize) -> Result<(), MemoryFull> {
-        self.usage().map_or(Ok(()), |usage| check(usage, bytes as u64 + reserve(usage)))
+        self.usage()
+            .map_or(Ok(()), |usage| check(usage, bytes as u64 + reserve(usage)))
     }
 
     pub(crate) fn scrape(&self, out: &mut Scrape) {
         if let Some(usage) = self.usage() {
             let left = usage.tightest.free.saturating_sub(reserve(usage));
-            out.gauge("omma_memory_limit_bytes", "Memory that this node may take.", &[], usage.total as f64);
+            out.gauge(
+                "omma_memory_limit_bytes",
+                "Memory that this node may take.",
+                &[],
+                usage.total as f64,
+            );
             out.gauge(
                 "omma_memory_free_bytes",
                 "Free memory above the reserve; at 0, images are refused.",
@@ -119,6 +131,22 @@ fn reserve(usage: Usage) -> u64 {
     MIN_RESERVE.max(usage.taken / 5)
 }
 
-fn check(Usage { taken, tightest: Limit { free, cause }, .. }: Usage, wanted: u64) -> Result<(), MemoryFull> {
-    if free < wanted { Err(MemoryFull { taken, free, wanted, cause }) } else { Ok(()) }
+fn check(
+    Usage {
+        taken,
+        tightest: Limit { free, cause },
+        ..
+    }: Usage,
+    wanted: u64,
+) -> Result<(), MemoryFull> {
+    if free < wanted {
+        Err(MemoryFull {
+            taken,
+            free,
+            wanted,
+            cause,
+        })
+    } else {
+        Ok(())
+    }
 }

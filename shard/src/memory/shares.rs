@@ -23,12 +23,26 @@ impl MemoryShares {
     /// The shares of `limit` MiB, or the usual sizes if there is no limit.
     pub(crate) fn of(limit: Option<u64>) -> Self {
         let Some(limit) = limit else {
-            let EncoderConfig { decode_memory, waiting_bytes, .. } = EncoderConfig::default();
-            return Self { cache: 512 << 20, decode: decode_memory, waiting: waiting_bytes, answers: 256 << 20 };
+            let EncoderConfig {
+                decode_memory,
+                waiting_bytes,
+                ..
+            } = EncoderConfig::default();
+            return Self {
+                cache: 512 << 20,
+                decode: decode_memory,
+                waiting: waiting_bytes,
+                answers: 256 << 20,
+            };
         };
         let bytes = limit.max(MIN_MEMORY_MIB) << 20;
         let part = |n: u64| usize::try_from(bytes / n).unwrap_or(usize::MAX);
-        Self { cache: part(16), decode: bytes / 2, waiting: part(8), answers: part(16) }
+        Self {
+            cache: part(16),
+            decode: bytes / 2,
+            waiting: part(8),
+            answers: part(16),
+        }
     }
 
     /// Pixels of the largest accepted picture: the share for decoding must hold it, whatever its format.
@@ -50,6 +64,9 @@ mod tests {
             assert!(sum <= whole / 16 * 13 && sum > whole / 16 * 13 - 8, "{limit}");
             assert!(shares.pixels() * MAX_DECODE_BYTES_PER_PIXEL <= shares.decode);
         }
-        assert!(MemoryShares::of(Some(1024)).pixels() > 33_000_000, "most cameras' pictures fit");
+        assert!(
+            MemoryShares::of(Some(1024)).pixels() > 33_000_000,
+            "most cameras' pictures fit"
+        );
     }
 }

@@ -15,12 +15,20 @@ fn alias_position(metadata: &Metadata, name: &str) -> Result<usize, usize> {
 
 /// Refuses a name that is an alias.
 pub(super) fn check_free(metadata: &Metadata, name: &str) -> Result<(), MetadataRefusal> {
-    if alias_position(metadata, name).is_ok() { Err(MetadataRefusal::IsAlias) } else { Ok(()) }
+    if alias_position(metadata, name).is_ok() {
+        Err(MetadataRefusal::IsAlias)
+    } else {
+        Ok(())
+    }
 }
 
 /// Creates an alias, or gives it another collection. Repeating it has no effect.
 pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> Applied {
-    let SetAlias { name, collection, previous_collection } = set;
+    let SetAlias {
+        name,
+        collection,
+        previous_collection,
+    } = set;
     if check_collection_name(&name).is_err() {
         return Err(MetadataRefusal::Invalid);
     }
@@ -62,7 +70,17 @@ mod tests {
 
     fn run(metadata: &mut Metadata, command: Command) -> Result<Collection, MetadataRefusal> {
         let index = metadata.version + 1;
-        match apply(metadata, index, MetadataCommand { command: Some(command), request: None }).outcome.unwrap() {
+        match apply(
+            metadata,
+            index,
+            MetadataCommand {
+                command: Some(command),
+                request: None,
+            },
+        )
+        .outcome
+        .unwrap()
+        {
             Outcome::Done(collection) => Ok(collection),
             Outcome::Refusal(why) => Err(MetadataRefusal::try_from(why).unwrap()),
         }
@@ -74,20 +92,34 @@ mod tests {
 
     fn set(name: &str, collection: &str, previous_collection: &str) -> Command {
         let [name, collection, previous_collection] = [name, collection, previous_collection].map(str::to_owned);
-        Command::SetAlias(SetAlias { name, collection, previous_collection })
+        Command::SetAlias(SetAlias {
+            name,
+            collection,
+            previous_collection,
+        })
     }
 
     fn delete(name: &str, collection: &str) -> Command {
-        Command::DeleteAlias(DeleteAlias { name: name.into(), collection: collection.into() })
+        Command::DeleteAlias(DeleteAlias {
+            name: name.into(),
+            collection: collection.into(),
+        })
     }
 
     fn drop_collection(name: &str) -> Command {
-        Command::MarkCollectionDeleting(MarkCollectionDeleting { name: name.into(), time: None })
+        Command::MarkCollectionDeleting(MarkCollectionDeleting {
+            name: name.into(),
+            time: None,
+        })
     }
 
     #[test]
     fn an_alias_always_names_a_collection() {
-        let mut m = Metadata { cluster_id: "c".into(), next_collection_uid: 1, ..Metadata::default() };
+        let mut m = Metadata {
+            cluster_id: "c".into(),
+            next_collection_uid: 1,
+            ..Metadata::default()
+        };
         for name in ["v1", "v2"] {
             run(&mut m, create(name)).unwrap();
         }
@@ -112,7 +144,10 @@ mod tests {
         }
         assert_eq!(run(&mut m, set("live", "v2", "v1")).unwrap().uid, 2);
         run(&mut m, drop_collection("v1")).unwrap();
-        assert_eq!(run(&mut m, set("live", "v1", "v2")), Err(MetadataRefusal::CollectionDeleting));
+        assert_eq!(
+            run(&mut m, set("live", "v1", "v2")),
+            Err(MetadataRefusal::CollectionDeleting)
+        );
         run(&mut m, delete("live", "v2")).unwrap();
         run(&mut m, drop_collection("v2")).unwrap();
         assert!(m.aliases.is_empty());

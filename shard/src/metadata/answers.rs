@@ -14,13 +14,20 @@ const MAX_BYTES: usize = 1 << 20;
 
 /// The encoded answer to `request`, if it is kept.
 pub(crate) fn find(metadata: &Metadata, request: &RequestIdentity) -> Option<Bytes> {
-    metadata.answers.iter().find(|kept| kept.request.as_ref() == Some(request)).map(|kept| kept.answer.clone())
+    metadata
+        .answers
+        .iter()
+        .find(|kept| kept.request.as_ref() == Some(request))
+        .map(|kept| kept.answer.clone())
 }
 
 /// Makes room by forgetting the oldest answers of the caller who takes the most.
 pub(super) fn keep(metadata: &mut Metadata, new: KeptAnswer) -> Changed {
-    let request =
-        new.request.as_ref().filter(|_| new.encoded_len() <= MAX_BYTES / 4).ok_or(MetadataRefusal::Invalid)?;
+    let request = new
+        .request
+        .as_ref()
+        .filter(|_| new.encoded_len() <= MAX_BYTES / 4)
+        .ok_or(MetadataRefusal::Invalid)?;
     if find(metadata, request).is_some() {
         return Err(MetadataRefusal::StaleEpoch);
     }
@@ -29,10 +36,16 @@ pub(super) fn keep(metadata: &mut Metadata, new: KeptAnswer) -> Changed {
     // This bounds their number, too.
     let room = |kept: &KeptAnswer| kept.encoded_len().max(MAX_BYTES / MAX_REMEMBERED_REQUESTS);
     let mut taken = BTreeMap::<_, usize>::new();
-    metadata.answers.iter().for_each(|kept| *taken.entry(caller(kept)).or_default() += room(kept));
+    metadata
+        .answers
+        .iter()
+        .for_each(|kept| *taken.entry(caller(kept)).or_default() += room(kept));
     while taken.values().sum::<usize>() > MAX_BYTES
         && let most = taken.values().max()
-        && let Some(oldest) = metadata.answers.iter().position(|kept| taken.get(&caller(kept)) == most)
+        && let Some(oldest) = metadata
+            .answers
+            .iter()
+            .position(|kept| taken.get(&caller(kept)) == most)
     {
         let forgotten = metadata.answers.remove(oldest);
         *taken.entry(caller(&forgotten)).or_default() -= room(&forgotten);
@@ -45,11 +58,18 @@ mod tests {
     use super::*;
 
     fn request(caller: u64, id: usize) -> RequestIdentity {
-        RequestIdentity { caller, request_id: id.to_string(), ..Default::default() }
+        RequestIdentity {
+            caller,
+            request_id: id.to_string(),
+            ..Default::default()
+        }
     }
 
     fn answer(caller: u64, id: usize, bytes: usize) -> KeptAnswer {
-        KeptAnswer { request: Some(request(caller, id)), answer: vec![7; bytes].into() }
+        KeptAnswer {
+            request: Some(request(caller, id)),
+            answer: vec![7; bytes].into(),
+        }
     }
 
     #[test]

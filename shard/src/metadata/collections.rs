@@ -42,12 +42,20 @@ pub(super) fn create(metadata: &mut Metadata, new: Option<Collection>) -> Applie
         recalls,
         ..new.clone()
     };
-    let mut entry = CollectionEntry { collection: Some(empty), ..Default::default() };
-    new.fields.into_iter().try_for_each(|field| fields::insert(&mut entry, &metadata.models, field).map(drop))?;
+    let mut entry = CollectionEntry {
+        collection: Some(empty),
+        ..Default::default()
+    };
+    new.fields
+        .into_iter()
+        .try_for_each(|field| fields::insert(&mut entry, &metadata.models, field).map(drop))?;
     fields::choose_default(&mut entry, &new.default_field)?;
     let collection = entry.collection.clone().unwrap_or_default();
     fields::check_projections(&collection)?;
-    for field in Schema::from(&collection).added().filter(|field| field.background && field.is_ready()) {
+    for field in Schema::from(&collection)
+        .added()
+        .filter(|field| field.background && field.is_ready())
+    {
         jobs::start(metadata, &collection, Work::Backfill(field.id), collection.create_time);
     }
     metadata.next_collection_uid += 1;
@@ -69,9 +77,23 @@ pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> Ap
     fields::choose_default(live_entry(&mut changed, &wanted.name)?, &wanted.default_field)?;
     let collection = live_collection(&mut changed, &wanted.name)?.clone();
     for entry in restore.subscriptions {
-        let field = entry.subscription.as_ref().and_then(|own| Schema::from(&collection).named(&own.field));
-        let field_id = if entry.embedding.is_empty() { 0 } else { field.ok_or(MetadataRefusal::FieldNotFound)?.id };
-        subscriptions::restore(&mut changed, SubscriptionEntry { collection_uid: collection.uid, field_id, ..entry })?;
+        let field = entry
+            .subscription
+            .as_ref()
+            .and_then(|own| Schema::from(&collection).named(&own.field));
+        let field_id = if entry.embedding.is_empty() {
+            0
+        } else {
+            field.ok_or(MetadataRefusal::FieldNotFound)?.id
+        };
+        subscriptions::restore(
+            &mut changed,
+            SubscriptionEntry {
+                collection_uid: collection.uid,
+                field_id,
+                ..entry
+            },
+        )?;
     }
     *metadata = changed;
     done(collection, true)
@@ -113,15 +135,25 @@ pub(super) fn mark_deleting(metadata: &mut Metadata, mark: &MarkCollectionDeleti
     let entry = &mut metadata.collections[at];
     let changed = !std::mem::replace(&mut entry.deleting, true);
     let collection = entry.collection.clone().unwrap_or_default();
-    jobs::end_all(metadata, |job| job.collection_uid == collection.uid, JobState::Cancelled, mark.time);
-    metadata.subscriptions.retain(|entry| entry.collection_uid != collection.uid);
+    jobs::end_all(
+        metadata,
+        |job| job.collection_uid == collection.uid,
+        JobState::Cancelled,
+        mark.time,
+    );
+    metadata
+        .subscriptions
+        .retain(|entry| entry.collection_uid != collection.uid);
     done(collection, changed)
 }
 
 /// Removes a collection once no group has images of it. Groups that are added later take their slots from groups that have
 /// dropped it.
 pub(super) fn remove(metadata: &mut Metadata, remove: &RemoveCollection) -> Applied {
-    let RemoveCollection { collection_uid: uid, last_group_id: last } = *remove;
+    let RemoveCollection {
+        collection_uid: uid,
+        last_group_id: last,
+    } = *remove;
     let is_it = |e: &CollectionEntry| e.deleting && e.collection.as_ref().is_some_and(|c| c.uid == uid);
     match metadata.collections.iter().position(is_it) {
         Some(_) if metadata.groups.iter().any(|g| g.group_id > last) => Err(MetadataRefusal::StaleEpoch),

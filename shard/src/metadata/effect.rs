@@ -16,7 +16,11 @@ pub(super) type Applied = Result<Effect, MetadataRefusal>;
 
 /// The result of a command that starts no job.
 pub(super) fn done(collection: Collection, changed: bool) -> Applied {
-    Ok(Effect { collection, job_id: 0, changed })
+    Ok(Effect {
+        collection,
+        job_id: 0,
+        changed,
+    })
 }
 
 /// Whether a command without a collection changed anything.
@@ -36,7 +40,9 @@ pub(super) fn live_entry<'a>(
     name: &str,
 ) -> Result<&'a mut CollectionEntry, MetadataRefusal> {
     let at = position(metadata, name).map_err(|_| MetadataRefusal::CollectionNotFound)?;
-    Some(&mut metadata.collections[at]).filter(|entry| !entry.deleting).ok_or(MetadataRefusal::CollectionDeleting)
+    Some(&mut metadata.collections[at])
+        .filter(|entry| !entry.deleting)
+        .ok_or(MetadataRefusal::CollectionDeleting)
 }
 
 /// A collection that is not being deleted.
@@ -44,5 +50,8 @@ pub(super) fn live_collection<'a>(
     metadata: &'a mut Metadata,
     name: &str,
 ) -> Result<&'a mut Collection, MetadataRefusal> {
-    live_entry(metadata, name)?.collection.as_mut().ok_or(MetadataRefusal::CollectionNotFound)
+    live_entry(metadata, name)?
+        .collection
+        .as_mut()
+        .ok_or(MetadataRefusal::CollectionNotFound)
 }

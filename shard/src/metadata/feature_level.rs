@@ -35,12 +35,20 @@ pub(super) fn raise(metadata: &mut Metadata, to: u32) -> bool {
 /// Refuses a command that `uses` what came with a `level`, while some node may not know that.
 pub(super) fn require(metadata: &Metadata, level: u32, uses: bool) -> Result<(), MetadataRefusal> {
     let is_early = uses && (OLDEST..level).contains(&metadata.feature_level);
-    if is_early { Err(MetadataRefusal::Invalid) } else { Ok(()) }
+    if is_early {
+        Err(MetadataRefusal::Invalid)
+    } else {
+        Ok(())
+    }
 }
 
 /// Fails if this version does not know the level of `metadata`. A cluster that is not formed yet has level 0.
 pub(super) fn check(metadata: &Metadata) -> Result<(), StateError> {
     let level = metadata.feature_level;
     let known = level == 0 || (OLDEST..=NEWEST).contains(&level);
-    if known { Ok(()) } else { Err(StateError::UnknownFeatureLevel(level)) }
+    if known {
+        Ok(())
+    } else {
+        Err(StateError::UnknownFeatureLevel(level))
+    }
 }

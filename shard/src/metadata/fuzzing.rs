@@ -16,8 +16,13 @@ pub fn metadata(bytes: &[u8]) {
         if rest.is_empty() {
             break;
         }
-        let Ok(command) = MetadataCommand::decode_length_delimited(&mut rest) else { break };
-        let outcomes = [apply(&mut metadata, index, command.clone()), apply(&mut other, index, command)];
+        let Ok(command) = MetadataCommand::decode_length_delimited(&mut rest) else {
+            break;
+        };
+        let outcomes = [
+            apply(&mut metadata, index, command.clone()),
+            apply(&mut other, index, command),
+        ];
         assert!(outcomes[0] == outcomes[1] && metadata == other);
     }
     let read = Metadata::decode(&metadata.encode_to_vec()[..]);

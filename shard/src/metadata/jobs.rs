@@ -44,13 +44,21 @@ fn finds_duplicates(work: Option<&Work>) -> bool {
 }
 
 fn live_collection(metadata: &Metadata, uid: u64) -> Result<&Collection, MetadataRefusal> {
-    let mut live = metadata.collections.iter().filter(|entry| !entry.deleting).flat_map(|entry| &entry.collection);
-    live.find(|collection| collection.uid == uid).ok_or(MetadataRefusal::CollectionNotFound)
+    let mut live = metadata
+        .collections
+        .iter()
+        .filter(|entry| !entry.deleting)
+        .flat_map(|entry| &entry.collection);
+    live.find(|collection| collection.uid == uid)
+        .ok_or(MetadataRefusal::CollectionNotFound)
 }
 
 /// The latest job that has looked for the duplicates of a collection.
 fn latest_for_duplicates(metadata: &Metadata, uid: u64) -> Option<&JobEntry> {
-    metadata.jobs.iter().rfind(|job| job.collection_uid == uid && finds_duplicates(job.work.as_ref()))
+    metadata
+        .jobs
+        .iter()
+        .rfind(|job| job.collection_uid == uid && finds_duplicates(job.work.as_ref()))
 }
 
 /// Starts a job that goes on from the cursors of the previous one.
@@ -59,26 +67,57 @@ pub(super) fn start_duplicates(metadata: &mut Metadata, start: StartDuplicates) 
     let previous = latest_for_duplicates(metadata, collection.uid).map(|job| (job.id, job.parts.clone()));
     let job_id = self::start(metadata, &collection, MATCHING, start.time);
     if let Some((_, parts)) = previous.filter(|(id, _)| *id != job_id) {
-        let cursor =
-            |JobPart { slots, group_id, cursor, .. }| JobPart { slots, group_id, cursor, ..JobPart::default() };
+        let cursor = |JobPart {
+                          slots,
+                          group_id,
+                          cursor,
+                          ..
+                      }| JobPart {
+            slots,
+            group_id,
+            cursor,
+            ..JobPart::default()
+        };
         job_mut(metadata, job_id)?.parts = parts.into_iter().map(cursor).collect();
     }
-    Ok(Effect { collection, job_id, changed: true })
+    Ok(Effect {
+        collection,
+        job_id,
+        changed: true,
+    })
 }
 
 pub(super) fn complete_duplicates(metadata: &mut Metadata, complete: CompleteDuplicates) -> Changed {
-    end_all(metadata, |job| job.id == complete.job_id && job.work == GROUPING, JobState::Done, complete.time);
+    end_all(
+        metadata,
+        |job| job.id == complete.job_id && job.work == GROUPING,
+        JobState::Done,
+        complete.time,
+    );
     Ok(true)
 }
 
 pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> Applied {
     // A filter without a condition would hold for all images.
-    let filter = start.filter.filter(|filter| filter.condition.is_some()).ok_or(MetadataRefusal::Invalid)?;
-    start_by_filter(metadata, start.collection_uid, Work::DeleteMatching(filter.encode_to_vec().into()), start.time)
+    let filter = start
+        .filter
+        .filter(|filter| filter.condition.is_some())
+        .ok_or(MetadataRefusal::Invalid)?;
+    start_by_filter(
+        metadata,
+        start.collection_uid,
+        Work::DeleteMatching(filter.encode_to_vec().into()),
+        start.time,
+    )
 }
 
 pub(super) fn start_update(metadata: &mut Metadata, start: StartUpdate) -> Applied {
-    start_by_filter(metadata, start.collection_uid, Work::UpdateMatching(start.update), start.time)
+    start_by_filter(
+        metadata,
+        start.collection_uid,
+        Work::UpdateMatching(start.update),
+        start.time,
+    )
 }
 
 fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<Timestamp>) -> Applied {
@@ -88,7 +127,11 @@ fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<T
         job.state() == JobState::Failed && job.collection_uid == collection.uid && job.work.as_ref() == Some(&work)
     };
     end_all(metadata, is_replaced, JobState::Cancelled, time);
-    Ok(Effect { collection, job_id, changed: true })
+    Ok(Effect {
+        collection,
+        job_id,
+        changed: true,
+    })
 }
 
 /// Starts a job, and returns its id. A field has one job at a time, and so have the duplicates: one that runs goes on, and
@@ -99,11 +142,18 @@ pub(super) fn start(metadata: &mut Metadata, collection: &Collection, work: Work
         let is_later_stage = job.work == GROUPING && finds_duplicates(work.as_ref());
         job.collection_uid == uid && (job.work == work || is_later_stage) && !has_filter(work.as_ref())
     };
-    if let Some(running) = metadata.jobs.iter().find(|job| is_same(job) && job.state() == JobState::Running) {
+    if let Some(running) = metadata
+        .jobs
+        .iter()
+        .find(|job| is_same(job) && job.state() == JobState::Running)
+    {
         return running.id;
     }
     end_all(metadata, is_same, JobState::Cancelled, time);
-    let field = collection.fields.iter().find(|field| work == Some(Work::Backfill(field.id)));
+    let field = collection
+        .fields
+        .iter()
+        .find(|field| work == Some(Work::Backfill(field.id)));
     metadata.last_job_id += 1;
     metadata.jobs.push(JobEntry {
         id: metadata.last_job_id,
@@ -112,7 +162,13 @@ pub(super) fn start(metadata: &mut Metadata, collection: &Collection, work: Work
         field: field.map(|field| field.name.clone()).unwrap_or_default(),
         work,
         state: JobState::Running.into(),
-        parts: vec![JobPart { slots: vec![SlotRange { first: 0, last: u32::from(SLOTS) - 1 }], ..JobPart::default() }],
+        parts: vec![JobPart {
+            slots: vec![SlotRange {
+                first: 0,
+                last: u32::from(SLOTS) - 1,
+            }],
+            ..JobPart::default()
+        }],
         create_time: time,
         ..JobEntry::default()
     });
@@ -145,20 +201,30 @@ pub(super) fn end_all(
 
 /// The ids of the `ended` jobs that are too many: the oldest ones of the tenants that have the most.
 fn surplus(metadata: &Metadata, mut ended: Vec<&JobEntry>) -> Vec<u64> {
-    let tenants =
-        metadata.collections.iter().filter_map(|entry| Some((entry.collection.as_ref()?.uid, tenant::of(entry))));
+    let tenants = metadata
+        .collections
+        .iter()
+        .filter_map(|entry| Some((entry.collection.as_ref()?.uid, tenant::of(entry))));
     let tenants: HashMap<u64, &str> = tenants.collect();
     ended.sort_unstable_by_key(|job| (job.end_time.map(|time| (time.seconds, time.nanos)), job.id));
     let mut counts = HashMap::<_, usize>::new();
-    let mut rank =
-        |job: &JobEntry| *counts.entry(tenants.get(&job.collection_uid)).and_modify(|n| *n += 1).or_default();
+    let mut rank = |job: &JobEntry| {
+        *counts
+            .entry(tenants.get(&job.collection_uid))
+            .and_modify(|n| *n += 1)
+            .or_default()
+    };
     let mut ranked = Vec::from_iter(ended.iter().rev().map(|job| (rank(job), job.id)));
     ranked.sort_by_key(|(rank, _)| *rank);
     ranked.into_iter().skip(KEPT_JOBS).map(|(_, id)| id).collect()
 }
 
 fn job_mut(metadata: &mut Metadata, id: u64) -> Result<&mut JobEntry, MetadataRefusal> {
-    metadata.jobs.iter_mut().find(|job| job.id == id).ok_or(MetadataRefusal::JobNotFound)
+    metadata
+        .jobs
+        .iter_mut()
+        .find(|job| job.id == id)
+        .ok_or(MetadataRefusal::JobNotFound)
 }
 
 /// Pauses, resumes or cancels a job.
@@ -172,7 +238,9 @@ pub(super) fn set_state(metadata: &mut Metadata, set: &SetJobState) -> Changed {
         (before, JobState::Running) => {
             if before == JobState::Failed {
                 (job.attempt, job.failure) = (job.attempt.wrapping_add(1), String::new());
-                job.parts.iter_mut().for_each(|part| (part.stalled_seconds, part.last_error) = (0.0, String::new()));
+                job.parts
+                    .iter_mut()
+                    .for_each(|part| (part.stalled_seconds, part.last_error) = (0.0, String::new()));
             }
             job.set_state(JobState::Running);
             settle(metadata, set.job_id, set.time);
@@ -195,9 +263,20 @@ pub(super) fn fail(metadata: &mut Metadata, fail: FailJob) -> Changed {
 /// Notes a step. It counts even if the job was paused or cancelled meanwhile.
 pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> Changed {
     let job = job_mut(metadata, report.job_id)?;
-    let Some(part) = report.part else { return if may_step(job) { Ok(false) } else { Err(MetadataRefusal::JobEnded) } };
+    let Some(part) = report.part else {
+        return if may_step(job) {
+            Ok(false)
+        } else {
+            Err(MetadataRefusal::JobEnded)
+        };
+    };
     let (slots, time) = (slot_set(&part.slots), part.report_time);
-    if slots.is_empty() || job.parts.iter().any(|known| (known.group_id, known.report_time) == (part.group_id, time)) {
+    if slots.is_empty()
+        || job
+            .parts
+            .iter()
+            .any(|known| (known.group_id, known.report_time) == (part.group_id, time))
+    {
         return Ok(false);
     }
     for other in &mut job.parts {
@@ -215,20 +294,34 @@ pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> Changed {
 
 /// Gives a job the state that follows from its parts, and completes its field.
 fn settle(metadata: &mut Metadata, id: u64, time: Option<Timestamp>) {
-    let Some(job) = metadata.jobs.iter_mut().find(|job| job.id == id && may_step(job)) else { return };
+    let Some(job) = metadata.jobs.iter_mut().find(|job| job.id == id && may_step(job)) else {
+        return;
+    };
     let is_finished = job.parts.iter().all(|part| part.finished);
     if finds_duplicates(job.work.as_ref()) {
         job.work = if is_finished { GROUPING } else { job.work.take() };
         return;
     }
-    job.set_state(if is_finished { JobState::Waiting } else { JobState::Running });
+    job.set_state(if is_finished {
+        JobState::Waiting
+    } else {
+        JobState::Running
+    });
     if !is_finished || (!has_filter(job.work.as_ref()) && job.parts.iter().any(|part| part.skipped_count > 0)) {
         return;
     }
-    let entry = metadata.collections.iter_mut().find(|entry| has_uid(entry, job.collection_uid));
+    let entry = metadata
+        .collections
+        .iter_mut()
+        .find(|entry| has_uid(entry, job.collection_uid));
     if let (Some(Work::Backfill(field)), Some(entry)) = (&job.work, entry) {
         fields::complete(entry, *field);
-        if entry.collection.iter().flat_map(|own| &own.fields).any(|known| known.id == *field && known.background) {
+        if entry
+            .collection
+            .iter()
+            .flat_map(|own| &own.fields)
+            .any(|known| known.id == *field && known.background)
+        {
             return;
         }
     }

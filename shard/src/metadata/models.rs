@@ -18,7 +18,9 @@ pub(super) fn put(metadata: &mut Metadata, model: Model) -> Changed {
         Some(_) => Err(MetadataRefusal::ModelExists),
         None if metadata.models.len() >= MAX_MODELS => Err(MetadataRefusal::TooManyModels),
         None => {
-            metadata.models.insert(metadata.models.partition_point(|known| known.name < model.name), model);
+            metadata
+                .models
+                .insert(metadata.models.partition_point(|known| known.name < model.name), model);
             Ok(true)
         }
     }
@@ -26,8 +28,16 @@ pub(super) fn put(metadata: &mut Metadata, model: Model) -> Changed {
 
 /// Deletes a model, unless it is the default or a field uses it.
 pub(super) fn delete(metadata: &mut Metadata, name: &str) -> Changed {
-    let at = metadata.models.iter().position(|model| model.name == name).ok_or(MetadataRefusal::ModelNotFound)?;
-    let mut fields = metadata.collections.iter().flat_map(|entry| &entry.collection).flat_map(|c| &c.fields);
+    let at = metadata
+        .models
+        .iter()
+        .position(|model| model.name == name)
+        .ok_or(MetadataRefusal::ModelNotFound)?;
+    let mut fields = metadata
+        .collections
+        .iter()
+        .flat_map(|entry| &entry.collection)
+        .flat_map(|c| &c.fields);
     if metadata.models[at].vector_space == metadata.encoder_space || fields.any(|field| field.model == name) {
         return Err(MetadataRefusal::ModelInUse);
     }

@@ -28,7 +28,10 @@ fn position(metadata: &Metadata, node_id: u64) -> Result<usize, usize> {
 
 /// Adds a node, or changes its address and zone. Its state stays.
 pub(super) fn put(metadata: &mut Metadata, put: PutNode) -> Changed {
-    let node = put.node.filter(|n| n.node_id != 0 && !n.address.is_empty()).ok_or(MetadataRefusal::Invalid)?;
+    let node = put
+        .node
+        .filter(|n| n.node_id != 0 && !n.address.is_empty())
+        .ok_or(MetadataRefusal::Invalid)?;
     if metadata.removed_node_ids.contains(&node.node_id) {
         return Err(MetadataRefusal::NodeRemoved);
     }
@@ -44,11 +47,24 @@ pub(super) fn put(metadata: &mut Metadata, put: PutNode) -> Changed {
             if (&known.address, &known.zone) == (&node.address, &node.zone) {
                 return Ok(false);
             }
-            *known = Node { state: known.state, ..node };
+            *known = Node {
+                state: known.state,
+                ..node
+            };
         }
-        Err(at) => metadata.nodes.insert(at, Node { state: NodeState::Active.into(), ..node }),
+        Err(at) => metadata.nodes.insert(
+            at,
+            Node {
+                state: NodeState::Active.into(),
+                ..node
+            },
+        ),
     }
-    for other in metadata.nodes.iter_mut().filter(|n| n.node_id != node_id && n.address == address) {
+    for other in metadata
+        .nodes
+        .iter_mut()
+        .filter(|n| n.node_id != node_id && n.address == address)
+    {
         other.set_state(NodeState::Replaced);
     }
     metadata.epoch += 1;
@@ -65,7 +81,11 @@ pub(super) fn set_state(metadata: &mut Metadata, set: &SetNodeState) -> Changed 
         // A drained node stays drained.
         (NodeState::Drained, NodeState::Draining) => return Ok(false),
         (_, NodeState::Draining) => {
-            let others = metadata.nodes.iter().filter(|n| n.node_id != set.node_id && is_active(n)).count();
+            let others = metadata
+                .nodes
+                .iter()
+                .filter(|n| n.node_id != set.node_id && is_active(n))
+                .count();
             if others < replication(metadata) {
                 return Err(MetadataRefusal::TooFewNodes);
             }
@@ -88,7 +108,11 @@ pub(crate) fn replication(metadata: &Metadata) -> usize {
 pub(super) fn remove(metadata: &mut Metadata, node_id: u64) -> Changed {
     let Ok(at) = position(metadata, node_id) else {
         let removed = metadata.removed_node_ids.contains(&node_id);
-        return if removed { Ok(false) } else { Err(MetadataRefusal::NodeNotFound) };
+        return if removed {
+            Ok(false)
+        } else {
+            Err(MetadataRefusal::NodeNotFound)
+        };
     };
     if !matches!(metadata.nodes[at].state(), NodeState::Drained | NodeState::Replaced)
         || holds_replicas(metadata, node_id)
@@ -108,16 +132,35 @@ mod tests {
     use super::*;
 
     fn node(node_id: u64) -> Node {
-        Node { node_id, address: format!("n{node_id}"), ..Node::default() }
+        Node {
+            node_id,
+            address: format!("n{node_id}"),
+            ..Node::default()
+        }
     }
 
     fn cluster(nodes: u64, replicas: &[u64]) -> Metadata {
-        let group = Group { group_id: 1, replicas: replicas.to_vec(), ..Group::default() };
-        Metadata { nodes: (1..=nodes).map(node).collect(), groups: vec![group], epoch: 1, ..Metadata::default() }
+        let group = Group {
+            group_id: 1,
+            replicas: replicas.to_vec(),
+            ..Group::default()
+        };
+        Metadata {
+            nodes: (1..=nodes).map(node).collect(),
+            groups: vec![group],
+            epoch: 1,
+            ..Metadata::default()
+        }
     }
 
     fn set(metadata: &mut Metadata, node_id: u64, state: NodeState) -> Changed {
-        set_state(metadata, &SetNodeState { node_id, state: state.into() })
+        set_state(
+            metadata,
+            &SetNodeState {
+                node_id,
+                state: state.into(),
+            },
+        )
     }
 
     #[test]
@@ -150,11 +193,37 @@ mod tests {
     #[test]
     fn a_new_node_at_a_known_address_replaces_the_old_one() {
         let mut m = cluster(3, &[1, 2, 3]);
-        let replacement = Node { node_id: 7, address: "n2".into(), ..Node::default() };
-        assert_eq!(put(&mut m, PutNode { node: Some(replacement.clone()) }), Ok(true));
-        assert_eq!(put(&mut m, PutNode { node: Some(replacement) }), Ok(false));
-        assert_eq!((m.nodes[1].state(), m.nodes[3].state()), (NodeState::Replaced, NodeState::Active));
-        assert_eq!(put(&mut m, PutNode { node: Some(node(2)) }), Err(MetadataRefusal::NodeRemoved));
+        let replacement = Node {
+            node_id: 7,
+            address: "n2".into(),
+            ..Node::default()
+        };
+        assert_eq!(
+            put(
+                &mut m,
+                PutNode {
+                    node: Some(replacement.clone())
+                }
+            ),
+            Ok(true)
+        );
+        assert_eq!(
+            put(
+                &mut m,
+                PutNode {
+                    node: Some(replacement)
+                }
+            ),
+            Ok(false)
+        );
+        assert_eq!(
+            (m.nodes[1].state(), m.nodes[3].state()),
+            (NodeState::Replaced, NodeState::Active)
+        );
+        assert_eq!(
+            put(&mut m, PutNode { node: Some(node(2)) }),
+            Err(MetadataRefusal::NodeRemoved)
+        );
         assert_eq!(set(&mut m, 2, NodeState::Active), Err(MetadataRefusal::NodeNotFound));
     }
 
@@ -162,7 +231,19 @@ mod tests {
     fn moving_to_another_address_keeps_the_state() {
         let mut m = cluster(4, &[1, 2, 3]);
         set(&mut m, 4, NodeState::Draining).unwrap();
-        put(&mut m, PutNode { node: Some(Node { address: "moved".into(), ..node(4) }) }).unwrap();
-        assert_eq!((m.nodes[3].state(), m.nodes[3].address.as_str()), (NodeState::Draining, "moved"));
+        put(
+            &mut m,
+            PutNode {
+                node: Some(Node {
+                    address: "moved".into(),
+                    ..node(4)
+                }),
+            },
+        )
+        .unwrap();
+        assert_eq!(
+            (m.nodes[3].state(), m.nodes[3].address.as_str()),
+            (NodeState::Draining, "moved")
+        );
     }
 }

@@ -24,11 +24,17 @@ struct Holdings<'a> {
 
 impl Holdings<'_> {
     fn projections(&self) -> impl Iterator<Item = &Projection> {
-        self.collection.fields.iter().filter_map(|field| field.projection.as_ref())
+        self.collection
+            .fields
+            .iter()
+            .filter_map(|field| field.projection.as_ref())
     }
 
     fn is_in_background(&self, job: &JobEntry) -> bool {
-        self.collection.fields.iter().any(|field| field.background && job.work == Some(Work::Backfill(field.id)))
+        self.collection
+            .fields
+            .iter()
+            .any(|field| field.background && job.work == Some(Work::Backfill(field.id)))
     }
 }
 
@@ -73,7 +79,10 @@ pub(crate) const RESOURCES: [Resource; 9] = [
 /// What each tenant has of the [`RESOURCES`]. Collections without a tenant are under the empty name.
 pub(crate) fn accounts(metadata: &Metadata) -> BTreeMap<&str, [u64; RESOURCES.len()]> {
     let (mut aliases, mut open_jobs) = (HashMap::<&str, usize>::new(), HashMap::<u64, Vec<_>>::new());
-    metadata.aliases.iter().for_each(|alias| *aliases.entry(&alias.collection).or_default() += 1);
+    metadata
+        .aliases
+        .iter()
+        .for_each(|alias| *aliases.entry(&alias.collection).or_default() += 1);
     for job in metadata.jobs.iter().filter(|job| !jobs::has_ended(job)) {
         open_jobs.entry(job.collection_uid).or_default().push(job);
     }
@@ -85,7 +94,12 @@ pub(crate) fn accounts(metadata: &Metadata) -> BTreeMap<&str, [u64; RESOURCES.le
             jobs: open_jobs.remove(&collection.uid).unwrap_or_default(),
             subscriptions: subscriptions::of_collection(metadata, collection.uid),
         };
-        for (sum, resource) in accounts.entry(&collection.tenant).or_default().iter_mut().zip(&RESOURCES) {
+        for (sum, resource) in accounts
+            .entry(&collection.tenant)
+            .or_default()
+            .iter_mut()
+            .zip(&RESOURCES)
+        {
             *sum += (resource.amount)(&holdings) as u64;
         }
     }
@@ -147,33 +161,58 @@ mod tests {
     use crate::metadata::testing::{collection, create};
 
     fn run(metadata: &mut Metadata, collections: u64, command: Command) -> Result<(), ApiError> {
-        let command = MetadataCommand { command: Some(command), request: None };
-        dry_run(metadata, command.clone(), &Quotas { collections, ..Quotas::default() })?;
+        let command = MetadataCommand {
+            command: Some(command),
+            request: None,
+        };
+        dry_run(
+            metadata,
+            command.clone(),
+            &Quotas {
+                collections,
+                ..Quotas::default()
+            },
+        )?;
         state::apply(metadata, metadata.version + 1, command);
         Ok(())
     }
 
     /// Creates collections until one is refused, and returns their number.
     fn fill(metadata: &mut Metadata, tenant: &str) -> usize {
-        let new = |n| create(Collection { tenant: tenant.into(), ..collection(&format!("{tenant}{n}")) });
+        let new = |n| {
+            create(Collection {
+                tenant: tenant.into(),
+                ..collection(&format!("{tenant}{n}"))
+            })
+        };
         (0..99).take_while(|n| run(metadata, 16, new(*n)).is_ok()).count()
     }
 
     fn cluster() -> Metadata {
-        Metadata { cluster_id: "c".into(), next_collection_uid: 1, ..Metadata::default() }
+        Metadata {
+            cluster_id: "c".into(),
+            next_collection_uid: 1,
+            ..Metadata::default()
+        }
     }
 
     #[test]
     fn each_tenant_gets_half_of_what_the_others_leave() {
         let mut metadata = cluster();
-        assert_eq!(["a", "b", "c", "d", "e", "f"].map(|tenant| fill(&mut metadata, tenant)), [8, 4, 2, 1, 1, 0]);
+        assert_eq!(
+            ["a", "b", "c", "d", "e", "f"].map(|tenant| fill(&mut metadata, tenant)),
+            [8, 4, 2, 1, 1, 0]
+        );
     }
 
     #[test]
     fn collections_without_a_tenant_get_everything_and_can_go_when_the_quota_is_lowered() {
         let mut metadata = cluster();
         assert_eq!(fill(&mut metadata, ""), 16);
-        let delete = MarkCollectionDeleting { name: "0".into(), time: None };
+        let delete = MarkCollectionDeleting {
+            name: "0".into(),
+            time: None,
+        };
         run(&mut metadata, 1, Command::MarkCollectionDeleting(delete)).unwrap();
     }
 }

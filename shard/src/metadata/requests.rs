@@ -25,8 +25,15 @@ pub(super) fn repeat(
 ) -> Option<Result<RememberedRequest, MetadataRefusal>> {
     let request = command.request.as_ref()?;
     let has_id = |other: &RequestIdentity| other.caller == request.caller && other.request_id == request.request_id;
-    let first = metadata.requests.iter().find(|first| identity(first).is_some_and(has_id))?;
-    Some(if identity(first) == Some(request) { Ok(first.clone()) } else { Err(MetadataRefusal::RequestIdReused) })
+    let first = metadata
+        .requests
+        .iter()
+        .find(|first| identity(first).is_some_and(has_id))?;
+    Some(if identity(first) == Some(request) {
+        Ok(first.clone())
+    } else {
+        Err(MetadataRefusal::RequestIdReused)
+    })
 }
 
 /// Remembers a command that was executed, if it is a client's request. Returns whether it is.
@@ -40,13 +47,24 @@ pub(super) fn remember(metadata: &mut Metadata, mut command: MetadataCommand, ef
         Some(Command::StartUpdate(start)) => start.update = Default::default(),
         Some(Command::RestoreCollection(restore)) => *restore = RestoreCollection::default(),
         Some(Command::CreateSubscription(new)) => {
-            let short = |own| Subscription { text: String::new(), image_id: String::new(), ..own };
-            *new = SubscriptionEntry { subscription: new.subscription.take().map(short), ..Default::default() };
+            let short = |own| Subscription {
+                text: String::new(),
+                image_id: String::new(),
+                ..own
+            };
+            *new = SubscriptionEntry {
+                subscription: new.subscription.take().map(short),
+                ..Default::default()
+            };
         }
         _ => {}
     }
     let (collection, job_id) = (Some(effect.collection.clone()), effect.job_id);
-    metadata.requests.push(RememberedRequest { command: Some(command), collection, job_id });
+    metadata.requests.push(RememberedRequest {
+        command: Some(command),
+        collection,
+        job_id,
+    });
     if metadata.requests.len() > MAX_REMEMBERED_REQUESTS {
         forget_one(&mut metadata.requests);
     }
@@ -57,7 +75,9 @@ pub(super) fn remember(metadata: &mut Metadata, mut command: MetadataCommand, ef
 fn forget_one(requests: &mut Vec<RememberedRequest>) {
     let caller = |request: &RememberedRequest| identity(request).map(|identity| identity.caller);
     let mut counts = BTreeMap::<_, usize>::new();
-    requests.iter().for_each(|request| *counts.entry(caller(request)).or_default() += 1);
+    requests
+        .iter()
+        .for_each(|request| *counts.entry(caller(request)).or_default() += 1);
     let most = counts.values().max();
     if let Some(oldest) = requests.iter().position(|request| counts.get(&caller(request)) == most) {
         requests.remove(oldest);
@@ -78,13 +98,24 @@ mod tests {
     use crate::metadata::testing;
 
     fn cluster() -> Metadata {
-        Metadata { cluster_id: "c".into(), next_collection_uid: 1, ..Metadata::default() }
+        Metadata {
+            cluster_id: "c".into(),
+            next_collection_uid: 1,
+            ..Metadata::default()
+        }
     }
 
     fn run(metadata: &mut Metadata, caller: u64, request_id: &str, command: Command) -> MetadataOutcome {
-        let command = MetadataCommand { command: Some(command), request: None };
+        let command = MetadataCommand {
+            command: Some(command),
+            request: None,
+        };
         let fingerprint = blake3::hash(&command.encode_to_vec()).as_bytes()[..16].to_vec().into();
-        let request = Some(RequestIdentity { caller, request_id: request_id.to_owned(), fingerprint });
+        let request = Some(RequestIdentity {
+            caller,
+            request_id: request_id.to_owned(),
+            fingerprint,
+        });
         apply(metadata, metadata.version + 1, MetadataCommand { request, ..command })
     }
 
@@ -98,7 +129,10 @@ mod tests {
         assert_eq!(run(&mut m, 1, "a", pause(true)).first_command, None);
         run(&mut m, 1, "b", pause(false));
         let before = m.clone();
-        assert_eq!(run(&mut m, 1, "a", pause(true)).first_command.unwrap().command, Some(pause(true)));
+        assert_eq!(
+            run(&mut m, 1, "a", pause(true)).first_command.unwrap().command,
+            Some(pause(true))
+        );
         let reused = Outcome::Refusal(MetadataRefusal::RequestIdReused.into());
         assert_eq!(run(&mut m, 1, "b", pause(true)).outcome, Some(reused));
         assert_eq!(m, before);
@@ -126,12 +160,23 @@ mod tests {
         for i in 0..MAX_COLLECTIONS.max(MAX_ALIASES) {
             let name = longest("c", i, MAX_COLLECTION_NAME_BYTES);
             let request_id = longest("r", i, MAX_REQUEST_ID_BYTES);
-            let vector_space = Some(VectorSpace { id: request_id.clone(), dimension: MAX_DIMENSION });
+            let vector_space = Some(VectorSpace {
+                id: request_id.clone(),
+                dimension: MAX_DIMENSION,
+            });
             let field = |n| {
                 let name = longest("v", n, MAX_COLLECTION_NAME_BYTES);
                 match n {
-                    ..MAX_VECTOR_FIELDS => Field { vector_space: vector_space.clone(), ..testing::supplied(&name) },
-                    _ => Field { source: name.clone(), name, kind: FieldKind::Number.into(), ..Field::default() },
+                    ..MAX_VECTOR_FIELDS => Field {
+                        vector_space: vector_space.clone(),
+                        ..testing::supplied(&name)
+                    },
+                    _ => Field {
+                        source: name.clone(),
+                        name,
+                        kind: FieldKind::Number.into(),
+                        ..Field::default()
+                    },
                 }
             };
             let collection = Collection {
@@ -149,11 +194,26 @@ mod tests {
             };
             run(&mut m, u64::MAX, &request_id, testing::create(collection));
             let alias = longest("a", i, MAX_COLLECTION_NAME_BYTES);
-            let set = SetAlias { name: alias, collection: name, previous_collection: String::new() };
-            apply(&mut m, 1, MetadataCommand { command: Some(Command::SetAlias(set)), request: None });
+            let set = SetAlias {
+                name: alias,
+                collection: name,
+                previous_collection: String::new(),
+            };
+            apply(
+                &mut m,
+                1,
+                MetadataCommand {
+                    command: Some(Command::SetAlias(set)),
+                    request: None,
+                },
+            );
         }
         let counts = (m.collections.len(), m.aliases.len(), m.requests.len());
         assert_eq!(counts, (MAX_COLLECTIONS, MAX_ALIASES, MAX_REMEMBERED_REQUESTS));
-        assert!(m.encoded_len() < MAX_SNAPSHOT_BYTES.min(MAX_MESSAGE_BYTES) / 2, "{} bytes", m.encoded_len());
+        assert!(
+            m.encoded_len() < MAX_SNAPSHOT_BYTES.min(MAX_MESSAGE_BYTES) / 2,
+            "{} bytes",
+            m.encoded_len()
+        );
     }
 }

@@ -14,7 +14,11 @@ use super::{
 pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataCommand) -> MetadataOutcome {
     let (result, first_command) = match requests::repeat(metadata, &command) {
         Some(Ok(first)) => (
-            Ok(Effect { collection: first.collection.unwrap_or_default(), job_id: first.job_id, changed: false }),
+            Ok(Effect {
+                collection: first.collection.unwrap_or_default(),
+                job_id: first.job_id,
+                changed: false,
+            }),
             first.command,
         ),
         Some(Err(refusal)) => (Err(refusal), None),
@@ -28,7 +32,11 @@ pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataComman
         }
     };
     let (outcome, job_id) = match result {
-        Ok(Effect { collection, job_id, changed }) => {
+        Ok(Effect {
+            collection,
+            job_id,
+            changed,
+        }) => {
             if changed {
                 metadata.version = index;
             }
@@ -36,7 +44,12 @@ pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataComman
         }
         Err(refusal) => (Outcome::Refusal(refusal as i32), 0),
     };
-    MetadataOutcome { outcome: Some(outcome), version: metadata.version, first_command, job_id }
+    MetadataOutcome {
+        outcome: Some(outcome),
+        version: metadata.version,
+        first_command,
+        job_id,
+    }
 }
 
 fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
@@ -103,7 +116,11 @@ fn form_cluster(metadata: &mut Metadata, form: FormCluster) -> Changed {
     metadata.nodes = form.nodes;
     metadata.nodes.sort_by_key(|n| n.node_id);
     metadata.groups = form.groups;
-    let default_model = |space| Model { name: form.default_model, vector_space: Some(space), files: Vec::new() };
+    let default_model = |space| Model {
+        name: form.default_model,
+        vector_space: Some(space),
+        files: Vec::new(),
+    };
     metadata.models.extend(form.encoder_space.clone().map(default_model));
     metadata.encoder_space = form.encoder_space;
     metadata.epoch = 1;

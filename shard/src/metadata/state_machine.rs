@@ -32,10 +32,21 @@ impl MetadataStateMachine {
     /// Opens the metadata in `store`, or starts with none.
     pub fn open(store: Store) -> Result<Self, StateError> {
         let table = store.table(TABLE)?;
-        let read = |key| table.get(key)?.map_or(Ok(Metadata::default()), |value| open_message("metadata", &value));
-        let metadata = Metadata { subscriptions: read(SUBSCRIPTIONS)?.subscriptions, ..read(STATE)? };
+        let read = |key| {
+            table
+                .get(key)?
+                .map_or(Ok(Metadata::default()), |value| open_message("metadata", &value))
+        };
+        let metadata = Metadata {
+            subscriptions: read(SUBSCRIPTIONS)?.subscriptions,
+            ..read(STATE)?
+        };
         feature_level::check(&metadata)?;
-        Ok(Self { store, table, current: Arc::new(watch::Sender::new(Arc::new(metadata))) })
+        Ok(Self {
+            store,
+            table,
+            current: Arc::new(watch::Sender::new(Arc::new(metadata))),
+        })
     }
 
     /// The metadata as this node knows them now.
@@ -54,7 +65,13 @@ impl MetadataStateMachine {
         let subscriptions = std::mem::take(&mut rest.subscriptions);
         batch.insert(STATE, message_with_checksum(&rest));
         if subscriptions != self.current().subscriptions {
-            batch.insert(SUBSCRIPTIONS, message_with_checksum(&Metadata { subscriptions, ..Metadata::default() }));
+            batch.insert(
+                SUBSCRIPTIONS,
+                message_with_checksum(&Metadata {
+                    subscriptions,
+                    ..Metadata::default()
+                }),
+            );
         }
         batch.insert(RAFT, with_checksum(raft));
         self.table.apply(batch)?;
@@ -71,7 +88,9 @@ impl MetadataStateMachine {
 impl StateMachine for MetadataStateMachine {
     fn raft_state(&self) -> Result<Option<Bytes>, StateError> {
         let value = self.table.get(RAFT)?;
-        value.map(|v| open("Raft's state", &v).map(Bytes::copy_from_slice)).transpose()
+        value
+            .map(|v| open("Raft's state", &v).map(Bytes::copy_from_slice))
+            .transpose()
     }
 
     fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
@@ -135,32 +154,63 @@ mod tests {
         let (_dir, store, machine) = machine();
         let form = FormCluster {
             cluster_id: "c".into(),
-            nodes: vec![Node { node_id: 1, ..Node::default() }],
-            groups: vec![Group { group_id: 1, ..Group::default() }],
+            nodes: vec![Node {
+                node_id: 1,
+                ..Node::default()
+            }],
+            groups: vec![Group {
+                group_id: 1,
+                ..Group::default()
+            }],
             encoder_space: None,
             feature_level: 0,
             default_model: "m".into(),
         };
         let apply = |index, command| {
-            let command = Some(MetadataCommand { command: Some(command), request: None }.encode_to_vec().into());
+            let command = Some(
+                MetadataCommand {
+                    command: Some(command),
+                    request: None,
+                }
+                .encode_to_vec()
+                .into(),
+            );
             machine.apply(vec![CommittedEntry { index, command }], Bytes::new())
         };
         let is_newer = |error: StateError| matches!(error, StateError::UnknownFeatureLevel(level) if level > feature_level::NEWEST);
         apply(1, Command::FormCluster(form)).unwrap();
         assert!(
-            feature_level::check(&Metadata { feature_level: feature_level::OLDEST - 1, ..Metadata::default() })
-                .is_err()
+            feature_level::check(&Metadata {
+                feature_level: feature_level::OLDEST - 1,
+                ..Metadata::default()
+            })
+            .is_err()
         );
-        apply(2, Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level: feature_level::NEWEST })).unwrap();
+        apply(
+            2,
+            Command::RaiseFeatureLevel(RaiseFeatureLevel {
+                feature_level: feature_level::NEWEST,
+            }),
+        )
+        .unwrap();
         let before = machine.current();
-        let newer = RaiseFeatureLevel { feature_level: feature_level::NEWEST + 1 };
+        let newer = RaiseFeatureLevel {
+            feature_level: feature_level::NEWEST + 1,
+        };
         assert!(apply(3, Command::RaiseFeatureLevel(newer)).is_err_and(is_newer));
         assert_eq!(machine.current(), before);
 
         // Metadata of a newer version, as it stores or sends them.
-        let left = Metadata { feature_level: feature_level::NEWEST + 1, ..(*before).clone() };
+        let left = Metadata {
+            feature_level: feature_level::NEWEST + 1,
+            ..(*before).clone()
+        };
         let sent = Bytes::from(left.encode_to_vec());
-        assert!(machine.install(Bytes::new(), Box::new(std::iter::once(Ok(sent)))).is_err_and(is_newer));
+        assert!(
+            machine
+                .install(Bytes::new(), Box::new(std::iter::once(Ok(sent))))
+                .is_err_and(is_newer)
+        );
         assert!(MetadataStateMachine::open(store.clone()).is_ok());
         machine.save(&left, &Bytes::new()).unwrap();
         assert!(MetadataStateMachine::open(store).err().is_some_and(is_newer));

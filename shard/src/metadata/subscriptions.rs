@@ -8,7 +8,11 @@ use prost::Message;
 use super::effect::Changed;
 
 fn range(metadata: &Metadata, uid: u64) -> std::ops::Range<usize> {
-    let until = |uid| metadata.subscriptions.partition_point(|entry| entry.collection_uid < uid);
+    let until = |uid| {
+        metadata
+            .subscriptions
+            .partition_point(|entry| entry.collection_uid < uid)
+    };
     until(uid)..until(uid.saturating_add(1))
 }
 
@@ -18,35 +22,54 @@ pub(crate) fn of_collection(metadata: &Metadata, uid: u64) -> &[SubscriptionEntr
 }
 
 pub(crate) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
-    entry.collection.as_ref().is_some_and(|collection| collection.uid == uid)
+    entry
+        .collection
+        .as_ref()
+        .is_some_and(|collection| collection.uid == uid)
 }
 
 /// The highest id that a subscription of the collection has had; `None` if the collection is gone.
 pub(crate) fn last_id(metadata: &Metadata, uid: u64) -> Option<u64> {
     let entry = metadata.collections.iter().find(|entry| has_uid(entry, uid));
     // One that is newer than these metadata has had none that they know of.
-    entry.map(|entry| entry.last_subscription_id).or((uid >= metadata.next_collection_uid).then_some(0))
+    entry
+        .map(|entry| entry.last_subscription_id)
+        .or((uid >= metadata.next_collection_uid).then_some(0))
 }
 
 fn name_of(entry: &SubscriptionEntry) -> &str {
-    entry.subscription.as_ref().map_or("", |subscription| &subscription.name)
+    entry
+        .subscription
+        .as_ref()
+        .map_or("", |subscription| &subscription.name)
 }
 
 pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed {
     let (uid, known) = (new.collection_uid, of_collection(metadata, new.collection_uid));
-    let at = metadata.collections.iter().position(|entry| has_uid(entry, uid) && !entry.deleting);
+    let at = metadata
+        .collections
+        .iter()
+        .position(|entry| has_uid(entry, uid) && !entry.deleting);
     let at = at.ok_or(MetadataRefusal::CollectionNotFound)?;
-    let mut fields = metadata.collections[at].collection.iter().flat_map(|collection| &collection.fields);
+    let mut fields = metadata.collections[at]
+        .collection
+        .iter()
+        .flat_map(|collection| &collection.fields);
     let fits = if new.field_id == 0 {
         new.embedding.is_empty() && !new.filter.is_empty()
     } else {
-        let field = fields.find(|field| field.id == new.field_id).ok_or(MetadataRefusal::FieldNotFound)?;
+        let field = fields
+            .find(|field| field.id == new.field_id)
+            .ok_or(MetadataRefusal::FieldNotFound)?;
         field
             .vector_space
             .as_ref()
             .is_some_and(|space| space.dimension as usize * size_of::<f32>() == new.embedding.len())
     };
-    let retention = new.subscription.as_ref().and_then(|subscription| subscription.retention);
+    let retention = new
+        .subscription
+        .as_ref()
+        .and_then(|subscription| subscription.retention);
     if !fits
         || check_collection_name(name_of(&new)).is_err()
         || !retention.is_some_and(|kept| (1..1 << 32).contains(&kept.seconds))
@@ -68,13 +91,25 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed
 
 /// Creates a subscription, unless an earlier try of the restore has done that.
 pub(super) fn restore(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed {
-    let is_it = |known: &SubscriptionEntry| *known == SubscriptionEntry { id: known.id, ..new.clone() };
-    if of_collection(metadata, new.collection_uid).iter().any(is_it) { Ok(false) } else { create(metadata, new) }
+    let is_it = |known: &SubscriptionEntry| {
+        *known
+            == SubscriptionEntry {
+                id: known.id,
+                ..new.clone()
+            }
+    };
+    if of_collection(metadata, new.collection_uid).iter().any(is_it) {
+        Ok(false)
+    } else {
+        create(metadata, new)
+    }
 }
 
 /// The leaders of the shard groups then remove its events.
 pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteSubscription) -> Changed {
     let at = range(metadata, delete.collection_uid).find(|at| name_of(&metadata.subscriptions[*at]) == delete.name);
-    metadata.subscriptions.remove(at.ok_or(MetadataRefusal::SubscriptionNotFound)?);
+    metadata
+        .subscriptions
+        .remove(at.ok_or(MetadataRefusal::SubscriptionNotFound)?);
     Ok(true)
 }

@@ -11,7 +11,10 @@ pub(crate) fn supplied(name: &str) -> Field {
         name: name.into(),
         kind: FieldKind::Vector.into(),
         source: source::SUPPLIED.into(),
-        vector_space: Some(VectorSpace { id: name.into(), dimension: 4 }),
+        vector_space: Some(VectorSpace {
+            id: name.into(),
+            dimension: 4,
+        }),
         state: FieldState::Ready.into(),
         ..Field::default()
     }
@@ -19,7 +22,12 @@ pub(crate) fn supplied(name: &str) -> Field {
 
 /// The first of the `fields` is the default.
 pub(crate) fn collection_of(name: &str, fields: Vec<Field>) -> Collection {
-    Collection { name: name.into(), default_field: fields[0].name.clone(), fields, ..Collection::default() }
+    Collection {
+        name: name.into(),
+        default_field: fields[0].name.clone(),
+        fields,
+        ..Collection::default()
+    }
 }
 
 /// A collection with one [`supplied`] field.
@@ -28,5 +36,7 @@ pub(crate) fn collection(name: &str) -> Collection {
 }
 
 pub(crate) fn create(collection: Collection) -> Command {
-    Command::CreateCollection(CreateCollection { collection: Some(collection) })
+    Command::CreateCollection(CreateCollection {
+        collection: Some(collection),
+    })
 }

@@ -31,8 +31,14 @@ impl Entry {
     /// Begins the first attempt.
     pub(super) fn start(loader: &Arc<Loader>, wanted: &Model, prepared_until: Option<Instant>) -> Self {
         let (wanted, backoff) = (wanted.clone(), Backoff::new(RETRY_AFTER[0], RETRY_AFTER[1]));
-        let mut entry =
-            Self { wanted, prepared_until, outcome: Arc::default(), attempt: None, backoff, retry_at: None };
+        let mut entry = Self {
+            wanted,
+            prepared_until,
+            outcome: Arc::default(),
+            attempt: None,
+            backoff,
+            retry_at: None,
+        };
         entry.attempt(loader);
         entry
     }
@@ -41,8 +47,9 @@ impl Entry {
         let (name, outcome) = (self.wanted.name.clone(), self.outcome.clone());
         let install = loader.clone().install(self.wanted.clone());
         let task = tokio::spawn(async move {
-            let installed =
-                install.await.inspect_err(|error| tracing::warn!(model = name, %error, "a model is not loaded"));
+            let installed = install
+                .await
+                .inspect_err(|error| tracing::warn!(model = name, %error, "a model is not loaded"));
             *outcome.lock() = Some(installed);
         });
         self.attempt = Some(task.abort_handle());
@@ -58,7 +65,14 @@ impl Entry {
 
     /// The model, or why the latest attempt has failed. `None` until the first attempt ends.
     pub(super) fn outcome(&self) -> Option<Result<Loaded, ApiError>> {
-        Some(self.outcome.lock().as_ref()?.as_ref().map(|installed| installed.model.clone()).map_err(Clone::clone))
+        Some(
+            self.outcome
+                .lock()
+                .as_ref()?
+                .as_ref()
+                .map(|installed| installed.model.clone())
+                .map_err(Clone::clone),
+        )
     }
 
     /// The metadata list the model with `space`: unloads it if it has another one here, and tries again after a failure.

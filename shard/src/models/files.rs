@@ -67,13 +67,28 @@ impl ModelFiles {
             let _ = fs::remove_dir_all(root.join(left_over));
         }
         let digest = |file: fs::DirEntry| blake3::Hash::from_hex(file.file_name().as_encoded_bytes()).ok();
-        let found = fs::read_dir(root.join("files")).into_iter().flatten().flatten().filter_map(digest);
-        let finished = found.map(|digest| (digest.into(), Some(Instant::now() + KEEP_UNUSED))).collect();
-        Self { root, disk_space, state: Mutex::new(State { finished, ..State::default() }) }
+        let found = fs::read_dir(root.join("files"))
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(digest);
+        let finished = found
+            .map(|digest| (digest.into(), Some(Instant::now() + KEEP_UNUSED)))
+            .collect();
+        Self {
+            root,
+            disk_space,
+            state: Mutex::new(State {
+                finished,
+                ..State::default()
+            }),
+        }
     }
 
     fn path(&self, digest: Digest) -> PathBuf {
-        self.root.join("files").join(blake3::Hash::from(digest).to_hex().as_str())
+        self.root
+            .join("files")
+            .join(blake3::Hash::from(digest).to_hex().as_str())
     }
 
     fn folder(&self, name: &str) -> io::Result<PathBuf> {
@@ -103,8 +118,11 @@ impl ModelFiles {
             state.finished.insert(digest, Some(now + KEEP_UNUSED));
             return Ok(size);
         }
-        let received =
-            state.partial.get(&digest).filter(|file| file.size == size).map_or(0, |file| file.hasher.count());
+        let received = state
+            .partial
+            .get(&digest)
+            .filter(|file| file.size == size)
+            .map_or(0, |file| file.hasher.count());
         self.disk_space
             .check_for_model(size - received)
             .map_err(|full| ApiError::new(Reason::DiskFull, full.to_string()))?;
@@ -116,16 +134,32 @@ impl ModelFiles {
             Some(partial) => partial,
             None => {
                 state.make_room(size, now)?;
-                let file = self.folder("partial").and_then(tempfile::NamedTempFile::new_in).map_err(failed)?;
-                Partial { file, size, hasher: blake3::Hasher::new(), last_data: now }
+                let file = self
+                    .folder("partial")
+                    .and_then(tempfile::NamedTempFile::new_in)
+                    .map_err(failed)?;
+                Partial {
+                    file,
+                    size,
+                    hasher: blake3::Hasher::new(),
+                    last_data: now,
+                }
             }
         };
         // Each part is synced: gigabytes at once would hold up the Raft logs on the same disk.
         let file = partial.file.as_file();
-        file.write_all_at(&part.data, received).and_then(|()| file.sync_data()).map_err(failed)?;
+        file.write_all_at(&part.data, received)
+            .and_then(|()| file.sync_data())
+            .map_err(failed)?;
         let received = partial.hasher.update(&part.data).count();
         if received < size {
-            state.partial.insert(digest, Partial { last_data: now, ..partial });
+            state.partial.insert(
+                digest,
+                Partial {
+                    last_data: now,
+                    ..partial
+                },
+            );
             return Ok(received);
         }
         if partial.hasher.finalize() != digest {
@@ -135,12 +169,17 @@ impl ModelFiles {
             ));
         }
         let folder = self.folder("files").map_err(failed)?;
-        partial.file.persist(self.path(digest)).map_err(|refused| failed(refused.error))?;
+        partial
+            .file
+            .persist(self.path(digest))
+            .map_err(|refused| failed(refused.error))?;
         // Its model may be dropped before the next sweep.
         let keep_until = (!state.listed.contains(&digest)).then_some(now + KEEP_UNUSED);
         state.finished.insert(digest, keep_until);
         for folder in folder.ancestors().take(3) {
-            File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)?;
+            File::open(folder)
+                .and_then(|folder| folder.sync_all())
+                .map_err(failed)?;
         }
         Ok(size)
     }
@@ -152,11 +191,20 @@ impl ModelFiles {
 
     /// Reads the part of a finished file that begins at `offset`; it is empty at the end.
     pub(crate) fn read(&self, digest: Digest, offset: u64) -> Result<Bytes, ApiError> {
-        let elsewhere = |missing| self.state.lock().elsewhere.get(&digest).ok_or(missing).and_then(File::open);
-        let file = File::open(self.path(digest)).or_else(elsewhere).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => ApiError::new(Reason::ModelNotFound, "it does not have the file"),
-            _ => failed(error),
-        })?;
+        let elsewhere = |missing| {
+            self.state
+                .lock()
+                .elsewhere
+                .get(&digest)
+                .ok_or(missing)
+                .and_then(File::open)
+        };
+        let file = File::open(self.path(digest))
+            .or_else(elsewhere)
+            .map_err(|error| match error.kind() {
+                io::ErrorKind::NotFound => ApiError::new(Reason::ModelNotFound, "it does not have the file"),
+                _ => failed(error),
+            })?;
         let left = file.metadata().map_err(failed)?.len().saturating_sub(offset);
         let mut data = vec![0; left.min(MAX_MODEL_PART_BYTES as u64) as usize];
         file.read_exact_at(&mut data, offset).map_err(failed)?;
@@ -182,8 +230,10 @@ impl ModelFiles {
     pub(super) fn link(&self, name: &str, files: &[ModelFile]) -> Result<TempDir, ApiError> {
         let outer = self.folder("folders").and_then(TempDir::new_in).map_err(failed)?;
         for file in files {
-            let (link, digest) =
-                (outer.path().join(name).join(&file.path), model_files::digest("digest", &file.digest)?);
+            let (link, digest) = (
+                outer.path().join(name).join(&file.path),
+                model_files::digest("digest", &file.digest)?,
+            );
             link.parent()
                 .map_or(Ok(()), fs::create_dir_all)
                 .and_then(|()| symlink(self.path(digest), &link))
@@ -206,14 +256,22 @@ impl ModelFiles {
                 listed.contains(digest) || prepared.contains(digest) || keep_until.is_some_and(|until| now < until);
             keeps || fs::remove_file(self.path(*digest)).is_err_and(|error| error.kind() != io::ErrorKind::NotFound)
         });
-        let State { senders, finished, partial, .. } = &mut *state;
+        let State {
+            senders,
+            finished,
+            partial,
+            ..
+        } = &mut *state;
         senders.retain(|digest, _| partial.contains_key(digest) || finished.get(digest).is_some_and(Option::is_some));
     }
 }
 
 impl State {
     fn charge(&mut self, client: u64, digest: Digest, now: Instant) -> Result<(), ApiError> {
-        let others = self.senders.iter().filter(|(other, sender)| **sender == client && **other != digest);
+        let others = self
+            .senders
+            .iter()
+            .filter(|(other, sender)| **sender == client && **other != digest);
         let unfinished = others.clone().filter_map(|(other, _)| self.partial.get(other));
         if others.count() >= MAX_OF_CLIENT.0
             || unfinished.filter(|file| now < file.last_data + ABANDONED_AFTER).count() >= MAX_OF_CLIENT.1
@@ -245,7 +303,11 @@ impl State {
 }
 
 fn failed(error: io::Error) -> ApiError {
-    let reason = if error.kind() == io::ErrorKind::StorageFull { Reason::DiskFull } else { Reason::Internal };
+    let reason = if error.kind() == io::ErrorKind::StorageFull {
+        Reason::DiskFull
+    } else {
+        Reason::Internal
+    };
     ApiError::new(reason, format!("a shard node cannot use its folder of models: {error}"))
 }
 

@@ -42,7 +42,10 @@ pub(super) enum Loaded {
 impl Loaded {
     pub(super) fn space(&self) -> VectorSpace {
         match self {
-            Self::Embeds(model) => VectorSpace { id: model.info().space_id.clone(), dimension: model.info().dimension },
+            Self::Embeds(model) => VectorSpace {
+                id: model.info().space_id.clone(),
+                dimension: model.info().dimension,
+            },
             Self::Reads(reader) => reader.space().clone(),
         }
     }
@@ -88,34 +91,52 @@ impl Loader {
         for file in &model.files {
             self.provide(file).await?;
         }
-        blocking(move || self.load(&model)).await.map_err(|error| match error.reason {
-            Reason::NoEncoder => ApiError::new(Reason::UnusableModel, error.message),
-            _ => error,
-        })
+        blocking(move || self.load(&model))
+            .await
+            .map_err(|error| match error.reason {
+                Reason::NoEncoder => ApiError::new(Reason::UnusableModel, error.message),
+                _ => error,
+            })
     }
 
     /// Gets `file` from a peer, unless this node has it intact.
     pub(super) async fn provide(&self, file: &ModelFile) -> Result<(), ApiError> {
         let (files, digest) = (self.files.clone(), model_files::digest("digest", &file.digest)?);
-        if blocking(move || files.verify(digest)).await? { Ok(()) } else { self.fetch(file).await }
+        if blocking(move || files.verify(digest)).await? {
+            Ok(())
+        } else {
+            self.fetch(file).await
+        }
     }
 
     fn load(&self, Model { name, files, .. }: &Model) -> Result<Installed, ApiError> {
-        let folder = if files.is_empty() { None } else { Some(self.files.link(name, files)?) };
+        let folder = if files.is_empty() {
+            None
+        } else {
+            Some(self.files.link(name, files)?)
+        };
         let source = match &folder {
             Some(folder) => ModelSource::Directory(folder.path().join(name)),
             None => built_in(name)?,
         };
         let mut memory = self.memory.lock();
         memory.retain(|bytes| bytes.strong_count() > 0);
-        let taken = memory.iter().filter_map(|bytes| bytes.upgrade().map(|bytes| *bytes)).sum();
-        let of_reader = folder.as_ref().and_then(|folder| omma_ocr::Files::find(&folder.path().join(name)));
-        let needed = of_reader
+        let taken = memory
+            .iter()
+            .filter_map(|bytes| bytes.upgrade().map(|bytes| *bytes))
+            .sum();
+        let of_reader = folder
             .as_ref()
-            .map_or_else(|| self.encoder.memory_needed(&source), |own| Ok(Reader::memory_needed(own)))?;
+            .and_then(|folder| omma_ocr::Files::find(&folder.path().join(name)));
+        let needed = of_reader.as_ref().map_or_else(
+            || self.encoder.memory_needed(&source),
+            |own| Ok(Reader::memory_needed(own)),
+        )?;
         let share = |mib: u64| (mib.saturating_mul(1 << 20) / 2).saturating_sub(taken);
-        let share =
-            self.memory_limit_mib.map(|mib| Limit { free: share(mib), cause: "half of its --memory-limit-mib" });
+        let share = self.memory_limit_mib.map(|mib| Limit {
+            free: share(mib),
+            cause: "half of its --memory-limit-mib",
+        });
         let tightest = share.into_iter().chain(self.node_memory.tightest()).min();
         if let Some(Limit { free, cause }) = tightest.filter(|limit| needed > limit.free) {
             let (needed, free, node) = (needed.div_ceil(1 << 20), free >> 20, &self.address);
@@ -129,7 +150,11 @@ impl Loader {
             Some(files) => Loaded::Reads(Arc::new(Reader::load(self.encoder.graphs(), files)?)),
             None => Loaded::Embeds(self.encoder.load(&source)?),
         };
-        let installed = Installed { model, _folder: folder, memory: Arc::new(needed) };
+        let installed = Installed {
+            model,
+            _folder: folder,
+            memory: Arc::new(needed),
+        };
         memory.push(Arc::downgrade(&installed.memory));
         Ok(installed)
     }
@@ -140,8 +165,11 @@ impl Loader {
             return built_in(&model.name).map(drop);
         }
         for (i, file) in model.files.iter().enumerate() {
-            let (files, digest, size) =
-                (self.files.clone(), model_files::digest("digest", &file.digest)?, file.size_bytes);
+            let (files, digest, size) = (
+                self.files.clone(),
+                model_files::digest("digest", &file.digest)?,
+                file.size_bytes,
+            );
             if !blocking(move || files.has(digest, size)).await && self.peers_with(file).next().await.is_none() {
                 let problem = format!("({}) is on no shard node that answers: upload it again", file.path);
                 return Err(ApiError::field(format!("files[{i}]"), problem));
@@ -159,12 +187,20 @@ impl Loader {
             async move {
                 let mut peer = Peer::new(channel.ok()?).max_decoding_message_size(MAX_MESSAGE_BYTES);
                 // Its last byte also shows that the size is right.
-                let last = read(&mut peer, &file, file.size_bytes.saturating_sub(1), ASK_TIMEOUT).await.ok()?;
+                let last = read(&mut peer, &file, file.size_bytes.saturating_sub(1), ASK_TIMEOUT)
+                    .await
+                    .ok()?;
                 (last.len() as u64 == file.size_bytes.min(1)).then_some((address, peer))
             }
         };
-        let others = metadata.nodes.iter().filter(|node| node.node_id != self.node_id && node.address != self.address);
-        others.map(|node| ask(&node.address)).collect::<FuturesUnordered<_>>().filter_map(ready)
+        let others = metadata
+            .nodes
+            .iter()
+            .filter(|node| node.node_id != self.node_id && node.address != self.address);
+        others
+            .map(|node| ask(&node.address))
+            .collect::<FuturesUnordered<_>>()
+            .filter_map(ready)
     }
 
     /// Copies `file` from a peer. If that one fails, the next one goes on where it has ended.
@@ -172,8 +208,11 @@ impl Loader {
         let mut why = "no node that answers has it; `omma model add` hands it over again".to_owned();
         let mut asked = HashSet::new();
         // Asks anew each time: the other answers would have timed out during a long copy.
-        while let Some((address, peer)) =
-            self.peers_with(file).filter(|(address, _)| ready(!asked.contains(address))).next().await
+        while let Some((address, peer)) = self
+            .peers_with(file)
+            .filter(|(address, _)| ready(!asked.contains(address)))
+            .next()
+            .await
         {
             match self.copy(peer, file).await {
                 Err(error) if matches!(error.reason, Reason::NodeUnreachable | Reason::InvalidArgument) => {
@@ -184,7 +223,10 @@ impl Loader {
             }
             asked.insert(address);
         }
-        Err(ApiError::new(Reason::ModelNotReady, format!("cannot get its file {}: {why}", file.path)))
+        Err(ApiError::new(
+            Reason::ModelNotReady,
+            format!("cannot get its file {}: {why}", file.path),
+        ))
     }
 
     async fn copy(&self, mut peer: Peer, file: &ModelFile) -> Result<(), ApiError> {
@@ -210,11 +252,23 @@ impl Loader {
 }
 
 async fn read(peer: &mut Peer, file: &ModelFile, offset: u64, time: Duration) -> Result<Bytes, ApiError> {
-    let (request, deadline) =
-        (ReadModelFileRequest { digest: file.digest.clone().into(), offset }, Deadline::after(time));
+    let (request, deadline) = (
+        ReadModelFileRequest {
+            digest: file.digest.clone().into(),
+            offset,
+        },
+        Deadline::after(time),
+    );
     let failed = |message: &str| ApiError::new(Reason::NodeUnreachable, message);
-    let answer = deadline.run("reading a model's file", peer.read_model_file(deadline.request(request))).await;
-    let answer = answer.map_err(|late| failed(&late.message))?.map_err(|status| failed(status.message()))?;
+    let answer = deadline
+        .run(
+            "reading a model's file",
+            peer.read_model_file(deadline.request(request)),
+        )
+        .await;
+    let answer = answer
+        .map_err(|late| failed(&late.message))?
+        .map_err(|status| failed(status.message()))?;
     Ok(answer.into_inner().data)
 }
 

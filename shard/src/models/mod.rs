@@ -92,8 +92,9 @@ impl Models {
             PictureParts::Views => Framing::Views,
             PictureParts::Unspecified => Framing::Whole,
         };
-        let (default, fits) =
-            (self.loader.encoder.default_model(), |model: &LoadedModel| model.info().space_id == own_id);
+        let (default, fits) = (self.loader.encoder.default_model(), |model: &LoadedModel| {
+            model.info().space_id == own_id
+        });
         if fits(default) {
             return Some(default.framed(framing));
         }
@@ -112,13 +113,20 @@ impl Models {
     /// space, but may have another calibration or text tower.
     fn loaded(&self) -> Vec<LoadedModel> {
         let (entries, metadata) = (self.entries.read(), self.loader.current());
-        let (listed, prepared): (Vec<_>, Vec<_>) =
-            entries.iter().partition(|entry| metadata.models.iter().any(|model| entry.is(model)));
-        let added = listed.into_iter().chain(prepared).filter_map(|entry| match entry.outcome()? {
-            Ok(Loaded::Embeds(model)) => Some(model),
-            _ => None,
-        });
-        [self.loader.encoder.default_model().clone()].into_iter().chain(added).collect()
+        let (listed, prepared): (Vec<_>, Vec<_>) = entries
+            .iter()
+            .partition(|entry| metadata.models.iter().any(|model| entry.is(model)));
+        let added = listed
+            .into_iter()
+            .chain(prepared)
+            .filter_map(|entry| match entry.outcome()? {
+                Ok(Loaded::Embeds(model)) => Some(model),
+                _ => None,
+            });
+        [self.loader.encoder.default_model().clone()]
+            .into_iter()
+            .chain(added)
+            .collect()
     }
 
     /// Those of the cluster's models that are loaded.
@@ -130,19 +138,34 @@ impl Models {
     pub(crate) fn scrape(&self, out: &mut Scrape) {
         for model in self.status(&self.metadata()).iter().filter(|model| model.loaded) {
             let (help, labels) = ("The highest rate that a model has kept up.", [("model", &*model.name)]);
-            out.gauge("omma_model_pictures_per_second", help, &labels, model.pictures_per_second);
+            out.gauge(
+                "omma_model_pictures_per_second",
+                help,
+                &labels,
+                model.pictures_per_second,
+            );
         }
     }
 
     /// The traits of the loaded models, by the ids of their vector spaces.
     pub(crate) fn traits(&self) -> BTreeMap<String, ModelTraits> {
         let of = |model: LoadedModel| {
-            let (info, message) =
-                (model.info(), |ScoreScale { unrelated, alike }| internal::ScoreScale { unrelated, alike });
+            let (info, message) = (model.info(), |ScoreScale { unrelated, alike }| internal::ScoreScale {
+                unrelated,
+                alike,
+            });
             let Calibration { pictures, texts } = info.calibration;
-            let calibration =
-                Some(internal::Calibration { pictures: pictures.map(message), texts: texts.map(message) });
-            (info.space_id.clone(), ModelTraits { calibration, takes_words: info.takes_words })
+            let calibration = Some(internal::Calibration {
+                pictures: pictures.map(message),
+                texts: texts.map(message),
+            });
+            (
+                info.space_id.clone(),
+                ModelTraits {
+                    calibration,
+                    takes_words: info.takes_words,
+                },
+            )
         };
         self.loaded().into_iter().rev().map(of).collect()
     }
@@ -167,7 +190,11 @@ impl Models {
                 Some(Err(error)) => error.message,
                 _ => "the node is getting its files and loading it".to_owned(),
             };
-            let status = ModelStatus { name: model.name.clone(), problem, ..ModelStatus::default() };
+            let status = ModelStatus {
+                name: model.name.clone(),
+                problem,
+                ..ModelStatus::default()
+            };
             let Some(loaded) = loaded else { return status };
             let (device, pictures_per_second) = (loaded.device().to_string(), loaded.pictures_per_second());
             ModelStatus {
@@ -189,7 +216,9 @@ impl Models {
     /// encode for it meanwhile.
     pub(crate) fn startup_step(&self, metadata: &Metadata) -> Option<String> {
         let is_pending = |model: &&Model| !self.has_started.load(Ordering::Relaxed) && self.outcome(model).is_none();
-        added(metadata).find(is_pending).map(|model| format!("loading the model {}", model.name))
+        added(metadata)
+            .find(is_pending)
+            .map(|model| format!("loading the model {}", model.name))
     }
 
     /// Begins to get and load a model that the cluster is about to add. Returns its vector space once it is loaded.
@@ -204,7 +233,9 @@ impl Models {
             let mut entries = self.entries.write();
             if let Some(at) = entries.iter().position(|entry| entry.is(model)) {
                 entries[at].prepared_until = until;
-                let Some(outcome) = entries[at].outcome() else { return Ok(None) };
+                let Some(outcome) = entries[at].outcome() else {
+                    return Ok(None);
+                };
                 match outcome.inspect_err(|_| drop(entries.remove(at))) {
                     Ok(loaded) => return Ok(Some(loaded.space())),
                     // A peer has failed. Another one may have the file, or it may have been uploaded again.
@@ -226,8 +257,9 @@ impl Models {
         entries.retain(|entry| is_listed(entry) || !is_replaced(entry) || entry.outcome().is_none());
         if entries.iter().filter(|entry| is_prepared(entry)).count() >= MAX_PREPARED {
             // One whose attempt has ended was refused, or its client has gone.
-            let ended =
-                entries.iter().position(|entry| is_prepared(entry) && !is_listed(entry) && entry.outcome().is_some());
+            let ended = entries
+                .iter()
+                .position(|entry| is_prepared(entry) && !is_listed(entry) && entry.outcome().is_some());
             let busy = || ApiError::new(Reason::Overloaded, "too many models are being loaded: try again later");
             entries.remove(ended.ok_or_else(busy)?);
         }
@@ -268,9 +300,15 @@ impl Models {
 
 /// The cluster's models without the default one, which a node only gets by `--model`.
 fn added(metadata: &Metadata) -> impl Iterator<Item = &Model> {
-    metadata.models.iter().filter(|model| model.vector_space != metadata.encoder_space)
+    metadata
+        .models
+        .iter()
+        .filter(|model| model.vector_space != metadata.encoder_space)
 }
 
 fn digests<'a>(models: impl Iterator<Item = &'a Model>) -> HashSet<Digest> {
-    models.flat_map(|model| &model.files).filter_map(|file| file.digest[..].try_into().ok()).collect()
+    models
+        .flat_map(|model| &model.files)
+        .filter_map(|file| file.digest[..].try_into().ok())
+        .collect()
 }

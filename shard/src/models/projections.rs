@@ -26,7 +26,11 @@ pub(crate) struct Projections {
 
 impl Projections {
     pub(super) fn new(loader: Arc<Loader>) -> Self {
-        Self { loader, loaded: Mutex::default(), loading: tokio::sync::Mutex::default() }
+        Self {
+            loader,
+            loaded: Mutex::default(),
+            loading: tokio::sync::Mutex::default(),
+        }
     }
 
     /// The weights of a projection: from memory, from the disk, or from another node.
@@ -43,7 +47,11 @@ impl Projections {
         if let Some(matrix) = known() {
             return Ok(matrix);
         }
-        let file = ModelFile { path: "projection".into(), digest: digest.into(), size_bytes: projection.size_bytes };
+        let file = ModelFile {
+            path: "projection".into(),
+            digest: digest.into(),
+            size_bytes: projection.size_bytes,
+        };
         self.loader.provide(&file).await?;
         let files = self.loader.files.clone();
         let read = blocking(move || {
@@ -62,7 +70,9 @@ impl Projections {
     pub(crate) async fn follow(&self) {
         loop {
             let listed: Vec<Projection> = projections(&self.loader.current()).cloned().collect();
-            self.loaded.lock().retain(|digest, _| listed.iter().any(|projection| projection.digest == digest));
+            self.loaded
+                .lock()
+                .retain(|digest, _| listed.iter().any(|projection| projection.digest == digest));
             for projection in &listed {
                 if let Err(reason) = self.get(projection).await {
                     tracing::debug!(%reason, "a projection has to wait");

@@ -51,7 +51,10 @@ impl Node {
     /// Waits until a read of `client` may run.
     pub(crate) async fn admit_read(&self, client: u64, deadline: Deadline) -> Result<Permits, ApiError> {
         let span = telemetry::child(|| tracing::debug_span!("wait for other reads"));
-        let permit = deadline.run("waiting for other reads", self.reads.acquire(client)).instrument(span).await?;
+        let permit = deadline
+            .run("waiting for other reads", self.reads.acquire(client))
+            .instrument(span)
+            .await?;
         permit.ok_or_else(|| {
             REFUSED.with(&["reads"]).inc();
             let (_, most) = self.reads.waiting();
@@ -62,7 +65,13 @@ impl Node {
 
     /// Refuses images while the memory of any member of the group is nearly full: each of them would index them.
     fn check_memory(&self, state: &GroupState) -> Result<(), ApiError> {
-        let other = || state.voters.iter().chain(&state.learners).find(|node| self.has_reported_full_memory(**node));
+        let other = || {
+            state
+                .voters
+                .iter()
+                .chain(&state.learners)
+                .find(|node| self.has_reported_full_memory(**node))
+        };
         let (node, why) = match (self.config.images.memory.check_for_images(), other()) {
             (Err(why), _) => (self.node_id, format!(" ({why})")),
             (Ok(()), Some(node)) => (*node, String::new()),
@@ -85,7 +94,10 @@ impl Node {
             Ok(()) if can_acknowledge(state.voters.len(), full.len()) => return Ok(()),
             Ok(()) => {
                 let full: Vec<String> = full.iter().map(|node| format!("{node:x}")).collect();
-                format!("the disks of the nodes {} are nearly full: make room on them", full.join(", "))
+                format!(
+                    "the disks of the nodes {} are nearly full: make room on them",
+                    full.join(", ")
+                )
             }
         };
         REFUSED.with(&["disk"]).inc();
@@ -106,7 +118,9 @@ async fn wait_for_index(backlog: impl Fn() -> usize, limit: usize, deadline: Dea
     }
     REFUSED.with(&["unindexed"]).inc();
     let message = format!("{unindexed} images are not indexed yet (limit {limit}): send more slowly");
-    Err(ApiError::new(Reason::IndexBehind, message).with_limit("max-unindexed", limit).with("unindexed", unindexed))
+    Err(ApiError::new(Reason::IndexBehind, message)
+        .with_limit("max-unindexed", limit)
+        .with("unindexed", unindexed))
 }
 
 /// Whether a majority of the `voters` can acknowledge a write while the disks of `full` other nodes among them are nearly
@@ -123,11 +137,17 @@ mod tests {
     async fn a_write_waits_for_the_index_but_leaves_its_caller_time() {
         // The index takes an image between two looks.
         let wait = async |backlog: usize, milliseconds| {
-            let (looks, deadline) = (std::cell::Cell::new(0), Deadline::after(Duration::from_millis(milliseconds)));
+            let (looks, deadline) = (
+                std::cell::Cell::new(0),
+                Deadline::after(Duration::from_millis(milliseconds)),
+            );
             let outcome = wait_for_index(|| backlog - looks.replace(looks.get() + 1), 100, deadline).await;
             (outcome.err().map(|error| error.reason), looks.get())
         };
-        assert_eq!([wait(100, 30_000).await, wait(102, 30_000).await], [(None, 1), (None, 3)]);
+        assert_eq!(
+            [wait(100, 30_000).await, wait(102, 30_000).await],
+            [(None, 1), (None, 3)]
+        );
         // A quarter of the time is two pauses.
         assert!(matches!(wait(999, 400).await, (Some(Reason::IndexBehind), 1..=4)));
         assert_eq!(wait(101, 0).await, (Some(Reason::IndexBehind), 1));

@@ -34,14 +34,22 @@ pub(super) async fn find_cluster(node: &Node) {
         *node.join_obstacle.lock() = obstacle;
         tokio::time::sleep(backoff.next_wait()).await;
     }
-    tracing::info!(cluster_id = node.metadata.current().cluster_id, node_id = node.node_id, "in the cluster");
+    tracing::info!(
+        cluster_id = node.metadata.current().cluster_id,
+        node_id = node.node_id,
+        "in the cluster"
+    );
 }
 
 /// One attempt. The error says what the node waits for.
 async fn attempt(node: &Node) -> Result<(), String> {
     let listed = &node.config.peers;
-    let answers =
-        join_all(listed.iter().map(|address| peers::discover(&node.dialer, address, DiscoverRequest {}))).await;
+    let answers = join_all(
+        listed
+            .iter()
+            .map(|address| peers::discover(&node.dialer, address, DiscoverRequest {})),
+    )
+    .await;
     // By node id, so that a node that is listed twice counts once.
     let mut found = BTreeMap::from([(node.node_id, node.discovery().await)]);
     let mut unreachable = Vec::new();
@@ -55,9 +63,17 @@ async fn attempt(node: &Node) -> Result<(), String> {
         }
     }
     if let Some(old) = found.values().find(|peer| peer.feature_level < feature_level::OLDEST) {
-        return Err(format!("{} runs too old a version: give all nodes this one, and empty folders", old.address));
+        return Err(format!(
+            "{} runs too old a version: give all nodes this one, and empty folders",
+            old.address
+        ));
     }
-    if node.metadata_replica.is_initialised().await.map_err(|e| e.to_string())? {
+    if node
+        .metadata_replica
+        .is_initialised()
+        .await
+        .map_err(|e| e.to_string())?
+    {
         return match node.metadata_replica.status().role {
             Role::Leader => form_cluster(node, &found).await,
             _ => Err("waiting for the metadata group's leader".to_owned()),
@@ -71,15 +87,24 @@ async fn attempt(node: &Node) -> Result<(), String> {
         return join_any(node).await;
     }
     if let Some(first) = unreachable.first() {
-        return Err(format!("waiting for {} of {} peers: {first}", unreachable.len(), listed.len()));
+        return Err(format!(
+            "waiting for {} of {} peers: {first}",
+            unreachable.len(),
+            listed.len()
+        ));
     }
     match found.values().next() {
         Some(first) if first.node_id != node.node_id => Err(format!("waiting for {} to begin", first.address)),
         // Doing this twice is harmless, even on different nodes with the same list.
         _ => {
             let (nodes, _) = first_map(node, &found)?;
-            let members = planner::metadata_members(&nodes).into_iter().map(|n| (n.node_id, n.address.clone()));
-            node.metadata_replica.initialise(&members.collect::<Vec<_>>()).await.map_err(|e| e.to_string())
+            let members = planner::metadata_members(&nodes)
+                .into_iter()
+                .map(|n| (n.node_id, n.address.clone()));
+            node.metadata_replica
+                .initialise(&members.collect::<Vec<_>>())
+                .await
+                .map_err(|e| e.to_string())
         }
     }
 }
@@ -141,7 +166,12 @@ async fn join_any(node: &Node) -> Result<(), String> {
         match peers::join(&node.dialer, &address, request.clone()).await {
             Ok(_) => return Ok(()),
             // The other peers would give the same answer.
-            Err(status) if matches!(reason_of(&status), Some(Reason::NodeRemoved | Reason::VectorSpaceMismatch)) => {
+            Err(status)
+                if matches!(
+                    reason_of(&status),
+                    Some(Reason::NodeRemoved | Reason::VectorSpaceMismatch)
+                ) =>
+            {
                 return Err(status.message().to_owned());
             }
             Err(status) => last_error = format!("{address}: {}", status.message()),
@@ -158,8 +188,10 @@ pub(super) async fn keep_registered(node: &Node) {
     loop {
         let mut wait = REGISTRATION_INTERVAL;
         let metadata = node.metadata.current();
-        let known =
-            metadata.nodes.iter().any(|n| (n.node_id, &n.address, &n.zone) == (own.node_id, &own.address, &own.zone));
+        let known = metadata
+            .nodes
+            .iter()
+            .any(|n| (n.node_id, &n.address, &n.zone) == (own.node_id, &own.address, &own.zone));
         if let Some(problem) = node.model_mismatch() {
             // The cluster would refuse it. It keeps its replicas running, so that they vote and can be backed up.
             tracing::error!(%problem, "this node cannot encode pictures, and does not become ready");

@@ -22,7 +22,9 @@ pub(super) async fn finish_deletions(node: &Node) {
         tokio::time::sleep(TICK).await;
         let metadata = node.metadata.current();
         let deleting = metadata.collections.iter().filter(|entry| entry.deleting);
-        let deleting: Vec<u64> = deleting.filter_map(|entry| Some(entry.collection.as_ref()?.uid)).collect();
+        let deleting: Vec<u64> = deleting
+            .filter_map(|entry| Some(entry.collection.as_ref()?.uid))
+            .collect();
         first_seen.retain(|uid, _| deleting.contains(uid));
         for uid in deleting {
             let seen = *first_seen.entry(uid).or_insert_with(Instant::now);
@@ -38,7 +40,9 @@ pub(super) async fn finish_deletions(node: &Node) {
 
 async fn finish(node: &Node, metadata: &Metadata, uid: u64) -> Result<(), String> {
     for group in &metadata.groups {
-        let request = DropCollectionRequest { header: Some(header(metadata, group.group_id, uid)) };
+        let request = DropCollectionRequest {
+            header: Some(header(metadata, group.group_id, uid)),
+        };
         let mut dropped = Err(Status::not_found("it has no replicas"));
         // Asks each replica, because only the leader accepts the command.
         for peer in metadata.nodes.iter().filter(|n| group.replicas.contains(&n.node_id)) {
@@ -51,13 +55,26 @@ async fn finish(node: &Node, metadata: &Metadata, uid: u64) -> Result<(), String
     }
     // This is refused if a group was added in the meantime. The next round then includes it.
     let last_group_id = metadata.groups.iter().map(|g| g.group_id).max().unwrap_or_default();
-    placement::propose(node, Command::RemoveCollection(RemoveCollection { collection_uid: uid, last_group_id })).await
+    placement::propose(
+        node,
+        Command::RemoveCollection(RemoveCollection {
+            collection_uid: uid,
+            last_group_id,
+        }),
+    )
+    .await
 }
 
 /// Names the cluster: a replica's address may belong to another one by now, which uses the same numbers.
 fn header(metadata: &Metadata, group_id: GroupId, uid: u64) -> GroupRequestHeader {
     let (epoch, cluster_id) = (metadata.epoch, metadata.cluster_id.clone());
-    GroupRequestHeader { group_id, collection_uid: uid, epoch, cluster_id, ..GroupRequestHeader::default() }
+    GroupRequestHeader {
+        group_id,
+        collection_uid: uid,
+        epoch,
+        cluster_id,
+        ..GroupRequestHeader::default()
+    }
 }
 
 #[cfg(test)]
@@ -66,7 +83,14 @@ mod tests {
 
     #[test]
     fn only_replicas_of_this_cluster_drop_the_collection() {
-        let metadata = Metadata { cluster_id: "ours".into(), ..Metadata::default() };
-        assert_eq!(header(&metadata, 1, 7).cluster_id, "ours", "an empty one would be accepted everywhere");
+        let metadata = Metadata {
+            cluster_id: "ours".into(),
+            ..Metadata::default()
+        };
+        assert_eq!(
+            header(&metadata, 1, 7).cluster_id,
+            "ours",
+            "an empty one would be accepted everywhere"
+        );
     }
 }

@@ -24,7 +24,10 @@ impl Node {
         if group == METADATA_GROUP {
             let metadata = self.metadata.current();
             let digest = super::describe::digest_of(&metadata).into();
-            return Some(vec![DigestMark { applied_index: metadata.version, digest }]);
+            return Some(vec![DigestMark {
+                applied_index: metadata.version,
+                digest,
+            }]);
         }
         let shard = self.local_replica(group)?;
         Some(super::blocking(move || shard.state.digest_history()).await)
@@ -48,12 +51,18 @@ pub(super) async fn compare_replicas(node: &Node) {
 async fn compare_group(node: &Node, replica: &Replica, round: &mut DigestRound) {
     let (group, state) = (replica.group(), replica.status());
     let members: Vec<NodeId> = state.voters.iter().chain(&state.learners).copied().collect();
-    node.comparisons.lock().retain(|(of, peer), _| *of != group || members.contains(peer));
+    node.comparisons
+        .lock()
+        .retain(|(of, peer), _| *of != group || members.contains(peer));
     let (request, mut all) = (GetDigestsRequest { group_id: group }, Vec::new());
     for peer in members.iter().copied().filter(|peer| *peer != node.node_id) {
-        let Some(address) = node.addresses.get(peer) else { continue };
+        let Some(address) = node.addresses.get(peer) else {
+            continue;
+        };
         // A node that does not answer does not count as different. Other checks report it.
-        let Some(response) = round.ask(&node.dialer, &address, request).await else { continue };
+        let Some(response) = round.ask(&node.dialer, &address, request).await else {
+            continue;
+        };
         node.disk_nearly_full.lock().insert(peer, response.disk_nearly_full);
         match response.memory_nearly_full {
             true => node.memory_nearly_full.lock().insert(peer, Instant::now()),
@@ -63,7 +72,9 @@ async fn compare_group(node: &Node, replica: &Replica, round: &mut DigestRound) 
         all.push((peer, response.marks));
     }
     // This node's digests are read last, so that they more likely include the newest indexes of the others.
-    let Some(ours) = node.digest_history(group).await else { return };
+    let Some(ours) = node.digest_history(group).await else {
+        return;
+    };
     for (peer, theirs) in all.iter().filter(|_| state.role == Role::Leader) {
         if let Some((index, equal)) = compare(&ours, theirs) {
             record_comparison(node, group, *peer, index, equal);

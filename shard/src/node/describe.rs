@@ -17,7 +17,10 @@ impl Node {
     /// The vector space of the model that this node was started with.
     pub(crate) fn encoder_space(&self) -> VectorSpace {
         let info = self.encoder.default_model().info();
-        VectorSpace { id: info.space_id.clone(), dimension: info.dimension }
+        VectorSpace {
+            id: info.space_id.clone(),
+            dimension: info.dimension,
+        }
     }
 
     /// What is wrong if this node's model is not the one with which its cluster was formed.
@@ -37,7 +40,12 @@ impl Node {
     /// This node as the cluster map lists it.
     pub(crate) fn description(&self) -> internal::Node {
         let (address, zone) = (self.config.advertise.clone(), self.config.flags.zone.clone());
-        internal::Node { node_id: self.node_id, address, zone, ..internal::Node::default() }
+        internal::Node {
+            node_id: self.node_id,
+            address,
+            zone,
+            ..internal::Node::default()
+        }
     }
 
     fn encoder_status(&self) -> EncoderStatus {
@@ -80,13 +88,23 @@ impl Node {
             models: self.models.status(&self.metadata.current()),
             ..NodeStatus::default()
         };
-        let metadata = StateStats { digest: digest_of(&self.metadata.current()), ..StateStats::default() };
+        let metadata = StateStats {
+            digest: digest_of(&self.metadata.current()),
+            ..StateStats::default()
+        };
         let mut replicas = vec![self.replica_state(&self.metadata_replica.status(), metadata)];
         replicas.extend(
-            self.local_replicas().iter().map(|shard| self.replica_state(&shard.replica.status(), shard.state.stats())),
+            self.local_replicas()
+                .iter()
+                .map(|shard| self.replica_state(&shard.replica.status(), shard.state.stats())),
         );
         let encoder_nodes = self.encoder_nodes.lock().values().cloned().collect();
-        GetNodeStatusResponse { node: Some(node), replicas, collections: Vec::new(), encoder_nodes }
+        GetNodeStatusResponse {
+            node: Some(node),
+            replicas,
+            collections: Vec::new(),
+            encoder_nodes,
+        }
     }
 
     /// What this node's replicas have of one collection. It costs no more if there are others.
@@ -94,18 +112,28 @@ impl Node {
         let mut status = GetNodeStatusResponse::default();
         for shard in self.local_replicas() {
             let state = shard.replica.status();
-            status
-                .replicas
-                .push(self.replica_state(&state, StateStats { applied: state.applied, ..StateStats::default() }));
-            status.collections.extend(shard.state.collection(uid).map(|stored| CollectionCount {
-                group_id: state.group,
-                collection_uid: uid,
-                image_count: stored.image_count,
-                field_counts: stored.totals.iter().map(|(id, totals)| (*id, totals.image_count)).collect(),
-                digest: stored.digest.clone(),
-                thumbnail_bytes: stored.totals.get(&THUMBNAIL).map_or(0, |totals| totals.bytes),
-                memory_bytes: shard.state.collection_memory_bytes(uid),
-                recalls: shard.state.recalls(uid).into_iter().collect(),
+            status.replicas.push(self.replica_state(
+                &state,
+                StateStats {
+                    applied: state.applied,
+                    ..StateStats::default()
+                },
+            ));
+            status.collections.extend(shard.state.collection(uid).map(|stored| {
+                CollectionCount {
+                    group_id: state.group,
+                    collection_uid: uid,
+                    image_count: stored.image_count,
+                    field_counts: stored
+                        .totals
+                        .iter()
+                        .map(|(id, totals)| (*id, totals.image_count))
+                        .collect(),
+                    digest: stored.digest.clone(),
+                    thumbnail_bytes: stored.totals.get(&THUMBNAIL).map_or(0, |totals| totals.bytes),
+                    memory_bytes: shard.state.collection_memory_bytes(uid),
+                    recalls: shard.state.recalls(uid).into_iter().collect(),
+                }
             }));
         }
         status
@@ -123,7 +151,11 @@ impl Node {
 
     fn replica_state(&self, state: &GroupState, stats: StateStats) -> ReplicaState {
         // Counts and digest belong to the index at which they were read.
-        let applied_index = if state.group == METADATA_GROUP { state.applied } else { stats.applied };
+        let applied_index = if state.group == METADATA_GROUP {
+            state.applied
+        } else {
+            stats.applied
+        };
         let status = ReplicaStatus {
             node_id: self.node_id,
             reachable: true,

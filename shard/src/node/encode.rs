@@ -19,19 +19,43 @@ impl Node {
         for given in request.boxes.iter().chain(&request.crop) {
             boxes::check(*given).map_err(|problem| ApiError::field("box", problem))?;
         }
-        let model = self.models.for_parts(&request.vector_space_id, request.parts(), &request.boxes);
-        let (encoder, model) = (&self.encoder, model.ok_or_else(|| not_loaded(self, &request.vector_space_id))?);
-        let EncodePictureRequest { picture, client, background, crop, thumbnail, .. } = request;
+        let model = self
+            .models
+            .for_parts(&request.vector_space_id, request.parts(), &request.boxes);
+        let (encoder, model) = (
+            &self.encoder,
+            model.ok_or_else(|| not_loaded(self, &request.vector_space_id))?,
+        );
+        let EncodePictureRequest {
+            picture,
+            client,
+            background,
+            crop,
+            thumbnail,
+            ..
+        } = request;
         if background {
-            let embeddings =
-                Some(encoder.encode_in_background(picture, &model, client, deadline).await?.to_message(false));
-            return Ok(EncodePictureResponse { embeddings, ..Default::default() });
+            let embeddings = Some(
+                encoder
+                    .encode_in_background(picture, &model, client, deadline)
+                    .await?
+                    .to_message(false),
+            );
+            return Ok(EncodePictureResponse {
+                embeddings,
+                ..Default::default()
+            });
         }
         let (models, flow) = ([model], Flow { client, urgent: true });
-        let encoded =
-            encoder.encode_part(picture, crop, &models, flow, deadline, thumbnail).await.inspect_err(count_refusal)?;
+        let encoded = encoder
+            .encode_part(picture, crop, &models, flow, deadline, thumbnail)
+            .await
+            .inspect_err(count_refusal)?;
         Ok(EncodePictureResponse {
-            embeddings: encoded.embeddings.first().map(|embeddings| embeddings.to_message(false)),
+            embeddings: encoded
+                .embeddings
+                .first()
+                .map(|embeddings| embeddings.to_message(false)),
             thumbnail: encoded.thumbnail,
             decode_micros: encoded.decode.as_micros() as u64,
             queue_micros: encoded.queue.as_micros() as u64,

@@ -41,7 +41,8 @@ struct InFlight<'a>(&'a Encoders, NodeId);
 
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        self.0.with(self.1, |peer| peer.in_flight = peer.in_flight.saturating_sub(1));
+        self.0
+            .with(self.1, |peer| peer.in_flight = peer.in_flight.saturating_sub(1));
     }
 }
 
@@ -56,10 +57,17 @@ impl Encoders {
         peers.retain(|id, _| nodes.iter().any(|node| node.node_id == *id));
         let load = |node: &&internal::Node| {
             let peer = peers.get(&node.node_id);
-            let failed_at = peer.and_then(|peer| peer.failed_at).filter(|at| at.elapsed() < AVOID_AFTER_FAILURE);
+            let failed_at = peer
+                .and_then(|peer| peer.failed_at)
+                .filter(|at| at.elapsed() < AVOID_AFTER_FAILURE);
             // A node that is being drained may be stopped soon.
             let is_leaving = !matches!(node.state(), NodeState::Active | NodeState::Unspecified);
-            (failed_at, is_leaving, peer.map_or(0, |peer| peer.in_flight), rand::random::<u32>())
+            (
+                failed_at,
+                is_leaving,
+                peer.map_or(0, |peer| peer.in_flight),
+                rand::random::<u32>(),
+            )
         };
         let node = nodes.iter().min_by_key(load)?;
         peers.entry(node.node_id).or_default().in_flight += 1;
@@ -92,7 +100,8 @@ impl Node {
             };
             drop(in_flight);
             if error.reason != Reason::Overloaded {
-                self.encoders.with(node.node_id, |peer| peer.failed_at = Some(Instant::now()));
+                self.encoders
+                    .with(node.node_id, |peer| peer.failed_at = Some(Instant::now()));
             }
             failures += 1;
             // Where all nodes have failed in turn, the caller can tell people why.
@@ -112,7 +121,9 @@ impl Node {
                 .map(|new| peer.channel.insert((node.address.clone(), new)).1.clone()),
         });
         let client = ShardServiceClient::new(channel.map_err(|e| e.to_string())?);
-        Ok(client.max_encoding_message_size(MAX_MESSAGE_BYTES).max_decoding_message_size(MAX_MESSAGE_BYTES))
+        Ok(client
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
+            .max_decoding_message_size(MAX_MESSAGE_BYTES))
     }
 
     async fn encode_at(
@@ -125,11 +136,21 @@ impl Node {
             return self.encode_picture(request, deadline).await;
         }
         let failed = |reason: Option<Reason>, why: &str| {
-            ApiError::new(reason.unwrap_or(Reason::ModelNotReady), format!("node {}: {why}", node.address))
+            ApiError::new(
+                reason.unwrap_or(Reason::ModelNotReady),
+                format!("node {}: {why}", node.address),
+            )
         };
         let mut client = self.client_of(node).map_err(|why| failed(None, &why))?;
-        let answer = deadline.run("encoding on another node", client.encode_picture(deadline.request(request))).await?;
+        let answer = deadline
+            .run(
+                "encoding on another node",
+                client.encode_picture(deadline.request(request)),
+            )
+            .await?;
         let late = deadline.passed().then_some(Reason::DeadlineExceeded);
-        answer.map(tonic::Response::into_inner).map_err(|status| failed(reason_of(&status).or(late), status.message()))
+        answer
+            .map(tonic::Response::into_inner)
+            .map_err(|status| failed(reason_of(&status).or(late), status.message()))
     }
 }

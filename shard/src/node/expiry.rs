@@ -49,10 +49,20 @@ pub(super) async fn delete_expired(node: &Node) {
 
 async fn round(node: &Node, expiring: Vec<(u64, String)>, turns: &Semaphore) {
     let _turn = turns.acquire().await;
-    for shard in node.local_replicas().iter().filter(|shard| shard.replica.status().role == Role::Leader) {
+    for shard in node
+        .local_replicas()
+        .iter()
+        .filter(|shard| shard.replica.status().role == Role::Leader)
+    {
         for (uid, attribute) in &expiring {
             let until = Timestamp::from(SystemTime::now() - CLOCK_TOLERANCE);
-            let (group, expiry) = (shard.replica.group(), Expiry { attribute: attribute.clone(), until });
+            let (group, expiry) = (
+                shard.replica.group(),
+                Expiry {
+                    attribute: attribute.clone(),
+                    until,
+                },
+            );
             match delete_in_group(shard, *uid, &expiry).await {
                 Ok(0) => {}
                 Ok(images) => tracing::info!(group, collection_uid = uid, images, "deleted expired images"),
@@ -65,8 +75,12 @@ async fn round(node: &Node, expiring: Vec<(u64, String)>, turns: &Semaphore) {
 /// Uids of the collections whose images expire, each with the attribute that contains the expiry time.
 fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
     let kept = metadata.collections.iter().filter(|entry| !entry.deleting);
-    let expiring = kept.filter_map(|entry| entry.collection.as_ref()).filter(|c| !c.expiry_attribute.is_empty());
-    expiring.map(|collection| (collection.uid, collection.expiry_attribute.clone())).collect()
+    let expiring = kept
+        .filter_map(|entry| entry.collection.as_ref())
+        .filter(|c| !c.expiry_attribute.is_empty());
+    expiring
+        .map(|collection| (collection.uid, collection.expiry_attribute.clone()))
+        .collect()
 }
 
 /// Returns the number of deleted images.
@@ -83,7 +97,9 @@ async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Res
             break;
         }
         // An image that has changed in the meantime is not deleted.
-        let (outcome, _) = shard.propose("", uid, Command::Delete(found), Deadline::after(PROPOSAL_TIMEOUT)).await?;
+        let (outcome, _) = shard
+            .propose("", uid, Command::Delete(found), Deadline::after(PROPOSAL_TIMEOUT))
+            .await?;
         deleted += u64::from(outcome.deleted_count);
     }
     Ok(deleted)
@@ -99,12 +115,19 @@ mod tests {
     #[test]
     fn only_collections_with_an_expiry_attribute_expire() {
         let entry = |uid, attribute: &str, deleting| CollectionEntry {
-            collection: Some(Collection { uid, expiry_attribute: attribute.into(), ..Collection::default() }),
+            collection: Some(Collection {
+                uid,
+                expiry_attribute: attribute.into(),
+                ..Collection::default()
+            }),
             deleting,
             ..CollectionEntry::default()
         };
         let collections = vec![entry(1, "", false), entry(2, "until", false), entry(3, "until", true)];
-        let metadata = Metadata { collections, ..Metadata::default() };
+        let metadata = Metadata {
+            collections,
+            ..Metadata::default()
+        };
         assert_eq!(expiring_collections(&metadata), [(2, "until".to_owned())]);
     }
 }

@@ -36,9 +36,16 @@ impl Identity {
     pub(super) fn open(data_dir: &Path) -> Result<Self, NodeError> {
         std::fs::create_dir_all(data_dir).map_err(unusable(data_dir))?;
         let path = data_dir.join("lock");
-        let lock = File::options().create(true).append(true).open(&path).map_err(unusable(&path))?;
+        let lock = File::options()
+            .create(true)
+            .append(true)
+            .open(&path)
+            .map_err(unusable(&path))?;
         lock.try_lock().map_err(|_| {
-            NodeError::DataFolder(format!("the data folder {} is in use by another process", data_dir.display()))
+            NodeError::DataFolder(format!(
+                "the data folder {} is in use by another process",
+                data_dir.display()
+            ))
         })?;
         let path = data_dir.join("node.json");
         let node_id = match std::fs::read(&path) {
@@ -50,14 +57,20 @@ impl Identity {
 
     /// Creates a new id in the folder. The file of the old one must have been moved away.
     pub(super) fn renewed(self, data_dir: &Path) -> Result<Self, NodeError> {
-        Ok(Self { node_id: create(data_dir)?, ..self })
+        Ok(Self {
+            node_id: create(data_dir)?,
+            ..self
+        })
     }
 }
 
 fn parse(data_dir: &Path, bytes: &[u8]) -> Result<NodeId, NodeError> {
     let folder = data_dir.display();
     let problem = match serde_json::from_slice(bytes) {
-        Ok(Stored { format: FORMAT, node_id }) if node_id != 0 => return Ok(node_id),
+        Ok(Stored {
+            format: FORMAT,
+            node_id,
+        }) if node_id != 0 => return Ok(node_id),
         Ok(Stored { format: FORMAT, .. }) => "it has no node id".to_owned(),
         Ok(Stored { format, .. }) => {
             return Err(NodeError::DataFolder(format!(
@@ -68,7 +81,9 @@ fn parse(data_dir: &Path, bytes: &[u8]) -> Result<NodeId, NodeError> {
         Err(error) => error.to_string(),
     };
     let advice = "restore it, or remove the data folder and let the node join as a new one";
-    Err(NodeError::DataFolder(format!("{folder}/node.json is damaged ({problem}): {advice}")))
+    Err(NodeError::DataFolder(format!(
+        "{folder}/node.json is damaged ({problem}): {advice}"
+    )))
 }
 
 fn create(data_dir: &Path) -> Result<NodeId, NodeError> {
@@ -81,7 +96,10 @@ fn write(data_dir: &Path, node_id: NodeId) -> Result<NodeId, NodeError> {
     let (temporary, path) = (data_dir.join("node.new"), data_dir.join("node.json"));
     let write = || {
         let mut file = File::create(&temporary)?;
-        file.write_all(&serde_json::to_vec(&Stored { format: FORMAT, node_id })?)?;
+        file.write_all(&serde_json::to_vec(&Stored {
+            format: FORMAT,
+            node_id,
+        })?)?;
         file.sync_all()?;
         std::fs::rename(&temporary, &path)?;
         File::open(data_dir)?.sync_all()
@@ -112,7 +130,10 @@ mod tests {
             let written = format!(r#"{{"format": {format}, "node_id": 7}}"#);
             std::fs::write(&file, &written).unwrap();
             let error = Identity::open(dir.path()).unwrap_err().to_string();
-            assert!(error.contains(&format!("have format {format}")) && error.contains("an empty folder"), "{error}");
+            assert!(
+                error.contains(&format!("have format {format}")) && error.contains("an empty folder"),
+                "{error}"
+            );
             assert_eq!(std::fs::read_to_string(&file).unwrap(), written);
         }
     }

@@ -31,7 +31,12 @@ pub(super) fn scrape(out: &mut Scrape, jobs: &[JobEntry]) {
         let jobs = jobs.iter().filter(|job| job.work.as_ref().map(kind_of) == Some(kind));
         for (state, name) in STATES {
             let count = jobs.clone().filter(|job| job.state() == state).count();
-            out.gauge("omma_jobs", "Jobs that have not ended.", &[("kind", kind), ("state", name)], count as f64);
+            out.gauge(
+                "omma_jobs",
+                "Jobs that have not ended.",
+                &[("kind", kind), ("state", name)],
+                count as f64,
+            );
         }
         let parts = jobs.filter(|job| may_step(job)).flat_map(|job| &job.parts);
         let sum = |count: fn(&JobPart) -> u64| parts.clone().fold(0.0, |sum, part| sum + count(part) as f64);
@@ -47,6 +52,10 @@ pub(super) fn scrape(out: &mut Scrape, jobs: &[JobEntry]) {
             sum(|part| part.skipped_count),
         );
         let stalled = parts.clone().map(|part| part.stalled_seconds).fold(0.0, f64::max);
-        gauge("omma_job_stalled_seconds", "Longest time for which a job has tried in vain to make progress.", stalled);
+        gauge(
+            "omma_job_stalled_seconds",
+            "Longest time for which a job has tried in vain to make progress.",
+            stalled,
+        );
     }
 }

@@ -52,12 +52,27 @@ impl LocalReplicas {
         let mut copies = BTreeMap::new();
         for entry in table.prefix(b"") {
             let (key, value) = entry?;
-            let key = key.as_ref().try_into().map_err(|_| damaged("list of groups", "a key is not a group id"))?;
+            let key = key
+                .as_ref()
+                .try_into()
+                .map_err(|_| damaged("list of groups", "a key is not a group id"))?;
             let group = GroupId::from_be_bytes(key);
             let removing = open("held group", &value)? == [CopyState::Removing as u8];
-            copies.insert(group, if removing { CopyState::Removing } else { CopyState::InUse });
+            copies.insert(
+                group,
+                if removing {
+                    CopyState::Removing
+                } else {
+                    CopyState::InUse
+                },
+            );
         }
-        Ok(Self { table, store: store.clone(), copies: Mutex::new(copies), stopped_copies: Mutex::default() })
+        Ok(Self {
+            table,
+            store: store.clone(),
+            copies: Mutex::new(copies),
+            stopped_copies: Mutex::default(),
+        })
     }
 
     /// All groups with data on this node.
@@ -107,7 +122,13 @@ impl Node {
         let replica = self.host.start(group, Arc::new(state.clone())).await?;
         let write_budgets = Arc::new(ClientSemaphores::new(write_cost::BUDGET));
         let measurements = Arc::new(ClientSemaphores::new(1));
-        let shard = LocalReplica { replica, state, accounts: self.accounts.clone(), write_budgets, measurements };
+        let shard = LocalReplica {
+            replica,
+            state,
+            accounts: self.accounts.clone(),
+            write_budgets,
+            measurements,
+        };
         self.shards.write().insert(group, shard.clone());
         Ok(shard)
     }
@@ -145,10 +166,15 @@ impl Node {
 
     /// Whether the group's leader reports that this node is no member.
     async fn has_left_group(&self, metadata: &Metadata, group: GroupId, replicas: &[NodeId]) -> bool {
-        let members = metadata.nodes.iter().filter(|n| replicas.contains(&n.node_id)).collect();
+        let members = metadata
+            .nodes
+            .iter()
+            .filter(|n| replicas.contains(&n.node_id))
+            .collect();
         let reports = self.observe_nodes(members, AWAY_AFTER).await;
         let mut seen = reports.values().flat_map(|report| &report.replicas);
-        seen.find(|r| r.group_id == group && r.leads).is_some_and(|leader| is_no_member(leader, self.node_id))
+        seen.find(|r| r.group_id == group && r.leads)
+            .is_some_and(|leader| is_no_member(leader, self.node_id))
     }
 
     /// Discards a copy. The replica stops, and starts again once its stored data are removed.
@@ -162,7 +188,10 @@ impl Node {
         let shard = self.shards.write().remove(&group);
         self.host.stop(group).await;
         if let Some(shard) = shard {
-            self.local_replicas.stopped_copies.lock().insert(group, shard.state.downgrade());
+            self.local_replicas
+                .stopped_copies
+                .lock()
+                .insert(group, shard.state.downgrade());
             // Joins its maintenance thread, which may be building a graph. Until then, the copy counts as used.
             tokio::task::spawn_blocking(move || drop(shard));
         }
@@ -170,7 +199,13 @@ impl Node {
 
     /// Waits until nothing uses a stopped copy. Returns false after [`SEARCHES_TIMEOUT`].
     async fn wait_until_unused(&self, group: GroupId) -> bool {
-        let used = || self.local_replicas.stopped_copies.lock().get(&group).is_some_and(|s| s.strong_count() > 0);
+        let used = || {
+            self.local_replicas
+                .stopped_copies
+                .lock()
+                .get(&group)
+                .is_some_and(|s| s.strong_count() > 0)
+        };
         let until = Instant::now() + SEARCHES_TIMEOUT;
         while used() {
             if Instant::now() > until {
@@ -239,7 +274,19 @@ mod tests {
         };
         assert!(is_no_member(&members(&[1, 2], &[3]), 4));
         assert!(!is_no_member(&members(&[1, 2], &[3]), 3) && !is_no_member(&members(&[1, 2], &[3]), 1));
-        assert!(!is_no_member(&ObservedReplica { members_committed: false, ..members(&[1], &[]) }, 4));
-        assert!(!is_no_member(&ObservedReplica { joint: true, ..members(&[1], &[]) }, 4));
+        assert!(!is_no_member(
+            &ObservedReplica {
+                members_committed: false,
+                ..members(&[1], &[])
+            },
+            4
+        ));
+        assert!(!is_no_member(
+            &ObservedReplica {
+                joint: true,
+                ..members(&[1], &[])
+            },
+            4
+        ));
     }
 }

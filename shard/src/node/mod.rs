@@ -197,15 +197,27 @@ pub(crate) struct Node {
 impl Node {
     /// Opens everything on disk, and the metadata replica. Replicas of shard groups open later, as the cluster map says.
     pub(crate) async fn open(config: ShardConfig, dialer: Dialer) -> Result<Arc<Self>, NodeError> {
-        let (addresses, data_dir, model) =
-            (AddressBook::default(), config.flags.data_dir.clone(), config.encoder.clone());
+        let (addresses, data_dir, model) = (
+            AddressBook::default(),
+            config.flags.data_dir.clone(),
+            config.encoder.clone(),
+        );
         config.probes.step("taking the data folder");
         let identity = blocking(move || Identity::open(&data_dir)).await?;
         // Loading the model and opening the stores each keep a core busy, so they run at the same time.
-        let encoder = async { blocking(move || Encoder::start(model)).await.map_err(NodeError::Encoder) };
+        let encoder = async {
+            blocking(move || Encoder::start(model))
+                .await
+                .map_err(NodeError::Encoder)
+        };
         let opened = stores::open(&config, &addresses, &dialer, identity);
         let ((identity, stores, metadata_replica, preloads), encoder) = tokio::try_join!(opened, encoder)?;
-        let Stores { host, store, local_replicas, metadata } = stores;
+        let Stores {
+            host,
+            store,
+            local_replicas,
+            metadata,
+        } = stores;
         let (folder, disk_space) = (config.flags.data_dir.join("models"), config.disk_space.clone());
         let models = Models::new(Loader {
             encoder: encoder.clone(),
@@ -278,8 +290,19 @@ impl Node {
 
     /// Does the node's background work, but for jobs. Never returns.
     pub(crate) async fn follow_cluster(&self) {
-        let Self { encoder, models, dialer, .. } = self;
-        let helper = Helper { node_id: self.node_id, name: None, encoder, models, dialer };
+        let Self {
+            encoder,
+            models,
+            dialer,
+            ..
+        } = self;
+        let helper = Helper {
+            node_id: self.node_id,
+            name: None,
+            encoder,
+            models,
+            dialer,
+        };
         tokio::join!(
             helper.help_all(),
             bootstrap::keep_registered(self),

@@ -27,8 +27,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 impl Node {
     pub(crate) async fn observe(&self) -> ObserveNodeResponse {
         let shards = self.local_replicas();
-        let reports =
-            std::iter::once(&self.metadata_replica).chain(shards.iter().map(|s| &s.replica)).map(observe_replica);
+        let reports = std::iter::once(&self.metadata_replica)
+            .chain(shards.iter().map(|s| &s.replica))
+            .map(observe_replica);
         let mut replicas = join_all(reports).await;
         // A leader refuses images once it has twice as many unindexed ones.
         let max_unindexed = self.config.flags.max_unindexed as u64 / 2;
@@ -37,7 +38,10 @@ impl Node {
         // A leader encodes the pictures of its group.
         let can_encode = self.model_mismatch().is_none();
         // The metadata have no graph, so their replica tells the planner whether the model alone is right.
-        replicas.iter_mut().take(1).for_each(|metadata| metadata.may_lead = can_encode);
+        replicas
+            .iter_mut()
+            .take(1)
+            .for_each(|metadata| metadata.may_lead = can_encode);
         for (replica, stats) in replicas.iter_mut().skip(1).zip(stats) {
             replica.applied_index = stats.applied;
             replica.may_lead = can_encode && stats.unindexed <= max_unindexed;
@@ -45,7 +49,13 @@ impl Node {
         }
         let (node_id, group_ids_on_disk) = (self.node_id, self.local_replicas.groups());
         let disk_space_level = self.config.disk_space.assess().into();
-        ObserveNodeResponse { node_id, replicas, group_ids_on_disk, disk_space_level, feature_level: NEWEST }
+        ObserveNodeResponse {
+            node_id,
+            replicas,
+            group_ids_on_disk,
+            disk_space_level,
+            feature_level: NEWEST,
+        }
     }
 
     /// The reports of those `nodes` that answer within `limit`, and with the expected id.
@@ -71,7 +81,9 @@ impl Node {
     pub(super) async fn wait_applied(&self, metadata: &Metadata, group: GroupId, index: u64) {
         let until = Instant::now() + TIME_LIMIT;
         loop {
-            let reports = self.observe_nodes(nodes_with_replica(metadata, group), ANSWER_TIMEOUT).await;
+            let reports = self
+                .observe_nodes(nodes_with_replica(metadata, group), ANSWER_TIMEOUT)
+                .await;
             if all_applied(&reports, group, index) || Instant::now() > until {
                 return;
             }
@@ -95,13 +107,18 @@ fn nodes_with_replica(metadata: &Metadata, group: GroupId) -> Vec<&Peer> {
 
 fn all_applied(reports: &BTreeMap<NodeId, ObserveNodeResponse>, group: GroupId, index: u64) -> bool {
     let replicas = reports.values().flat_map(|report| &report.replicas);
-    replicas.filter(|r| r.group_id == group).all(|r| r.applied_index >= index)
+    replicas
+        .filter(|r| r.group_id == group)
+        .all(|r| r.applied_index >= index)
 }
 
 /// How a replica sees its group. For the metadata group, this is the whole report.
 async fn observe_replica(replica: &Replica) -> ObservedReplica {
     let leads = replica.status().role == Role::Leader
-        && replica.read_barrier(Barrier::Linearizable, Deadline::after(LEASE_CHECK)).await.is_ok();
+        && replica
+            .read_barrier(Barrier::Linearizable, Deadline::after(LEASE_CHECK))
+            .await
+            .is_ok();
     // Read after the barrier, so that a deposed leader does not report as one.
     let state = replica.status();
     ObservedReplica {
@@ -127,9 +144,19 @@ mod tests {
 
     #[test]
     fn only_replicas_of_the_group_count() {
-        let replica = |group_id, applied_index| ObservedReplica { group_id, applied_index, ..Default::default() };
-        let report = |replicas| ObserveNodeResponse { replicas, ..Default::default() };
-        let nodes = [(1, report(vec![replica(0, 9), replica(1, 4)])), (2, report(vec![replica(0, 7), replica(2, 8)]))];
+        let replica = |group_id, applied_index| ObservedReplica {
+            group_id,
+            applied_index,
+            ..Default::default()
+        };
+        let report = |replicas| ObserveNodeResponse {
+            replicas,
+            ..Default::default()
+        };
+        let nodes = [
+            (1, report(vec![replica(0, 9), replica(1, 4)])),
+            (2, report(vec![replica(0, 7), replica(2, 8)])),
+        ];
         let nodes = BTreeMap::from(nodes);
         assert!(all_applied(&nodes, 0, 7) && !all_applied(&nodes, 0, 8));
         assert!(all_applied(&nodes, 2, 8) && all_applied(&nodes, 3, 8));
@@ -137,10 +164,31 @@ mod tests {
 
     #[test]
     fn every_node_holds_the_metadata() {
-        let peers = (1..=3).map(|node_id| Peer { node_id, ..Peer::default() }).collect();
-        let group = Group { group_id: 1, replicas: vec![1, 3], ..Group::default() };
-        let metadata = Metadata { nodes: peers, groups: vec![group], ..Metadata::default() };
-        let ids = |group| nodes_with_replica(&metadata, group).iter().map(|n| n.node_id).collect::<Vec<_>>();
-        assert_eq!((ids(METADATA_GROUP), ids(1), ids(2)), (vec![1, 2, 3], vec![1, 3], vec![]));
+        let peers = (1..=3)
+            .map(|node_id| Peer {
+                node_id,
+                ..Peer::default()
+            })
+            .collect();
+        let group = Group {
+            group_id: 1,
+            replicas: vec![1, 3],
+            ..Group::default()
+        };
+        let metadata = Metadata {
+            nodes: peers,
+            groups: vec![group],
+            ..Metadata::default()
+        };
+        let ids = |group| {
+            nodes_with_replica(&metadata, group)
+                .iter()
+                .map(|n| n.node_id)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            (ids(METADATA_GROUP), ids(1), ids(2)),
+            (vec![1, 2, 3], vec![1, 3], vec![])
+        );
     }
 }

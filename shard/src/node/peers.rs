@@ -17,8 +17,13 @@ use tonic::transport::Channel;
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 async fn connect(dialer: &Dialer, address: &str) -> Result<Channel, Status> {
-    let endpoint = dialer.endpoint(address).map_err(|e| Status::invalid_argument(e.to_string()))?;
-    let connected = endpoint.connect_timeout(CALL_TIMEOUT).connect_with_connector(dialer.clone()).await;
+    let endpoint = dialer
+        .endpoint(address)
+        .map_err(|e| Status::invalid_argument(e.to_string()))?;
+    let connected = endpoint
+        .connect_timeout(CALL_TIMEOUT)
+        .connect_with_connector(dialer.clone())
+        .await;
     connected.map_err(|e| Status::unavailable(format!("cannot reach {address}: {}", with_causes(&e))))
 }
 
@@ -52,7 +57,9 @@ calls! {
 /// A client for several calls.
 pub(super) async fn placement(dialer: &Dialer, address: &str) -> Result<PlacementServiceClient<Channel>, Status> {
     let client = PlacementServiceClient::new(connect(dialer, address).await?);
-    Ok(client.max_decoding_message_size(MAX_MESSAGE_BYTES).max_encoding_message_size(MAX_MESSAGE_BYTES))
+    Ok(client
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES))
 }
 
 /// One round of questions for digests. It connects to each node once: a connection costs far more than a question, and a node that
@@ -70,7 +77,10 @@ impl DigestRound {
     ) -> Option<GetDigestsResponse> {
         if !self.0.contains_key(address) {
             let client = connect(dialer, address).await.ok().map(ShardServiceClient::new);
-            self.0.insert(address.to_owned(), client.map(|client| client.max_decoding_message_size(MAX_MESSAGE_BYTES)));
+            self.0.insert(
+                address.to_owned(),
+                client.map(|client| client.max_decoding_message_size(MAX_MESSAGE_BYTES)),
+            );
         }
         let (client, deadline) = (self.0.get_mut(address)?, Deadline::after(CALL_TIMEOUT));
         let answer = client.as_mut()?.get_digests(deadline.request(request)).await;

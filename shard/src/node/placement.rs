@@ -57,7 +57,10 @@ pub(super) async fn drive(node: &Node) {
 pub(super) async fn leads(node: &Node) -> bool {
     let replica = &node.metadata_replica;
     replica.status().role == Role::Leader
-        && replica.read_barrier(Barrier::Linearizable, Deadline::after(PROPOSAL_TIMEOUT)).await.is_ok()
+        && replica
+            .read_barrier(Barrier::Linearizable, Deadline::after(PROPOSAL_TIMEOUT))
+            .await
+            .is_ok()
 }
 
 /// What a metadata leader knows while it leads.
@@ -76,7 +79,13 @@ struct Driver {
 impl Driver {
     fn new() -> Self {
         let now = Instant::now();
-        Self { started: now, observed_at: now, heard: BTreeMap::new(), leaders: BTreeMap::new(), transferred_at: now }
+        Self {
+            started: now,
+            observed_at: now,
+            heard: BTreeMap::new(),
+            leaders: BTreeMap::new(),
+            transferred_at: now,
+        }
     }
 
     /// Observes all nodes and runs the planned steps. Returns how long to wait.
@@ -86,7 +95,8 @@ impl Driver {
         let reports = node.observe_nodes(metadata.nodes.iter().collect(), AWAY_AFTER).await;
         let now = Instant::now();
         self.observed_at = now;
-        self.heard.extend(reports.iter().map(|(id, report)| (*id, (now, report.clone()))));
+        self.heard
+            .extend(reports.iter().map(|(id, report)| (*id, (now, report.clone()))));
         // A new leader gives all nodes time to answer before it plans anything.
         if self.started.elapsed() < AWAY_AFTER && reports.len() < metadata.nodes.len() {
             return BUSY_INTERVAL;
@@ -94,7 +104,12 @@ impl Driver {
         let nodes = self.view_nodes(&metadata, node.config.flags.replace_after);
         let groups = self.view_groups(&reports);
         let may_transfer = self.transferred_at.elapsed() > TRANSFER_INTERVAL;
-        let steps = plan(&ClusterView { metadata: &metadata, nodes: &nodes, groups: &groups, may_transfer });
+        let steps = plan(&ClusterView {
+            metadata: &metadata,
+            nodes: &nodes,
+            groups: &groups,
+            may_transfer,
+        });
         let transfers =
             |s: &Step| matches!(s, Step::ChangeMembers(c) if matches!(c.change, Some(Change::TransferTo(_))));
         if steps.iter().any(transfers) {
@@ -123,7 +138,11 @@ impl Driver {
     fn view_nodes(&self, metadata: &Metadata, replace_after: u64) -> BTreeMap<NodeId, NodeView> {
         let lost_after = Duration::from_secs(replace_after).max(AWAY_AFTER);
         let view = |id: NodeId| {
-            let (heard_at, report) = self.heard.get(&id).cloned().unwrap_or((self.started, Default::default()));
+            let (heard_at, report) = self
+                .heard
+                .get(&id)
+                .cloned()
+                .unwrap_or((self.started, Default::default()));
             let health = match heard_at.elapsed() {
                 s if replace_after > 0 && s > lost_after => Health::Lost,
                 s if s > AWAY_AFTER => Health::Away,
@@ -131,14 +150,24 @@ impl Driver {
             };
             let (disk_space, feature_level) = (report.disk_space_level(), report.feature_level);
             let groups_on_disk = report.group_ids_on_disk.into_iter().collect();
-            (id, NodeView { health, groups_on_disk, disk_space, feature_level })
+            (
+                id,
+                NodeView {
+                    health,
+                    groups_on_disk,
+                    disk_space,
+                    feature_level,
+                },
+            )
         };
         metadata.nodes.iter().map(|n| view(n.node_id)).collect()
     }
 
     /// The planner's view of each group whose leader answers.
     fn view_groups(&mut self, reports: &BTreeMap<NodeId, ObserveNodeResponse>) -> BTreeMap<GroupId, GroupView> {
-        let replicas = reports.iter().flat_map(|(id, report)| report.replicas.iter().map(move |r| (*id, r)));
+        let replicas = reports
+            .iter()
+            .flat_map(|(id, report)| report.replicas.iter().map(move |r| (*id, r)));
         let mut leading: Vec<(NodeId, &ObservedReplica)> = replicas.filter(|(_, r)| r.leads).collect();
         // Of two that claim to lead, the one with the newer term counts.
         leading.sort_by_key(|(_, r)| r.term);
@@ -162,7 +191,11 @@ impl Driver {
                 joint: replica.joint,
                 voters: replica.voter_ids.iter().copied().collect(),
                 learners: replica.learner_ids.iter().copied().collect(),
-                fit_to_lead: ready.iter().copied().filter(|id| of(id).is_some_and(|r| r.may_lead)).collect(),
+                fit_to_lead: ready
+                    .iter()
+                    .copied()
+                    .filter(|id| of(id).is_some_and(|r| r.may_lead))
+                    .collect(),
                 ready,
                 images: replica.image_count,
             };
@@ -200,7 +233,10 @@ async fn run_steps(node: &Node, metadata: &Metadata, groups: &BTreeMap<GroupId, 
             });
         }
     }
-    let made: Vec<bool> = futures::stream::iter(changes).buffer_unordered(MAX_CONCURRENT_CHANGES).collect().await;
+    let made: Vec<bool> = futures::stream::iter(changes)
+        .buffer_unordered(MAX_CONCURRENT_CHANGES)
+        .collect()
+        .await;
     done || made.contains(&true)
 }
 
@@ -211,7 +247,11 @@ impl Node {
         command: MetadataCommand,
         deadline: Deadline,
     ) -> Result<MetadataOutcome, ApiError> {
-        read_outcome(self.metadata_replica.propose(command.encode_to_vec().into(), deadline).await?)
+        read_outcome(
+            self.metadata_replica
+                .propose(command.encode_to_vec().into(), deadline)
+                .await?,
+        )
     }
 }
 
@@ -222,8 +262,14 @@ pub(super) fn read_outcome(proposed: Proposed) -> Result<MetadataOutcome, ApiErr
 
 /// Proposes a command; the error says why it had no effect.
 pub(super) async fn propose(node: &Node, command: Command) -> Result<(), String> {
-    let command = MetadataCommand { command: Some(command), request: None };
-    let outcome = node.propose(command, Deadline::after(PROPOSAL_TIMEOUT)).await.map_err(|e| e.message)?;
+    let command = MetadataCommand {
+        command: Some(command),
+        request: None,
+    };
+    let outcome = node
+        .propose(command, Deadline::after(PROPOSAL_TIMEOUT))
+        .await
+        .map_err(|e| e.message)?;
     match outcome.outcome {
         Some(Outcome::Done(_)) => Ok(()),
         Some(Outcome::Refusal(why)) => Err(format!("{:?}", MetadataRefusal::try_from(why).unwrap_or_default())),

@@ -19,31 +19,54 @@ impl HealthSource for Node {
     /// A replica is open once it has loaded its graph and its unindexed images, and applied its committed log again.
     fn startup_step(&self) -> Option<String> {
         let metadata = self.metadata.current();
-        let assigned: Vec<_> = metadata.groups.iter().filter(|g| g.replicas.contains(&self.node_id)).collect();
-        let open = assigned.iter().filter(|g| self.local_replica(g.group_id).is_some()).count();
+        let assigned: Vec<_> = metadata
+            .groups
+            .iter()
+            .filter(|g| g.replicas.contains(&self.node_id))
+            .collect();
+        let open = assigned
+            .iter()
+            .filter(|g| self.local_replica(g.group_id).is_some())
+            .count();
         (open < assigned.len()).then(|| {
             let (images, entries) = (REPLAYED_IMAGES.get(), APPLIED_ENTRIES.get());
-            format!("{open} of {} replicas open; read {images} images and {entries} log entries", assigned.len())
+            format!(
+                "{open} of {} replicas open; read {images} images and {entries} log entries",
+                assigned.len()
+            )
         })
     }
 
     fn not_ready_reason(&self) -> Option<String> {
         let metadata = self.metadata.current();
         if !metadata.nodes.iter().any(|node| node.node_id == self.node_id) {
-            let why = self.join_obstacle.lock().as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+            let why = self
+                .join_obstacle
+                .lock()
+                .as_ref()
+                .map(|why| format!(": {why}"))
+                .unwrap_or_default();
             return Some(format!("not a member of a cluster yet{why}"));
         }
         if let Some(problem) = self.model_mismatch() {
             return Some(problem);
         }
         let replicas = self.replicas();
-        let failed = || replicas.iter().find_map(Replica::failure).map(|error| error.to_string());
+        let failed = || {
+            replicas
+                .iter()
+                .find_map(Replica::failure)
+                .map(|error| error.to_string())
+        };
         let behind = || {
             let (group, lag) = replicas.iter().find_map(|r| Some((r.group(), r.catching_up()?)))?;
             Some(format!("catching up: group {group} has {lag} log entries to go"))
         };
         let starting = self.startup_step().or_else(|| self.models.startup_step(&metadata));
-        starting.or_else(failed).or_else(|| replacement_progress(&metadata, self.node_id)).or_else(behind)
+        starting
+            .or_else(failed)
+            .or_else(|| replacement_progress(&metadata, self.node_id))
+            .or_else(behind)
     }
 
     fn scrape(&self, out: &mut Scrape) {
@@ -61,15 +84,27 @@ impl HealthSource for Node {
             ("encoder", self.encoder.occupancy()),
             (
                 "proposals",
-                proposals.fold((0, 0), |(length, limit), usage| (length + usage.length, limit + usage.limit)),
+                proposals.fold((0, 0), |(length, limit), usage| {
+                    (length + usage.length, limit + usage.limit)
+                }),
             ),
             ("log", self.host.log_queue()),
             ("reads", self.reads.waiting()),
         ];
         for (queue, (length, limit)) in queues {
             let labels = [("queue", queue)];
-            out.gauge("omma_queue_length", "Entries of a queue that wait or are in progress.", &labels, length as f64);
-            out.gauge("omma_queue_limit", "Length at which the queue refuses more.", &labels, limit as f64);
+            out.gauge(
+                "omma_queue_length",
+                "Entries of a queue that wait or are in progress.",
+                &labels,
+                length as f64,
+            );
+            out.gauge(
+                "omma_queue_limit",
+                "Length at which the queue refuses more.",
+                &labels,
+                limit as f64,
+            );
         }
         for ((group, peer), differs) in self.comparisons.lock().iter() {
             let labels = [("group", &*group.to_string()), ("peer", &*peer.to_string())];
@@ -78,17 +113,36 @@ impl HealthSource for Node {
         }
         for store in ["raft", "state"] {
             let bytes = disk_usage(&self.config.flags.data_dir.join(store));
-            out.gauge("omma_store_bytes", "Disk space that a store takes.", &[("store", store)], bytes as f64);
+            out.gauge(
+                "omma_store_bytes",
+                "Disk space that a store takes.",
+                &[("store", store)],
+                bytes as f64,
+            );
         }
         self.scrape_tenants(out);
         self.models.scrape(out);
         let encoder_nodes = self.encoder_nodes.lock().len() as f64;
-        out.gauge("omma_encoder_nodes", "Encoder nodes that are connected to this node.", &[], encoder_nodes);
+        out.gauge(
+            "omma_encoder_nodes",
+            "Encoder nodes that are connected to this node.",
+            &[],
+            encoder_nodes,
+        );
         self.config.disk_space.scrape(out);
         self.config.images.memory.scrape(out);
-        let member = self.metadata.current().nodes.iter().any(|node| node.node_id == self.node_id);
+        let member = self
+            .metadata
+            .current()
+            .nodes
+            .iter()
+            .any(|node| node.node_id == self.node_id);
         let (id, zone) = (self.node_id.to_string(), &*self.config.flags.zone);
-        let labels = [("node", &*id), ("zone", zone), ("device", &*self.encoder.default_model().device().to_string())];
+        let labels = [
+            ("node", &*id),
+            ("zone", zone),
+            ("device", &*self.encoder.default_model().device().to_string()),
+        ];
         let help = "1 if this node belongs to a cluster; its labels say which node it is.";
         out.gauge("omma_node_info", help, &labels, f64::from(u8::from(member)));
     }
@@ -98,9 +152,16 @@ impl HealthSource for Node {
 /// node before that could leave a group without a majority, or an image without a copy.
 fn replacement_progress(metadata: &Metadata, node_id: NodeId) -> Option<String> {
     let address = &metadata.nodes.iter().find(|node| node.node_id == node_id)?.address;
-    let replaced = metadata.nodes.iter().filter(|node| node.node_id != node_id && node.address == *address);
+    let replaced = metadata
+        .nodes
+        .iter()
+        .filter(|node| node.node_id != node_id && node.address == *address);
     let replaced: Vec<NodeId> = replaced.map(|node| node.node_id).collect();
-    let waiting = metadata.groups.iter().filter(|g| g.replicas.iter().any(|id| replaced.contains(id))).count();
+    let waiting = metadata
+        .groups
+        .iter()
+        .filter(|g| g.replicas.iter().any(|id| replaced.contains(id)))
+        .count();
     (waiting > 0).then(|| format!("replaces a node that lost its data: {waiting} replicas to go"))
 }
 
@@ -116,7 +177,12 @@ impl HealthSource for DiskSpace {
 
     fn scrape(&self, out: &mut Scrape) {
         if let Some(free) = self.free() {
-            out.gauge("omma_disk_free_bytes", "Free space on the data folder's disk.", &[], free as f64);
+            out.gauge(
+                "omma_disk_free_bytes",
+                "Free space on the data folder's disk.",
+                &[],
+                free as f64,
+            );
         }
         let help = "Free space below which new images are refused.";
         out.gauge("omma_disk_reserved_bytes", help, &[], self.reserve as f64);
@@ -136,13 +202,26 @@ fn raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
         gauge("omma_raft_running", help, u64::from(replica.failure().is_none()));
     }
     gauge("omma_raft_voters", "Voters of the group.", state.voters.len() as u64);
-    gauge("omma_raft_last_log_index", "Last entry of this replica's log.", state.last_log);
-    gauge("omma_raft_committed_index", "Last entry known to be committed.", state.committed);
+    gauge(
+        "omma_raft_last_log_index",
+        "Last entry of this replica's log.",
+        state.last_log,
+    );
+    gauge(
+        "omma_raft_committed_index",
+        "Last entry known to be committed.",
+        state.committed,
+    );
     gauge("omma_raft_applied_index", "Last entry applied here.", state.applied);
     for (peer, matched) in replica.followers() {
         let labels = [("group", group), ("peer", &*peer.to_string())];
         let help = "Log entries that a follower does not have yet, as far as its leader knows.";
-        out.gauge("omma_raft_follower_lag_entries", help, &labels, state.last_log.saturating_sub(matched) as f64);
+        out.gauge(
+            "omma_raft_follower_lag_entries",
+            help,
+            &labels,
+            state.last_log.saturating_sub(matched) as f64,
+        );
     }
 }
 
@@ -150,16 +229,28 @@ fn images(out: &mut Scrape, group: &str, state: &ImageState) {
     let stats = state.stats();
     let mut gauge = |name, help, value: f64| out.gauge(name, help, &[("group", group)], value);
     gauge("omma_images", "Images of this replica.", stats.images as f64);
-    gauge("omma_index_graph_images", "Images in HNSW graphs, including tombstones.", stats.graph as f64);
+    gauge(
+        "omma_index_graph_images",
+        "Images in HNSW graphs, including tombstones.",
+        stats.graph as f64,
+    );
     let help = "Images that wait for a graph and are searched exactly.";
     gauge("omma_index_unindexed_images", help, stats.unindexed as f64);
-    gauge("omma_index_tombstones", "Removed images that are still in graphs.", stats.tombstones as f64);
+    gauge(
+        "omma_index_tombstones",
+        "Removed images that are still in graphs.",
+        stats.tombstones as f64,
+    );
     gauge(
         "omma_index_memory_bytes",
         "Memory of embeddings, graphs, ids and attributes.",
         state.index_memory_bytes() as f64,
     );
-    gauge("omma_checkpoint_unsaved_images", "Images in graphs that no checkpoint covers.", stats.unsaved as f64);
+    gauge(
+        "omma_checkpoint_unsaved_images",
+        "Images in graphs that no checkpoint covers.",
+        stats.unsaved as f64,
+    );
     if let Some(age) = stats.checkpoint_age {
         let help = "Time since this process last wrote a checkpoint; absent before the first.";
         gauge("omma_checkpoint_age_seconds", help, age.as_secs_f64());
@@ -186,8 +277,15 @@ mod tests {
 
     #[test]
     fn a_rejoined_node_is_ready_once_it_has_its_old_replicas() {
-        let node = |node_id, address: &str| Listed { node_id, address: address.to_owned(), ..Listed::default() };
-        let group = |replicas: &[NodeId]| Group { replicas: replicas.to_vec(), ..Group::default() };
+        let node = |node_id, address: &str| Listed {
+            node_id,
+            address: address.to_owned(),
+            ..Listed::default()
+        };
+        let group = |replicas: &[NodeId]| Group {
+            replicas: replicas.to_vec(),
+            ..Group::default()
+        };
         let mut metadata = Metadata {
             nodes: vec![node(1, "a"), node(2, "b"), node(3, "b"), node(4, "c")],
             groups: vec![group(&[1, 2, 4]), group(&[1, 3, 4])],
@@ -213,7 +311,11 @@ mod tests {
         fs::create_dir(dir.path().join("a")).unwrap();
         fs::write(dir.path().join("a/b"), vec![7; 100_000]).unwrap();
         fs::File::open(dir.path().join("a/b")).unwrap().sync_all().unwrap();
-        assert!((100_000..200_000).contains(&disk_usage(dir.path())), "{}", disk_usage(dir.path()));
+        assert!(
+            (100_000..200_000).contains(&disk_usage(dir.path())),
+            "{}",
+            disk_usage(dir.path())
+        );
         assert_eq!(disk_usage(&dir.path().join("none")), 0);
     }
 }

@@ -29,7 +29,10 @@ pub(crate) fn now_micros() -> i64 {
 
 /// The command of a request with this header.
 pub(crate) fn command_for(header: &GroupRequestHeader, request_id: &str, command: Command) -> ImageCommand {
-    ImageCommand { request_scope: header.request_scope, ..command::new(request_id, header.collection_uid, command) }
+    ImageCommand {
+        request_scope: header.request_scope,
+        ..command::new(request_id, header.collection_uid, command)
+    }
 }
 
 /// The put of `records` that makes no events.
@@ -78,7 +81,8 @@ impl LocalReplica {
         command: Command,
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
-        self.propose_command(command::new(request_id, uid, command), deadline).await
+        self.propose_command(command::new(request_id, uid, command), deadline)
+            .await
     }
 
     pub(crate) async fn propose_command(
@@ -100,7 +104,9 @@ impl LocalReplica {
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
         let uid = command.collection_uid;
-        self.try_propose(command, deadline).await?.ok_or_else(|| refusal(ImageRefusal::Raced, uid))
+        self.try_propose(command, deadline)
+            .await?
+            .ok_or_else(|| refusal(ImageRefusal::Raced, uid))
     }
 
     /// As [`LocalReplica::propose_command`]. `None` if the command relies on values that have changed: read them again.
@@ -112,10 +118,16 @@ impl LocalReplica {
         let (uid, bytes) = (command.collection_uid, command.encode_to_vec());
         // Many small images lower the mean.
         let (mean, largest) = (self.state.mean_bytes(uid), self.state.largest_bytes(uid));
-        let mut cost =
-            write_cost::of(command.command.as_ref(), bytes.len(), (mean.0.max(largest), mean.1.max(largest)));
+        let mut cost = write_cost::of(
+            command.command.as_ref(),
+            bytes.len(),
+            (mean.0.max(largest), mean.1.max(largest)),
+        );
         // Applying it reads all earlier outcomes of its request.
-        if self.state.knows_request(command.request_scope, uid, &command.request_id)? {
+        if self
+            .state
+            .knows_request(command.request_scope, uid, &command.request_id)?
+        {
             cost = cost.max(write_cost::BUDGET as usize / 2);
         }
         let stores = matches!(&command.command, Some(Command::Put(put)) if put.records.iter().any(is_sent_image));
@@ -123,13 +135,18 @@ impl LocalReplica {
         let turn = self.write_budgets.acquire(self.accounts.client_of(uid), cost);
         let turn = deadline.run("waiting for the tenant's earlier writes", turn).await?;
         if self.state.has_deferred(uid) {
-            deadline.run("waiting for the collection's attribute index", self.catch_up(uid)).await??;
+            deadline
+                .run("waiting for the collection's attribute index", self.catch_up(uid))
+                .await??;
         }
         // Those writes may have filled the account since this one was admitted.
         if stores {
             self.check_account(uid)?;
         }
-        let proposed = self.replica.propose_in_turn(bytes.into(), Arc::new(turn), deadline).await?;
+        let proposed = self
+            .replica
+            .propose_in_turn(bytes.into(), Arc::new(turn), deadline)
+            .await?;
         let outcome = command::decode_outcome(&proposed.outcome);
         match outcome.refusal() {
             ImageRefusal::Unspecified => Ok(Some((outcome, proposed.index))),
@@ -153,13 +170,15 @@ pub(crate) fn refusal(why: ImageRefusal, uid: u64) -> ApiError {
             "request_id",
             "was used before, for another write or in a collection that is deleted now: use a new one for each write",
         ),
-        ImageRefusal::StaleSchema => {
-            ApiError::new(Reason::SchemaChanged, format!("collection {uid} has got another field just now: try again"))
-        }
+        ImageRefusal::StaleSchema => ApiError::new(
+            Reason::SchemaChanged,
+            format!("collection {uid} has got another field just now: try again"),
+        ),
         ImageRefusal::SlotsMoved => StateError::SlotsMoved.into(),
-        ImageRefusal::OutOfStep => {
-            ApiError::new(Reason::MembersChanged, "the move of slots is at another step than the request expects")
-        }
+        ImageRefusal::OutOfStep => ApiError::new(
+            Reason::MembersChanged,
+            "the move of slots is at another step than the request expects",
+        ),
         ImageRefusal::Raced | ImageRefusal::Invalid | ImageRefusal::Unspecified => {
             ApiError::new(Reason::Internal, "a replicated command was not understood")
         }

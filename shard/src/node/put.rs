@@ -47,7 +47,10 @@ impl Node {
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
         let (mut rest, mut outcome, mut index) = (std::mem::take(&mut put.command.records), ImageOutcome::default(), 0);
-        for length in shard.command_lengths(put.header.collection_uid, split::images_of(&put.command, &rest)).await? {
+        for length in shard
+            .command_lengths(put.header.collection_uid, split::images_of(&put.command, &rest))
+            .await?
+        {
             let mut part = put.clone();
             part.command.records = rest.drain(..length).collect();
             part.command.is_partial |= !rest.is_empty();
@@ -68,31 +71,57 @@ impl Node {
         put: Put<'_>,
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
-        let Put { header, request_id, mut command, condition } = put;
+        let Put {
+            header,
+            request_id,
+            mut command,
+            condition,
+        } = put;
         let has_conditions = condition.is_some()
-            || command.records.iter().flat_map(|record| &record.update).any(|own| own.condition.is_some());
+            || command
+                .records
+                .iter()
+                .flat_map(|record| &record.update)
+                .any(|own| own.condition.is_some());
         let (uid, mut has_raced) = (header.collection_uid, false);
         loop {
-            let announced = shard.state.collection(uid).map_or(0, |stored| stored.last_subscription_id);
+            let announced = shard
+                .state
+                .collection(uid)
+                .map_or(0, |stored| stored.last_subscription_id);
             let writers = self.watchlist(uid, announced, deadline).await?.writers(header.group_id);
             let turn = async {
-                if has_raced { (Some(writers.write().await), None) } else { (None, Some(writers.read().await)) }
+                if has_raced {
+                    (Some(writers.write().await), None)
+                } else {
+                    (None, Some(writers.read().await))
+                }
             };
-            let _turn = deadline.run("waiting for other writes of the same images", turn).await?;
+            let _turn = deadline
+                .run("waiting for other writes of the same images", turn)
+                .await?;
             // A subscription may have come meanwhile.
             let watchlist = self.watchlist(uid, announced, deadline).await?;
             command.last_subscription_id = Some(watchlist.last_id);
             if watchlist.is_empty() && !has_conditions {
-                return shard.propose_command(command_for(header, request_id, Command::Put(command)), deadline).await;
+                return shard
+                    .propose_command(command_for(header, request_id, Command::Put(command)), deadline)
+                    .await;
             }
             // It costs as much as a search for each image.
             let permit = self.admit_read(self.accounts.client_of(uid), deadline).await?;
             let max_events = self.config.flags.tenants.max_put_events as usize;
-            let evaluation = Evaluation { watchlist, header: header.clone(), condition: condition.clone(), max_events };
+            let evaluation = Evaluation {
+                watchlist,
+                header: header.clone(),
+                condition: condition.clone(),
+                max_events,
+            };
             let (state, put) = (shard.state.clone(), command.clone());
             let put = blocking(move || (evaluation.run(&state, put), permit).0).await?;
-            if let Some(applied) =
-                shard.try_propose(command_for(header, request_id, Command::Put(put)), deadline).await?
+            if let Some(applied) = shard
+                .try_propose(command_for(header, request_id, Command::Put(put)), deadline)
+                .await?
             {
                 return Ok(applied);
             }
@@ -123,34 +152,53 @@ impl Evaluation {
     /// that it inherits. Leaves out the last records if there would be too many events, or if they take too long. Blocks.
     fn run(&self, state: &ImageState, mut put: PutRecords) -> Result<PutRecords, StateError> {
         let (snapshot, schema) = (state.snapshot_of(self.header.collection_uid)?, stored::of(&self.header));
-        let expiry = Expiry { attribute: put.expiry_attribute.clone(), until: timestamp(put.put_micros) };
+        let expiry = Expiry {
+            attribute: put.expiry_attribute.clone(),
+            until: timestamp(put.put_micros),
+        };
         let all = Vec::from_iter(schema.fields.keys().copied());
-        let compared =
-            schema.fields.iter().filter(|(_, field)| stored::has_embeddings(field) && !self.watchlist.is_empty());
+        let compared = schema
+            .fields
+            .iter()
+            .filter(|(_, field)| stored::has_embeddings(field) && !self.watchlist.is_empty());
         let for_updates = Vec::from_iter(stored::filterable(&schema).chain(compared.map(|(id, _)| *id)));
         let (mut events, begun) = (0, Instant::now());
         for (position, record) in put.records.iter_mut().enumerate() {
             let fields = if record.update.is_some() { &for_updates } else { &all };
             let old = snapshot.document(&record.id, fields.iter().copied())?;
-            let version = |field| old.as_ref().and_then(|old| old.versions.get(field)).copied().unwrap_or(0);
+            let version = |field| {
+                old.as_ref()
+                    .and_then(|old| old.versions.get(field))
+                    .copied()
+                    .unwrap_or(0)
+            };
             let inherited = fields.iter().filter(|field| !record.values.contains_key(field));
             record.expected_versions = inherited.map(|field| (*field, version(field))).collect();
             let own = record.update.as_mut().and_then(|update| update.condition.take());
             if let Some(condition) = own.as_ref().or(self.condition.as_deref()) {
                 // An absent image has the same versions as one without attributes, so it needs the same verdict.
-                let attributes = old.as_ref().map(|old| values::filterable(&schema, &old.values)).unwrap_or_default();
+                let attributes = old
+                    .as_ref()
+                    .map(|old| values::filterable(&schema, &old.values))
+                    .unwrap_or_default();
                 record.fails_condition = !matches(condition, &record.id, &attributes);
             }
             if record.fails_condition || self.watchlist.is_empty() {
                 continue;
             }
-            let live = old.as_ref().filter(|old| !expiry.includes(&old.values)).map(Document::as_predecessor);
+            let live = old
+                .as_ref()
+                .filter(|old| !expiry.includes(&old.values))
+                .map(Document::as_predecessor);
             let next = match &record.update {
                 Some(update) => live.and_then(|old| updated(old, update, put.limits.unwrap_or_default()).ok()),
                 None => successor(&schema, live, record).map(|next| next.values),
             };
             record.matches = next
-                .map(|next| self.watchlist.matches((&self.header).into(), &schema, &record.id, &next))
+                .map(|next| {
+                    self.watchlist
+                        .matches((&self.header).into(), &schema, &record.id, &next)
+                })
                 .unwrap_or_default();
             events += record.matches.len();
             if events > self.max_events || position > 0 && begun.elapsed() > MAX_EVALUATION {

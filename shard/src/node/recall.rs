@@ -28,7 +28,11 @@ pub(crate) struct RecallSampler {
 
 impl RecallSampler {
     pub(super) fn new(share: f64) -> Self {
-        Self { share, running: Arc::default(), stopped: Arc::default() }
+        Self {
+            share,
+            running: Arc::default(),
+            stopped: Arc::default(),
+        }
     }
 
     /// Measures the recall of a query in the background, if it is one of the share and no other is being measured.
@@ -37,7 +41,9 @@ impl RecallSampler {
         if rand::random::<f64>() >= self.share {
             return;
         }
-        let Ok(running) = self.running.clone().try_lock_owned() else { return };
+        let Ok(running) = self.running.clone().try_lock_owned() else {
+            return;
+        };
         let Some(answered) = answered() else { return };
         let (state, stopped) = (state.clone(), self.stopped.clone());
         tokio::task::spawn_blocking(move || {

@@ -40,7 +40,9 @@ pub(super) async fn follow(node: &Node) {
             run_replica(node, &metadata, group, seen)
         });
         let starts: Vec<_> = starts.collect();
-        stream::iter(starts).for_each_concurrent(concurrent_starts(), |start| start).await;
+        stream::iter(starts)
+            .for_each_concurrent(concurrent_starts(), |start| start)
+            .await;
         node.remove_unneeded_copies(&metadata).await;
         // A change that is missed here is noticed in the next round.
         let _ = tokio::time::timeout(TICK, changes.changed()).await;
@@ -64,7 +66,13 @@ async fn try_run_replica(node: &Node, metadata: &Metadata, group: &Group, seen: 
     let my_turn = group.replicas.first() == Some(&node.node_id) || seen.elapsed() > ANY_REPLICA_AFTER;
     if founding && my_turn && !shard.replica.is_initialised().await? {
         // All nodes that initialise a group must name the same members, so these depend on the first placement alone.
-        let address = |id: &NodeId| metadata.nodes.iter().find(|n| n.node_id == *id).map(|n| n.address.clone());
+        let address = |id: &NodeId| {
+            metadata
+                .nodes
+                .iter()
+                .find(|n| n.node_id == *id)
+                .map(|n| n.address.clone())
+        };
         let members = group.replicas.iter().map(|id| (*id, address(id).unwrap_or_default()));
         shard.replica.initialise(&members.collect::<Vec<_>>()).await?;
     }

@@ -38,7 +38,12 @@ pub(super) fn note(data_dir: &Path, reason: &str) -> Result<(), NodeError> {
 pub(super) fn noted(data_dir: &Path) -> Option<String> {
     let bytes = std::fs::read(data_dir.join(NOTE)).ok()?;
     let note: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
-    Some(note["reason"].as_str().unwrap_or("the note of it cannot be read").to_owned())
+    Some(
+        note["reason"]
+            .as_str()
+            .unwrap_or("the note of it cannot be read")
+            .to_owned(),
+    )
 }
 
 /// Gives this node a new id and an empty data folder. Fails and changes nothing if the cluster may need the old data.
@@ -54,11 +59,20 @@ pub(super) async fn begin(
         reason,
         "this node's data are damaged; checking whether the cluster can do without them"
     );
-    let others: Vec<String> = config.peers.iter().filter(|peer| **peer != config.advertise).cloned().collect();
+    let others: Vec<String> = config
+        .peers
+        .iter()
+        .filter(|peer| **peer != config.advertise)
+        .cloned()
+        .collect();
     let until = Instant::now() + PEERS_TIMEOUT;
     while let Err(why) = replica_safety::check_data_elsewhere(dialer, &others, me).await {
         if others.is_empty() || Instant::now() > until {
-            return Err(NodeError::OnlyCopy { folder: config.flags.data_dir.clone(), reason, why });
+            return Err(NodeError::OnlyCopy {
+                folder: config.flags.data_dir.clone(),
+                reason,
+                why,
+            });
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
@@ -80,9 +94,16 @@ pub(super) async fn begin(
 /// Moves the data to another folder, and removes folders with data that were moved earlier.
 fn set_aside(data_dir: &Path, identity: &Identity) -> Result<PathBuf, NodeError> {
     let aside = data_dir.join(format!("damaged-{:x}", identity.node_id));
-    let earlier = std::fs::read_dir(data_dir).map_err(unusable(data_dir))?.flatten().map(|entry| entry.path());
+    let earlier = std::fs::read_dir(data_dir)
+        .map_err(unusable(data_dir))?
+        .flatten()
+        .map(|entry| entry.path());
     let is_earlier = |path: &PathBuf| {
-        path.is_dir() && *path != aside && path.file_name().is_some_and(|n| n.to_string_lossy().starts_with("damaged-"))
+        path.is_dir()
+            && *path != aside
+            && path
+                .file_name()
+                .is_some_and(|n| n.to_string_lossy().starts_with("damaged-"))
     };
     for path in earlier.filter(is_earlier) {
         std::fs::remove_dir_all(&path).map_err(unusable(&path))?;
@@ -93,7 +114,9 @@ fn set_aside(data_dir: &Path, identity: &Identity) -> Result<PathBuf, NodeError>
         if from.exists() {
             std::fs::rename(&from, aside.join(name)).map_err(unusable(&from))?;
         }
-        std::fs::File::open(data_dir).and_then(|folder| folder.sync_all()).map_err(unusable(data_dir))?;
+        std::fs::File::open(data_dir)
+            .and_then(|folder| folder.sync_all())
+            .map_err(unusable(data_dir))?;
     }
     Ok(aside)
 }
@@ -118,8 +141,13 @@ mod tests {
             assert!(noted(dir.path()).is_none() && !dir.path().join("raft").exists());
             assert_eq!(std::fs::read(aside.join("raft/log")).unwrap(), [round]);
         }
-        let folders = std::fs::read_dir(dir.path()).unwrap().filter(|e| e.as_ref().unwrap().path().is_dir());
+        let folders = std::fs::read_dir(dir.path())
+            .unwrap()
+            .filter(|e| e.as_ref().unwrap().path().is_dir());
         assert_eq!(folders.count(), 1, "only the newest is kept");
-        assert!(Identity::open(dir.path()).unwrap_err().to_string().contains("in use"), "the folder stays taken");
+        assert!(
+            Identity::open(dir.path()).unwrap_err().to_string().contains("in use"),
+            "the folder stays taken"
+        );
     }
 }

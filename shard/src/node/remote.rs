@@ -49,7 +49,11 @@ pub(crate) enum Purpose {
 
 impl Purpose {
     pub(crate) fn client(self) -> u64 {
-        if let Self::Request { client } = self { client } else { JOBS }
+        if let Self::Request { client } = self {
+            client
+        } else {
+            JOBS
+        }
     }
 }
 
@@ -66,7 +70,13 @@ pub(crate) struct RemoteCollection<'a> {
 impl<'a> RemoteCollection<'a> {
     /// By the cluster map that this node has now.
     pub(crate) fn new(node: &'a Node, header: GroupRequestHeader, purpose: Purpose, deadline: Deadline) -> Self {
-        Self { node, metadata: node.metadata.current(), header, purpose, deadline }
+        Self {
+            node,
+            metadata: node.metadata.current(),
+            header,
+            purpose,
+            deadline,
+        }
     }
 
     /// Who is charged with the time of the encoder and the comparer.
@@ -79,7 +89,11 @@ impl<'a> RemoteCollection<'a> {
 
     /// The shard groups that have images.
     pub(crate) fn groups(&self) -> Vec<&Group> {
-        self.metadata.groups.iter().filter(|group| !group.slots.is_empty()).collect()
+        self.metadata
+            .groups
+            .iter()
+            .filter(|group| !group.slots.is_empty())
+            .collect()
     }
 
     /// The `k` nearest images of each embedding of a field, the best first. Hidden ones are among them.
@@ -100,14 +114,32 @@ impl<'a> RemoteCollection<'a> {
             let calls = self.groups().into_iter().map(|group| {
                 let (header, slots, client) = (self.header_for(group), group.slots.clone(), self.purpose.client());
                 let queries = embeddings.iter().map(query).collect();
-                (group, SearchGroupRequest { header, queries, slots, client, ..Default::default() })
+                (
+                    group,
+                    SearchGroupRequest {
+                        header,
+                        queries,
+                        slots,
+                        client,
+                        ..Default::default()
+                    },
+                )
             });
-            let answers =
-                self.call_all(calls.collect(), |mut to, request| async move { to.search_group(request).await });
-            let mut answers: Vec<_> = answers.await?.into_iter().map(|answer| answer.hits.into_iter()).collect();
+            let answers = self.call_all(calls.collect(), |mut to, request| async move {
+                to.search_group(request).await
+            });
+            let mut answers: Vec<_> = answers
+                .await?
+                .into_iter()
+                .map(|answer| answer.hits.into_iter())
+                .collect();
             for _ in embeddings {
                 found.push(plan::merge(
-                    answers.iter_mut().filter_map(Iterator::next).flat_map(|of| of.hits).collect(),
+                    answers
+                        .iter_mut()
+                        .filter_map(Iterator::next)
+                        .flat_map(|of| of.hits)
+                        .collect(),
                     k,
                 ));
             }
@@ -117,46 +149,100 @@ impl<'a> RemoteCollection<'a> {
 
     /// Those of the images that exist, in any order, with their values of some fields.
     pub(crate) async fn get(&self, ids: Vec<String>, field_ids: &[FieldId]) -> Result<Vec<GroupImage>, ApiError> {
-        let most = if field_ids.contains(&THUMBNAIL) { THUMBNAILS_PER_CALL } else { IMAGES_PER_CALL };
+        let most = if field_ids.contains(&THUMBNAIL) {
+            THUMBNAILS_PER_CALL
+        } else {
+            IMAGES_PER_CALL
+        };
         let calls = self.split(ids, String::as_str, most)?.into_iter().map(|(group, ids)| {
             let (header, client) = (self.header_for(group), self.purpose.client());
-            (group, GetImagesRequest { header, ids, client, field_ids: field_ids.to_vec(), ..Default::default() })
+            (
+                group,
+                GetImagesRequest {
+                    header,
+                    ids,
+                    client,
+                    field_ids: field_ids.to_vec(),
+                    ..Default::default()
+                },
+            )
         });
-        let answers = self.call_all(calls.collect(), |mut to, request| async move { to.get_images(request).await });
+        let answers = self.call_all(calls.collect(), |mut to, request| async move {
+            to.get_images(request).await
+        });
         Ok(answers.await?.into_iter().flat_map(|answer| answer.images).collect())
     }
 
     /// A page of the images of one shard group.
     pub(crate) async fn list(&self, group: &Group, wanted: ListGroupRequest) -> Result<ListGroupResponse, ApiError> {
         let (header, slots, client) = (self.header_for(group), group.slots.clone(), self.purpose.client());
-        let request = ListGroupRequest { header, slots, client, ..wanted };
-        self.call(group, request, |mut to, request| async move { to.list_group(request).await }).await
+        let request = ListGroupRequest {
+            header,
+            slots,
+            client,
+            ..wanted
+        };
+        self.call(
+            group,
+            request,
+            |mut to, request| async move { to.list_group(request).await },
+        )
+        .await
     }
 
     /// Changes what is known of duplicates.
     pub(crate) async fn change_duplicates(&self, changes: Vec<DuplicateChange>) -> Result<(), ApiError> {
-        let calls = self.split(changes, |change| &change.id, IMAGES_PER_CALL)?.into_iter().map(|(group, changes)| {
-            (group, ChangeDuplicatesRequest { header: self.header_for(group), changes, request_id: String::new() })
-        });
-        self.call_all(calls.collect(), |mut to, request| async move { to.change_duplicates(request).await })
-            .await
-            .map(drop)
+        let calls = self
+            .split(changes, |change| &change.id, IMAGES_PER_CALL)?
+            .into_iter()
+            .map(|(group, changes)| {
+                (
+                    group,
+                    ChangeDuplicatesRequest {
+                        header: self.header_for(group),
+                        changes,
+                        request_id: String::new(),
+                    },
+                )
+            });
+        self.call_all(calls.collect(), |mut to, request| async move {
+            to.change_duplicates(request).await
+        })
+        .await
+        .map(drop)
     }
 
     /// The pictures that hidden images refer to in vain.
     pub(crate) async fn vacancies(&self) -> Result<Vacancies, ApiError> {
         let calls = self.groups().into_iter().map(|group| {
             let (header, slots, client) = (self.header_for(group), group.slots.clone(), self.purpose.client());
-            (group, GetStandInsRequest { header, slots, client, ..Default::default() })
+            (
+                group,
+                GetStandInsRequest {
+                    header,
+                    slots,
+                    client,
+                    ..Default::default()
+                },
+            )
         });
-        let answers =
-            self.call_all(calls.collect(), |mut to, request| async move { to.get_stand_ins(request).await }).await?;
+        let answers = self
+            .call_all(calls.collect(), |mut to, request| async move {
+                to.get_stand_ins(request).await
+            })
+            .await?;
         Ok(blocking(move || Vacancies::of(answers.iter())).await)
     }
 
     fn header_for(&self, group: &Group) -> Option<GroupRequestHeader> {
         let (group_id, slots_index, now) = (group.group_id, group.slots_index, Some(SystemTime::now().into()));
-        Some(GroupRequestHeader { group_id, slots_index, now, epoch: self.metadata.epoch, ..self.header.clone() })
+        Some(GroupRequestHeader {
+            group_id,
+            slots_index,
+            now,
+            epoch: self.metadata.epoch,
+            ..self.header.clone()
+        })
     }
 
     /// Splits `items` by the shard groups of their ids, into parts of at `most` so many.
@@ -164,7 +250,12 @@ impl<'a> RemoteCollection<'a> {
         let (mut open, mut parts) = (BTreeMap::new(), Vec::new());
         for item in items {
             let slot = u32::from(slot_of(id(&item)));
-            let owns = |group: &&Group| group.slots.iter().any(|range| (range.first..=range.last).contains(&slot));
+            let owns = |group: &&Group| {
+                group
+                    .slots
+                    .iter()
+                    .any(|range| (range.first..=range.last).contains(&slot))
+            };
             let unknown = || ApiError::new(Reason::ClusterForming, "this node does not know the shard groups yet");
             let group = self.metadata.groups.iter().find(owns).ok_or_else(unknown)?;
             let (_, part) = open.entry(group.group_id).or_insert((group, Vec::new()));
@@ -183,10 +274,20 @@ impl<'a> RemoteCollection<'a> {
         send: impl Fn(ShardServiceClient<Channel>, tonic::Request<Req>) -> F + Copy,
     ) -> Result<Vec<Res>, ApiError> {
         if self.metadata.groups.is_empty() {
-            return Err(ApiError::new(Reason::ClusterForming, "this node does not know the shard groups yet"));
+            return Err(ApiError::new(
+                Reason::ClusterForming,
+                "this node does not know the shard groups yet",
+            ));
         }
-        let at_once = if self.purpose == Purpose::Job { 1 } else { self.metadata.groups.len() };
-        let calls: Vec<_> = calls.into_iter().map(|(group, request)| self.call(group, request, send)).collect();
+        let at_once = if self.purpose == Purpose::Job {
+            1
+        } else {
+            self.metadata.groups.len()
+        };
+        let calls: Vec<_> = calls
+            .into_iter()
+            .map(|(group, request)| self.call(group, request, send))
+            .collect();
         futures::stream::iter(calls).buffered(at_once).try_collect().await
     }
 
@@ -197,14 +298,26 @@ impl<'a> RemoteCollection<'a> {
         request: Req,
         send: impl Fn(ShardServiceClient<Channel>, tonic::Request<Req>) -> F,
     ) -> Result<Res, ApiError> {
-        let leader = self.node.local_replica(group.group_id).and_then(|shard| shard.replica.status().leader);
-        let replicas = leader.into_iter().chain(group.replicas.iter().copied().filter(|id| Some(*id) != leader));
-        let nodes: Vec<_> = replicas.filter_map(|id| self.metadata.nodes.iter().find(|n| n.node_id == id)).collect();
+        let leader = self
+            .node
+            .local_replica(group.group_id)
+            .and_then(|shard| shard.replica.status().leader);
+        let replicas = leader
+            .into_iter()
+            .chain(group.replicas.iter().copied().filter(|id| Some(*id) != leader));
+        let nodes: Vec<_> = replicas
+            .filter_map(|id| self.metadata.nodes.iter().find(|n| n.node_id == id))
+            .collect();
         let mut why = "no replica is known".to_owned();
         for node in nodes {
-            let Ok(client) = self.node.client_of(node).map_err(|error| why = error) else { continue };
+            let Ok(client) = self.node.client_of(node).map_err(|error| why = error) else {
+                continue;
+            };
             let mut traced = RpcSpan::to_node::<Req>(&node.address);
-            let call = send(client, traced.span().in_scope(|| self.deadline.request(request.clone())));
+            let call = send(
+                client,
+                traced.span().in_scope(|| self.deadline.request(request.clone())),
+            );
             let answer = self.deadline.run("the request to a shard group", call).await?;
             traced.end(answer.as_ref().err().map(|status| (status.code(), reason_of(status))));
             let status = match answer {
@@ -217,6 +330,9 @@ impl<'a> RemoteCollection<'a> {
             }
             why = status.message().to_owned();
         }
-        Err(ApiError::new(Reason::GroupUnavailable, format!("shard group {} cannot be asked: {why}", group.group_id)))
+        Err(ApiError::new(
+            Reason::GroupUnavailable,
+            format!("shard group {} cannot be asked: {why}", group.group_id),
+        ))
     }
 }

@@ -22,13 +22,20 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) async fn forget_old_outcomes(node: &Node) {
     let mut history = VecDeque::<Vec<_>>::new();
     loop {
-        history.push_back(node.local_replicas().iter().map(|shard| shard.replica.status()).collect());
+        history.push_back(
+            node.local_replicas()
+                .iter()
+                .map(|shard| shard.replica.status())
+                .collect(),
+        );
         tokio::time::sleep(Duration::from_secs(node.config.flags.retry_window) / STEPS).await;
         if history.len() < STEPS as usize {
             continue;
         }
         for earlier in history.pop_front().unwrap_or_default() {
-            let led = node.local_replica(earlier.group).filter(|shard| shard.replica.status().role == Role::Leader);
+            let led = node
+                .local_replica(earlier.group)
+                .filter(|shard| shard.replica.status().role == Role::Leader);
             if let Some(shard) = led
                 && let Err(error) = forget(shard, earlier.applied).await
             {

@@ -23,7 +23,11 @@ pub(super) async fn remove_dropped(node: &Node) {
     loop {
         tokio::time::sleep(TICK).await;
         let metadata = node.metadata.current();
-        for shard in node.local_replicas().iter().filter(|shard| shard.replica.status().role == Role::Leader) {
+        for shard in node
+            .local_replicas()
+            .iter()
+            .filter(|shard| shard.replica.status().role == Role::Leader)
+        {
             for entry in &metadata.collections {
                 let Some(collection) = &entry.collection else { continue };
                 let is_dropped =
@@ -32,7 +36,9 @@ pub(super) async fn remove_dropped(node: &Node) {
                     .state
                     .collection(collection.uid)
                     .is_some_and(|stored| schema_of(&stored).fields.keys().any(is_dropped))
-                    && let Err(reason) = shard.announce_schema(&schema::header(collection, entry.last_field_id)).await
+                    && let Err(reason) = shard
+                        .announce_schema(&schema::header(collection, entry.last_field_id))
+                        .await
                 {
                     tracing::debug!(group = shard.replica.group(), %reason, "a dropped field has to wait");
                 }
@@ -45,7 +51,9 @@ impl LocalReplica {
     /// Tells the group of a schema. From then on it refuses puts that were prepared without one of its fields.
     pub(crate) async fn announce_schema(&self, header: &GroupRequestHeader) -> Result<(), ApiError> {
         let put = Command::Put(put_of(header, Vec::new()));
-        self.propose("", header.collection_uid, put, Deadline::after(PROPOSAL_TIMEOUT)).await.map(drop)
+        self.propose("", header.collection_uid, put, Deadline::after(PROPOSAL_TIMEOUT))
+            .await
+            .map(drop)
     }
 }
 
@@ -53,10 +61,16 @@ impl Node {
     /// The header of a request about a collection, as this node knows it now.
     pub(crate) fn header_of(&self, uid: u64) -> Result<GroupRequestHeader, StateError> {
         let metadata = self.metadata.current();
-        let mut all =
-            metadata.collections.iter().filter_map(|entry| Some((entry.collection.as_ref()?, entry.last_field_id)));
-        let (collection, last_field_id) =
-            all.find(|(collection, _)| collection.uid == uid).ok_or(StateError::Dropped)?;
-        Ok(GroupRequestHeader { cluster_id: metadata.cluster_id.clone(), ..schema::header(collection, last_field_id) })
+        let mut all = metadata
+            .collections
+            .iter()
+            .filter_map(|entry| Some((entry.collection.as_ref()?, entry.last_field_id)));
+        let (collection, last_field_id) = all
+            .find(|(collection, _)| collection.uid == uid)
+            .ok_or(StateError::Dropped)?;
+        Ok(GroupRequestHeader {
+            cluster_id: metadata.cluster_id.clone(),
+            ..schema::header(collection, last_field_id)
+        })
     }
 }

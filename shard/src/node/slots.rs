@@ -89,7 +89,9 @@ impl GroupClient {
         let replica = replicas.get(self.next_replica % replicas.len().max(1));
         let at = replica.and_then(|id| metadata.nodes.iter().find(|n| n.node_id == *id));
         let at = at.ok_or_else(|| format!("no replica of group {} is known", self.group))?;
-        let client = peers::placement(&node.dialer, &at.address).await.map_err(|e| self.failed(&e))?;
+        let client = peers::placement(&node.dialer, &at.address)
+            .await
+            .map_err(|e| self.failed(&e))?;
         Ok(self.client.insert(client).clone())
     }
 
@@ -101,7 +103,10 @@ impl GroupClient {
 
     /// The group's state after `step`. The default step changes nothing.
     async fn step(&mut self, node: &Node, metadata: &Metadata, step: StepSlots) -> Result<StepSlotsResponse, String> {
-        let request = StepSlotsRequest { group_id: self.group, step: Some(step) };
+        let request = StepSlotsRequest {
+            group_id: self.group,
+            step: Some(step),
+        };
         let mut client = self.client(node, metadata).await?;
         let answer = client.step_slots(Deadline::after(STEP_TIMEOUT).request(request)).await;
         Ok(answer.map_err(|e| self.failed(&e))?.into_inner())
@@ -112,8 +117,14 @@ impl SlotMover {
     fn new(moving: &SlotMove) -> Self {
         Self {
             move_id: moving.move_id,
-            source: GroupClient { group: moving.from_group_id, ..GroupClient::default() },
-            target: GroupClient { group: moving.to_group_id, ..GroupClient::default() },
+            source: GroupClient {
+                group: moving.from_group_id,
+                ..GroupClient::default()
+            },
+            target: GroupClient {
+                group: moving.to_group_id,
+                ..GroupClient::default()
+            },
             changes: None,
             passes: 0,
             caught_up: false,
@@ -155,10 +166,16 @@ impl SlotMover {
             MoveAction::Step(side, action) => {
                 if action == SlotAction::Release {
                     // After this step the old map is useless, so all nodes should know the new one first.
-                    node.wait_applied(metadata, METADATA_GROUP, node.metadata_replica.status().applied).await;
+                    node.wait_applied(metadata, METADATA_GROUP, node.metadata_replica.status().applied)
+                        .await;
                 }
                 let imported_index = source.r#move.as_ref().map_or(0, |m| m.step_index);
-                let step = StepSlots { move_id, action: action.into(), slots: moving.slots.clone(), imported_index };
+                let step = StepSlots {
+                    move_id,
+                    action: action.into(),
+                    slots: moving.slots.clone(),
+                    imported_index,
+                };
                 let (client, before) = match side {
                     MoveSide::Source => (&mut self.source, source),
                     MoveSide::Target => (&mut self.target, target),
@@ -178,7 +195,12 @@ impl SlotMover {
             }
             MoveAction::Purge => {
                 let (collection_uid, key) = self.purge.unwrap_or_default();
-                let request = PurgeSlotsRequest { group_id: self.source.group, move_id, collection_uid, key };
+                let request = PurgeSlotsRequest {
+                    group_id: self.source.group,
+                    move_id,
+                    collection_uid,
+                    key,
+                };
                 let mut client = self.source.client(node, metadata).await?;
                 let purged = client.purge_slots(Deadline::after(STEP_TIMEOUT).request(request)).await;
                 let purged = purged.map_err(|e| self.source.failed(&e))?.into_inner();
@@ -195,28 +217,51 @@ impl SlotMover {
 
     /// Copies some events of a source that has no slots any more, and so may be retired. Returns `false` if none are left.
     async fn hand_over_events(&mut self, node: &Node, metadata: &Metadata) -> Result<bool, String> {
-        let has_slots = metadata.groups.iter().any(|g| g.group_id == self.source.group && !g.slots.is_empty());
+        let has_slots = metadata
+            .groups
+            .iter()
+            .any(|g| g.group_id == self.source.group && !g.slots.is_empty());
         if has_slots {
             return Ok(false);
         }
         let (collection_uid, after) = self.last_event;
-        let request = ExportEventsRequest { group_id: self.source.group, collection_uid, after };
+        let request = ExportEventsRequest {
+            group_id: self.source.group,
+            collection_uid,
+            after,
+        };
         let mut client = self.source.client(node, metadata).await?;
-        let read = client.export_events(Deadline::after(STEP_TIMEOUT).request(request)).await;
+        let read = client
+            .export_events(Deadline::after(STEP_TIMEOUT).request(request))
+            .await;
         let ExportEventsResponse { collection_uid, batch } = read.map_err(|e| self.source.failed(&e))?.into_inner();
-        let Some(last) = batch.as_ref().and_then(|batch| batch.events.last()?.place) else { return Ok(false) };
-        let request = ImportEventsRequest { group_id: self.target.group, collection_uid, batch };
+        let Some(last) = batch.as_ref().and_then(|batch| batch.events.last()?.place) else {
+            return Ok(false);
+        };
+        let request = ImportEventsRequest {
+            group_id: self.target.group,
+            collection_uid,
+            batch,
+        };
         let mut client = self.target.client(node, metadata).await?;
-        let imported = client.import_events(Deadline::after(STEP_TIMEOUT).request(request)).await;
+        let imported = client
+            .import_events(Deadline::after(STEP_TIMEOUT).request(request))
+            .await;
         imported.map_err(|e| self.target.failed(&e))?;
         self.last_event = (collection_uid, Some(last));
         Ok(true)
     }
 
     async fn copy(&mut self, node: &Node, metadata: &Metadata, cursor: SlotCursor) -> Result<(), String> {
-        let request = ExportSlotsRequest { group_id: self.source.group, move_id: self.move_id, cursor: Some(cursor) };
+        let request = ExportSlotsRequest {
+            group_id: self.source.group,
+            move_id: self.move_id,
+            cursor: Some(cursor),
+        };
         let mut client = self.source.client(node, metadata).await?;
-        let read = client.export_slots(Deadline::after(STEP_TIMEOUT).request(request)).await;
+        let read = client
+            .export_slots(Deadline::after(STEP_TIMEOUT).request(request))
+            .await;
         let read = read.map_err(|e| self.source.failed(&e))?.into_inner();
         let batch = read.batch.ok_or("an export without a batch")?;
         let to = batch.to.unwrap_or_default();
@@ -228,9 +273,15 @@ impl SlotMover {
         // If the cursor stays the same, there was nothing new.
         if to != cursor {
             let (group_id, collection_uid) = (self.target.group, read.collection_uid);
-            let request = ImportSlotsRequest { group_id, collection_uid, batch: Some(batch) };
+            let request = ImportSlotsRequest {
+                group_id,
+                collection_uid,
+                batch: Some(batch),
+            };
             let mut client = self.target.client(node, metadata).await?;
-            let imported = client.import_slots(Deadline::after(STEP_TIMEOUT).request(request)).await;
+            let imported = client
+                .import_slots(Deadline::after(STEP_TIMEOUT).request(request))
+                .await;
             imported.map_err(|e| self.target.failed(&e))?;
         }
         if to.until == 0 {

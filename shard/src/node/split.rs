@@ -32,7 +32,11 @@ fn runs(sizes: impl IntoIterator<Item = usize>) -> Vec<usize> {
 pub(crate) fn images_of(put: &PutRecords, records: &[PutRecord]) -> Vec<(String, usize)> {
     let fields = Vec::from_iter(put.schema.iter().flat_map(stored::filterable));
     let sent = |record: &PutRecord| {
-        fields.iter().filter_map(|id| record.values.get(id)).map(|value| stored::cost(value)).sum()
+        fields
+            .iter()
+            .filter_map(|id| record.values.get(id))
+            .map(|value| stored::cost(value))
+            .sum()
     };
     records.iter().map(|record| (record.id.clone(), sent(record))).collect()
 }
@@ -63,7 +67,11 @@ impl LocalReplica {
             let snapshot = state.snapshot_of(uid)?;
             let size = |(id, sent): &(String, usize)| {
                 let old = snapshot.document(id, stored::filterable(schema_of(snapshot.collection())))?;
-                Ok(old.iter().flat_map(|old| old.values.values()).map(|value| stored::cost(value)).sum::<usize>()
+                Ok(old
+                    .iter()
+                    .flat_map(|old| old.values.values())
+                    .map(|value| stored::cost(value))
+                    .sum::<usize>()
                     + sent)
             };
             images.iter().map(size).collect::<Result<Vec<usize>, _>>().map(runs)
@@ -87,7 +95,10 @@ impl LocalReplica {
                 expected_etags: delete.expected_etags.clone(),
                 is_partial: !delete.ids.is_empty(),
             };
-            let command = ImageCommand { command: Some(Command::Delete(part)), ..request.clone() };
+            let command = ImageCommand {
+                command: Some(Command::Delete(part)),
+                ..request.clone()
+            };
             let applied = self.propose_whole(command, deadline).await?;
             join(&mut outcome, applied.0);
             index = applied.1;
@@ -103,6 +114,9 @@ mod tests {
     #[test]
     fn no_run_is_larger_than_the_limit_unless_it_is_one_image() {
         assert_eq!(runs([]), [0]);
-        assert_eq!(runs([0, MAX_BYTES, 0, 1, MAX_BYTES / 2, 2 * MAX_BYTES, 1]), [3, 2, 1, 1]);
+        assert_eq!(
+            runs([0, MAX_BYTES, 0, 1, MAX_BYTES / 2, 2 * MAX_BYTES, 1]),
+            [3, 2, 1, 1]
+        );
     }
 }

@@ -45,7 +45,11 @@ pub(super) async fn open(
     if let Some(reason) = rejoin::noted(&config.flags.data_dir) {
         identity = rejoin::begin(config, dialer, identity, reason).await?;
     }
-    let preloads = Preloads::begin(&config.flags.data_dir.join("state"), &config.images, concurrent_starts());
+    let preloads = Preloads::begin(
+        &config.flags.data_dir.join("state"),
+        &config.images,
+        concurrent_starts(),
+    );
     let open = |id| {
         let (config, addresses, dialer) = (config.clone(), addresses.clone(), dialer.clone());
         blocking(move || -> Result<Stores, NodeError> {
@@ -55,10 +59,21 @@ pub(super) async fn open(
             let metadata = MetadataStateMachine::open(store.clone())?;
             let local_replicas = Arc::new(LocalReplicas::open(&store)?);
             config.probes.step("opening the Raft log");
-            let host =
-                GroupHost::open(data_dir, id, config.raft.clone(), addresses, dialer, config.disk_space.clone())?;
+            let host = GroupHost::open(
+                data_dir,
+                id,
+                config.raft.clone(),
+                addresses,
+                dialer,
+                config.disk_space.clone(),
+            )?;
             config.probes.step("loading the encoder's model");
-            Ok(Stores { host, store, local_replicas, metadata })
+            Ok(Stores {
+                host,
+                store,
+                local_replicas,
+                metadata,
+            })
         })
     };
     let stores = match open(identity.node_id).await {
@@ -74,7 +89,11 @@ pub(super) async fn open(
     };
     addresses.set(identity.node_id, config.advertise.clone());
     // This reads the log for the first time, and may find damage that opening the store did not.
-    match stores.host.start(METADATA_GROUP, Arc::new(stores.metadata.clone())).await {
+    match stores
+        .host
+        .start(METADATA_GROUP, Arc::new(stores.metadata.clone()))
+        .await
+    {
         Ok(metadata_replica) => Ok((identity, stores, metadata_replica, preloads)),
         Err(error) => Err(repair::startup_error(&config.flags.data_dir, &stores, error).await),
     }

@@ -67,25 +67,42 @@ impl Watchlist {
         values: &Values,
     ) -> Vec<SubscriptionMatch> {
         let decoded = |field: FieldView| Some((field.id, Embeddings::from_value(values.get(&field.id)?).ok()?));
-        let embeddings: BTreeMap<_, _> =
-            schema.added().filter(|field| field.has_embeddings()).filter_map(decoded).collect();
+        let embeddings: BTreeMap<_, _> = schema
+            .added()
+            .filter(|field| field.has_embeddings())
+            .filter_map(decoded)
+            .collect();
         let attributes = values::filterable(stored, values);
         let of = |(entry, (query, filter)): (&SubscriptionEntry, &(Vec<f32>, Option<Filter>))| {
             let is_wanted = || filter.as_ref().is_none_or(|filter| matches(filter, id, &attributes));
             if query.is_empty() {
-                return is_wanted().then_some(SubscriptionMatch { subscription_id: entry.id, score: 1.0, r#box: None });
+                return is_wanted().then_some(SubscriptionMatch {
+                    subscription_id: entry.id,
+                    score: 1.0,
+                    r#box: None,
+                });
             }
             let (wanted, field) = (entry.subscription.as_ref()?, schema.get(entry.field_id)?);
             // As in a search, words are only compared with whole pictures.
             let fields = [Some(field), field.regions_field().filter(|_| wanted.text.is_empty())];
             let scores = fields.map(|field| best_part(query, embeddings.get(&field?.id)?));
-            let signal =
-                Signal { weight: 1.0, baseline: entry.baseline, inputs: vec![fusion::whole(0), fusion::of_regions(1)] };
+            let signal = Signal {
+                weight: 1.0,
+                baseline: entry.baseline,
+                inputs: vec![fusion::whole(0), fusion::of_regions(1)],
+            };
             let best = fusion::of_signal(&signal, &scores).filter(|best| best.value >= wanted.min_score)?;
-            is_wanted().then_some(SubscriptionMatch { subscription_id: entry.id, score: best.value, r#box: best.place })
+            is_wanted().then_some(SubscriptionMatch {
+                subscription_id: entry.id,
+                score: best.value,
+                r#box: best.place,
+            })
         };
         let query = |entry: &SubscriptionEntry| {
-            (from_bytes(&entry.embedding).unwrap_or_default(), filter::decode(&entry.filter))
+            (
+                from_bytes(&entry.embedding).unwrap_or_default(),
+                filter::decode(&entry.filter),
+            )
         };
         let queries = self.queries.get_or_init(|| self.entries.iter().map(query).collect());
         self.entries.iter().zip(queries).filter_map(of).collect()
@@ -97,14 +114,22 @@ impl Node {
     pub(crate) async fn watchlist(&self, uid: u64, least: u64, deadline: Deadline) -> Result<Arc<Watchlist>, ApiError> {
         let mut changes = self.metadata.watch();
         let is_known = |metadata: &Arc<Metadata>| last_id(metadata, uid).is_none_or(|last| last >= least);
-        deadline.run("waiting for a new subscription", async { drop(changes.wait_for(is_known).await) }).await?;
+        deadline
+            .run("waiting for a new subscription", async {
+                drop(changes.wait_for(is_known).await)
+            })
+            .await?;
         let metadata = self.metadata.current();
         let (last_id, entries) = (last_id(&metadata, uid).unwrap_or(least), of_collection(&metadata, uid));
         let mut known = self.watchlists.lock();
         let watchlist = known.entry(uid).or_default();
         // Subscriptions never change, and their ids are not reused.
         if (watchlist.last_id, watchlist.entries.len()) != (last_id, entries.len()) {
-            *watchlist = Arc::new(Watchlist { last_id, entries: entries.to_vec(), ..Watchlist::default() });
+            *watchlist = Arc::new(Watchlist {
+                last_id,
+                entries: entries.to_vec(),
+                ..Watchlist::default()
+            });
         }
         Ok(watchlist.clone())
     }
@@ -115,10 +140,22 @@ pub(super) async fn forget_old_events(node: &Node) {
     loop {
         tokio::time::sleep(TICK).await;
         let metadata = node.metadata.current();
-        node.watchlists.lock().retain(|uid, _| !of_collection(&metadata, *uid).is_empty());
-        let watched = metadata.collections.iter().filter(|entry| entry.last_subscription_id > 0 && !entry.deleting);
-        for uid in watched.filter_map(|entry| Some(entry.collection.as_ref()?.uid)).collect::<Vec<_>>() {
-            for shard in node.local_replicas().iter().filter(|shard| shard.replica.status().role == Role::Leader) {
+        node.watchlists
+            .lock()
+            .retain(|uid, _| !of_collection(&metadata, *uid).is_empty());
+        let watched = metadata
+            .collections
+            .iter()
+            .filter(|entry| entry.last_subscription_id > 0 && !entry.deleting);
+        for uid in watched
+            .filter_map(|entry| Some(entry.collection.as_ref()?.uid))
+            .collect::<Vec<_>>()
+        {
+            for shard in node
+                .local_replicas()
+                .iter()
+                .filter(|shard| shard.replica.status().role == Role::Leader)
+            {
                 if let Err(reason) = forget_in_group(shard, uid, &metadata).await {
                     tracing::debug!(group = shard.replica.group(), collection_uid = uid, %reason, "old events have to wait");
                 }
@@ -134,7 +171,9 @@ async fn forget_in_group(shard: &LocalReplica, uid: u64, metadata: &Arc<Metadata
         if old.expired.is_empty() && old.orphaned.is_empty() {
             break;
         }
-        shard.propose("", uid, Command::ForgetEvents(old), Deadline::after(PROPOSAL_TIMEOUT)).await?;
+        shard
+            .propose("", uid, Command::ForgetEvents(old), Deadline::after(PROPOSAL_TIMEOUT))
+            .await?;
     }
     Ok(())
 }

@@ -43,19 +43,37 @@ impl Node {
         deadline: Deadline,
     ) -> Result<MetadataOutcome, ApiError> {
         self.metadata_replica.check_leader()?;
-        let turn = deadline.run("waiting for other changes", self.metadata_changes.acquire(client)).await?;
-        let busy =
-            || ApiError::new(Reason::Overloaded, "too many changes of the metadata are waiting: send fewer at once");
+        let turn = deadline
+            .run("waiting for other changes", self.metadata_changes.acquire(client))
+            .await?;
+        let busy = || {
+            ApiError::new(
+                Reason::Overloaded,
+                "too many changes of the metadata are waiting: send fewer at once",
+            )
+        };
         let turn = turn.ok_or_else(busy)?;
-        self.metadata_replica.read_barrier(Barrier::Linearizable, deadline).await?;
+        self.metadata_replica
+            .read_barrier(Barrier::Linearizable, deadline)
+            .await?;
         let metadata = self.metadata.current();
-        let (bytes, expected, turn) =
-            blocking(move || (command.encode_to_vec(), quotas::dry_run(&metadata, command, &quotas), turn)).await;
+        let (bytes, expected, turn) = blocking(move || {
+            (
+                command.encode_to_vec(),
+                quotas::dry_run(&metadata, command, &quotas),
+                turn,
+            )
+        })
+        .await;
         let expected = expected?;
         if is_dry_run || matches!(expected.outcome, Some(Outcome::Refusal(_))) {
             return Ok(expected);
         }
-        read_outcome(self.metadata_replica.propose_in_turn(bytes.into(), Arc::new(turn), deadline).await?)
+        read_outcome(
+            self.metadata_replica
+                .propose_in_turn(bytes.into(), Arc::new(turn), deadline)
+                .await?,
+        )
     }
 
     pub(super) fn scrape_tenants(&self, out: &mut Scrape) {
@@ -64,15 +82,33 @@ impl Node {
         for (tenant, account) in quotas::accounts(&metadata) {
             for (resource, amount) in RESOURCES.iter().zip(account).filter(|(_, amount)| *amount > 0) {
                 let labels = [("tenant", tenant), ("resource", resource.name)];
-                out.gauge("omma_tenant_usage", "What a tenant has in the whole cluster.", &labels, amount as f64);
+                out.gauge(
+                    "omma_tenant_usage",
+                    "What a tenant has in the whole cluster.",
+                    &labels,
+                    amount as f64,
+                );
             }
-            let (help, may) = ("1 if a tenant may store more on this node.", !overdrafts.contains_key(tenant));
-            out.gauge("omma_tenant_writable", help, &[("tenant", tenant)], f64::from(u8::from(may)));
+            let (help, may) = (
+                "1 if a tenant may store more on this node.",
+                !overdrafts.contains_key(tenant),
+            );
+            out.gauge(
+                "omma_tenant_writable",
+                help,
+                &[("tenant", tenant)],
+                f64::from(u8::from(may)),
+            );
         }
         for (space, bytes) in [("memory", MEMORY), ("disk", DISK)] {
             for (tenant, bytes) in by_tenant(&metadata, &shards, bytes) {
                 let labels = [("tenant", tenant), ("space", space)];
-                out.gauge("omma_tenant_bytes", "What a tenant stores on this node.", &labels, bytes as f64);
+                out.gauge(
+                    "omma_tenant_bytes",
+                    "What a tenant stores on this node.",
+                    &labels,
+                    bytes as f64,
+                );
             }
         }
     }
@@ -86,8 +122,10 @@ const DISK: Measure = ImageState::collection_disk_bytes;
 fn by_tenant<'a>(metadata: &'a Metadata, shards: &[LocalReplica], bytes: Measure) -> BTreeMap<&'a str, u64> {
     let mut sums = BTreeMap::new();
     for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
-        *sums.entry(&*collection.tenant).or_default() +=
-            shards.iter().map(|shard| bytes(&shard.state, collection.uid)).sum::<u64>();
+        *sums.entry(&*collection.tenant).or_default() += shards
+            .iter()
+            .map(|shard| bytes(&shard.state, collection.uid))
+            .sum::<u64>();
     }
     sums
 }
@@ -95,8 +133,11 @@ fn by_tenant<'a>(metadata: &'a Metadata, shards: &[LocalReplica], bytes: Measure
 /// Ends the backups of those tenants that keep more of a scarce disk in use than they could store on it. Their snapshots hold the
 /// files of all tenants, so no quota applies.
 fn end_costly_backups(disk: Space, metadata: &Metadata, shards: &[LocalReplica]) {
-    let costly =
-        Space { quota_mib: None, ..disk }.overdrafts(|| by_tenant(metadata, shards, ImageState::backup_disk_bytes));
+    let costly = Space {
+        quota_mib: None,
+        ..disk
+    }
+    .overdrafts(|| by_tenant(metadata, shards, ImageState::backup_disk_bytes));
     for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
         if costly.contains_key(&collection.tenant) {
             shards.iter().for_each(|shard| shard.state.end_backups(collection.uid));
@@ -108,7 +149,11 @@ fn end_costly_backups(disk: Space, metadata: &Metadata, shards: &[LocalReplica])
 pub(super) async fn measure(node: &Node) {
     let (limits, mut changes) = (node.config.flags.tenants, node.metadata.watch());
     let has_tenants = |metadata: &Arc<Metadata>| {
-        metadata.collections.iter().flat_map(|entry| &entry.collection).any(|collection| !collection.tenant.is_empty())
+        metadata
+            .collections
+            .iter()
+            .flat_map(|entry| &entry.collection)
+            .any(|collection| !collection.tenant.is_empty())
     };
     while changes.wait_for(has_tenants).await.is_ok() {
         let (metadata, shards) = (node.metadata.current(), node.local_replicas());
@@ -116,15 +161,31 @@ pub(super) async fn measure(node: &Node) {
         let measured = blocking(move || {
             let (begun, reserve_percent) = (Instant::now(), limits.tenant_reserve_percent);
             for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
-                shards.iter().for_each(|shard| shard.state.set_tenant(collection.uid, tenant::id(&collection.tenant)));
+                shards
+                    .iter()
+                    .for_each(|shard| shard.state.set_tenant(collection.uid, tenant::id(&collection.tenant)));
             }
             let stored = by_tenant(&metadata, &shards, DISK);
-            let (used, free) = (stored.values().sum(), disk.free().unwrap_or(u64::MAX).saturating_sub(disk.reserve));
-            let disk = Space { is_memory: false, used, free, quota_mib: limits.max_tenant_disk_mib, reserve_percent };
+            let (used, free) = (
+                stored.values().sum(),
+                disk.free().unwrap_or(u64::MAX).saturating_sub(disk.reserve),
+            );
+            let disk = Space {
+                is_memory: false,
+                used,
+                free,
+                quota_mib: limits.max_tenant_disk_mib,
+                reserve_percent,
+            };
             end_costly_backups(disk, &metadata, &shards);
             let (used, free) = memory.used_and_free().unwrap_or((0, u64::MAX));
-            let memory =
-                Space { is_memory: true, used, free, quota_mib: limits.max_tenant_memory_mib, reserve_percent };
+            let memory = Space {
+                is_memory: true,
+                used,
+                free,
+                quota_mib: limits.max_tenant_memory_mib,
+                reserve_percent,
+            };
             let mut overdrafts = memory.overdrafts(|| by_tenant(&metadata, &shards, MEMORY));
             overdrafts.extend(disk.overdrafts(|| stored));
             (overdrafts, begun.elapsed())

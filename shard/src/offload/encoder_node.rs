@@ -37,7 +37,13 @@ const MIN_FREE_DISK: u64 = 512 << 20;
 #[derive(Debug, Clone, clap::Args)]
 pub struct EncoderNodeArgs {
     /// Shard nodes of the cluster; one is enough. For `omma serve`, its --shard-listen address.
-    #[arg(long, env = "OMMA_PEERS", value_delimiter = ',', value_name = "HOST:PORT,…", required = true)]
+    #[arg(
+        long,
+        env = "OMMA_PEERS",
+        value_delimiter = ',',
+        value_name = "HOST:PORT,…",
+        required = true
+    )]
     pub peers: Vec<String>,
     /// Its name in `omma status`; that of this machine if left out.
     #[arg(long, env = "OMMA_NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -76,16 +82,29 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
     probes.step("testing the device");
     let (device, precision, runtime_library) = (args.device, args.model_precision, args.onnxruntime);
     let max_batch = args.max_batch.map_or(0, usize::from);
-    let config = EncoderConfig { device, precision, runtime_library, max_batch, ..EncoderConfig::default() };
-    let encoder = blocking(move || Encoder::start(config)).await.map_err(NodeError::Encoder)?;
+    let config = EncoderConfig {
+        device,
+        precision,
+        runtime_library,
+        max_batch,
+        ..EncoderConfig::default()
+    };
+    let encoder = blocking(move || Encoder::start(config))
+        .await
+        .map_err(NodeError::Encoder)?;
     if encoder.default_model().device() == Device::Cpu && device == Device::Auto {
         tracing::warn!("this node uses no GPU; `omma model test` says why");
     }
-    let name = args.name.unwrap_or_else(|| host_name().unwrap_or_else(|| "encoder".to_owned()));
+    let name = args
+        .name
+        .unwrap_or_else(|| host_name().unwrap_or_else(|| "encoder".to_owned()));
     let (node_id, (briefings, metadata)) = (rand::random(), watch::channel(Arc::default()));
     let models = Models::new(Loader {
         encoder: encoder.clone(),
-        files: Arc::new(ModelFiles::open(&folder.join("models"), DiskSpace::new(&folder, MIN_FREE_DISK))),
+        files: Arc::new(ModelFiles::open(
+            &folder.join("models"),
+            DiskSpace::new(&folder, MIN_FREE_DISK),
+        )),
         metadata,
         dialer: dialer.clone(),
         node_id,
@@ -94,12 +113,25 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
         node_memory: Memory::new(None),
         memory: Mutex::default(),
     });
-    let node = Arc::new(EncoderNode { models, problem: Mutex::new(Some("no shard node has answered yet".into())) });
+    let node = Arc::new(EncoderNode {
+        models,
+        problem: Mutex::new(Some("no shard node has answered yet".into())),
+    });
     probes.watch(&(node.clone() as Arc<dyn HealthSource>));
-    let helper = Helper { node_id, name: Some(&name), encoder: &encoder, models: &node.models, dialer: &dialer };
+    let helper = Helper {
+        node_id,
+        name: Some(&name),
+        encoder: &encoder,
+        models: &node.models,
+        dialer: &dialer,
+    };
     let work = async {
         // Until then all files would count as unused.
-        let _ = node.models.watch().wait_for(|metadata| !metadata.nodes.is_empty()).await;
+        let _ = node
+            .models
+            .watch()
+            .wait_for(|metadata| !metadata.nodes.is_empty())
+            .await;
         tokio::join!(node.models.follow(), helper.help_all())
     };
     tokio::select! {
@@ -110,7 +142,13 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
 }
 
 fn host_name() -> Option<String> {
-    Some(std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?.trim().to_owned()).filter(|name| !name.is_empty())
+    Some(
+        std::fs::read_to_string("/proc/sys/kernel/hostname")
+            .ok()?
+            .trim()
+            .to_owned(),
+    )
+    .filter(|name| !name.is_empty())
 }
 
 /// The data folder, and its lock.
@@ -123,8 +161,9 @@ fn take_folder(args: &EncoderNodeArgs) -> Result<(PathBuf, File), NodeError> {
     if folder.join("raft").exists() {
         return Err(failed("it has the data of a shard node".into()));
     }
-    let lock =
-        std::fs::create_dir_all(&folder).and_then(|()| File::open(&folder)).map_err(|e| failed(e.to_string()))?;
+    let lock = std::fs::create_dir_all(&folder)
+        .and_then(|()| File::open(&folder))
+        .map_err(|e| failed(e.to_string()))?;
     if let Err(std::fs::TryLockError::WouldBlock) = lock.try_lock() {
         return Err(failed("another encoder node does".into()));
     }
@@ -157,7 +196,9 @@ impl EncoderNode {
         dialer: &Dialer,
         briefings: &watch::Sender<Arc<Metadata>>,
     ) -> Result<std::convert::Infallible, Status> {
-        let channel = dialer.node_channel(address, PING_TIMEOUT).map_err(|e| Status::unavailable(e.to_string()))?;
+        let channel = dialer
+            .node_channel(address, PING_TIMEOUT)
+            .map_err(|e| Status::unavailable(e.to_string()))?;
         let mut node = OffloadServiceClient::new(channel);
         loop {
             let asked = Deadline::after(BRIEFING_TIME).run("asking", node.get_briefing(GetBriefingRequest {}));
@@ -166,7 +207,11 @@ impl EncoderNode {
             if let [only] = &mut nodes[..] {
                 address.clone_into(&mut only.address);
             }
-            let new = Arc::new(Metadata { nodes, models, ..Metadata::default() });
+            let new = Arc::new(Metadata {
+                nodes,
+                models,
+                ..Metadata::default()
+            });
             briefings.send_if_modified(|known| std::mem::replace(known, new.clone()) != new);
             *self.problem.lock() = None;
             tokio::time::sleep(POLL).await;
@@ -180,7 +225,10 @@ impl HealthSource for EncoderNode {
     }
 
     fn not_ready_reason(&self) -> Option<String> {
-        self.problem.lock().clone().or_else(|| self.models.startup_step(&self.models.metadata()))
+        self.problem
+            .lock()
+            .clone()
+            .or_else(|| self.models.startup_step(&self.models.metadata()))
     }
 
     fn scrape(&self, out: &mut Scrape) {

@@ -51,7 +51,10 @@ impl Helper<'_> {
         let (mut changes, mut links, mut linked) = (self.models.watch(), FuturesUnordered::new(), HashSet::new());
         loop {
             changes.mark_unchanged();
-            let new = self.others().into_iter().filter(|address| linked.insert(address.clone()));
+            let new = self
+                .others()
+                .into_iter()
+                .filter(|address| linked.insert(address.clone()));
             links.extend(new.map(|address| self.keep_helping(address)));
             tokio::select! {
                 Some(gone) = links.next() => drop(linked.remove(&gone)),
@@ -62,8 +65,16 @@ impl Helper<'_> {
 
     fn others(&self) -> Vec<String> {
         let nodes = &self.models.metadata().nodes;
-        let own = nodes.iter().find(|node| node.node_id == self.node_id).map(|node| &node.address);
-        nodes.iter().map(|node| &node.address).filter(|address| Some(*address) != own).cloned().collect()
+        let own = nodes
+            .iter()
+            .find(|node| node.node_id == self.node_id)
+            .map(|node| &node.address);
+        nodes
+            .iter()
+            .map(|node| &node.address)
+            .filter(|address| Some(*address) != own)
+            .cloned()
+            .collect()
     }
 
     /// Returns the address once the cluster has no such node.
@@ -71,13 +82,21 @@ impl Helper<'_> {
         let (mut backoff, mut last_problem) = (Backoff::new(RETRY_AFTER[0], RETRY_AFTER[1]), None);
         while self.others().contains(&address) {
             let begun = Instant::now();
-            let error = self.help(&address).await.err().unwrap_or_else(|| Status::unavailable("it has ended the call"));
+            let error = self
+                .help(&address)
+                .await
+                .err()
+                .unwrap_or_else(|| Status::unavailable("it has ended the call"));
             if begun.elapsed() > RETRY_AFTER[1] {
                 (backoff, last_problem) = (Backoff::new(RETRY_AFTER[0], RETRY_AFTER[1]), None);
             }
             // Shard nodes have better ways to tell that a peer is away.
             if last_problem.replace(error.code()) != Some(error.code()) && self.name.is_some() {
-                tracing::warn!(address, problem = error.message(), "not encoding for this shard node; trying again");
+                tracing::warn!(
+                    address,
+                    problem = error.message(),
+                    "not encoding for this shard node; trying again"
+                );
             }
             let is_refused = matches!(error.code(), Code::FailedPrecondition | Code::Unimplemented);
             tokio::time::sleep(if is_refused { AFTER_REFUSAL } else { backoff.next_wait() }).await;
@@ -86,8 +105,10 @@ impl Helper<'_> {
     }
 
     async fn help(&self, address: &str) -> Result<(), Status> {
-        let channel =
-            self.dialer.node_channel(address, PING_TIMEOUT).map_err(|e| Status::unavailable(e.to_string()))?;
+        let channel = self
+            .dialer
+            .node_channel(address, PING_TIMEOUT)
+            .map_err(|e| Status::unavailable(e.to_string()))?;
         let mut node = OffloadServiceClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
         let (unsent, sent) = mpsc::channel(MAX_UNSENT);
         let call = Deadline::after(PING_TIMEOUT).run("calling", node.help(ReceiverStream::new(sent)));
@@ -121,7 +142,10 @@ impl Helper<'_> {
     }
 
     fn report(&self) -> HelperReport {
-        let mut node = EncoderNodeStatus { node_id: self.node_id, ..EncoderNodeStatus::default() };
+        let mut node = EncoderNodeStatus {
+            node_id: self.node_id,
+            ..EncoderNodeStatus::default()
+        };
         if let Some(name) = self.name {
             (node.name, node.version) = (name.to_owned(), env!("CARGO_PKG_VERSION").to_owned());
             node.models = self.models.status(&self.models.metadata());
@@ -131,18 +155,26 @@ impl Helper<'_> {
             of_requests: Some(load_message(model.load(false))),
             of_jobs: Some(load_message(model.load(true))),
         };
-        HelperReport { node: Some(node), models: self.models.listed().map(offer).collect() }
+        HelperReport {
+            node: Some(node),
+            models: self.models.listed().map(offer).collect(),
+        }
     }
 
     async fn answer(&self, task: HelpResponse) -> HelperAnswer {
         let (task_id, background, begun) = (task.task_id, task.background, Instant::now());
         let Some(model) = self.models.get(&task.vector_space_id) else {
-            return HelperAnswer { task_id, ..Default::default() };
+            return HelperAnswer {
+                task_id,
+                ..Default::default()
+            };
         };
         let embedded = self.encoder.infer(inference_of(task), &model).await;
         HelperAnswer {
             task_id,
-            embedding: embedded.map(|embedding| vector::to_bytes(&embedding)).unwrap_or_default(),
+            embedding: embedded
+                .map(|embedding| vector::to_bytes(&embedding))
+                .unwrap_or_default(),
             held_micros: micros(begun.elapsed()),
             ahead: model.load(background).ahead as u32,
         }

@@ -74,7 +74,14 @@ impl Link<'_> {
     /// Serves a helper until it leaves or fails.
     pub(crate) async fn serve(self, mut messages: Streaming<HelpRequest>) -> Result<(), Status> {
         let ((lend, mut lent), (standings, unanswered)) = (unbounded_channel(), Default::default());
-        let mut call = Call { link: self, id: rand::random(), standings, unanswered, last_task_id: 0, lend };
+        let mut call = Call {
+            link: self,
+            id: rand::random(),
+            standings,
+            unanswered,
+            last_task_id: 0,
+            lend,
+        };
         let (mut ticks, mut heard_at) = (tokio::time::interval(TICK), Instant::now());
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while call.unanswered.len() <= MAX_UNANSWERED && call.link.tasks.capacity() > 0 {
@@ -95,7 +102,11 @@ impl Link<'_> {
                 () = sleep_until((heard_at + MAX_SILENCE).into()) => break,
             }
         }
-        Err(ApiError::new(Reason::NodeUnreachable, "it has waited too long for this node's answers").into())
+        Err(ApiError::new(
+            Reason::NodeUnreachable,
+            "it has waited too long for this node's answers",
+        )
+        .into())
     }
 }
 
@@ -143,12 +154,20 @@ impl Call<'_> {
         self.last_task_id += 1;
         self.unanswered.insert(self.last_task_id, task);
         // If it fails, the call is about to end.
-        let _ = self.link.tasks.try_send(Ok(HelpResponse { task_id: self.last_task_id, ..message }));
+        let _ = self.link.tasks.try_send(Ok(HelpResponse {
+            task_id: self.last_task_id,
+            ..message
+        }));
     }
 
     fn receive(
         &mut self,
-        HelperAnswer { task_id, embedding, held_micros, ahead }: HelperAnswer,
+        HelperAnswer {
+            task_id,
+            embedding,
+            held_micros,
+            ahead,
+        }: HelperAnswer,
     ) -> Result<(), ApiError> {
         let embedding = (!embedding.is_empty()).then(|| vector::from_bytes(&embedding).unwrap_or_default());
         match (self.unanswered.remove(&task_id), embedding) {
@@ -168,7 +187,13 @@ impl Call<'_> {
     }
 
     fn failed_test(&self, cosine: f32) -> ApiError {
-        let name = self.link.encoder_nodes.lock().get(&self.id).map(|node| node.name.clone()).unwrap_or_default();
+        let name = self
+            .link
+            .encoder_nodes
+            .lock()
+            .get(&self.id)
+            .map(|node| node.name.clone())
+            .unwrap_or_default();
         let problem = format!(
             "the encoder node {name:?} gets no pictures: its embedding of a test picture is wrong, with a cosine of \
              {cosine:.3} to the right one; run `omma model test` there"

@@ -22,23 +22,65 @@ fn micros(time: Duration) -> u32 {
 
 fn load_message(Load { speed, ahead }: Load) -> HelperLoad {
     let [latency_micros, interval_micros] = [speed.latency, speed.interval].map(|seconds| (seconds * 1e6) as u32);
-    HelperLoad { latency_micros, interval_micros, ahead: ahead as u32 }
+    HelperLoad {
+        latency_micros,
+        interval_micros,
+        ahead: ahead as u32,
+    }
 }
 
-fn load_of(HelperLoad { latency_micros, interval_micros, ahead }: HelperLoad) -> Load {
+fn load_of(
+    HelperLoad {
+        latency_micros,
+        interval_micros,
+        ahead,
+    }: HelperLoad,
+) -> Load {
     let [latency, interval] = [latency_micros, interval_micros].map(|micros| f64::from(micros.max(1)) / 1e6);
-    Load { speed: Speed { latency, interval }, ahead: ahead as usize }
+    Load {
+        speed: Speed { latency, interval },
+        ahead: ahead as usize,
+    }
 }
 
 /// Without its id.
 fn task_message(inference: Inference, vector_space_id: String) -> HelpResponse {
-    let Inference { pixels, flow: Flow { client, urgent }, is_of_job: background, is_last_view, deadline } = inference;
+    let Inference {
+        pixels,
+        flow: Flow { client, urgent },
+        is_of_job: background,
+        is_last_view,
+        deadline,
+    } = inference;
     let timeout_millis = u32::try_from(deadline.left().as_millis()).unwrap_or(u32::MAX);
-    HelpResponse { task_id: 0, vector_space_id, pixels, client, background, urgent, timeout_millis, is_last_view }
+    HelpResponse {
+        task_id: 0,
+        vector_space_id,
+        pixels,
+        client,
+        background,
+        urgent,
+        timeout_millis,
+        is_last_view,
+    }
 }
 
 fn inference_of(task: HelpResponse) -> Inference {
-    let HelpResponse { pixels, client, background: is_of_job, urgent, timeout_millis, is_last_view, .. } = task;
+    let HelpResponse {
+        pixels,
+        client,
+        background: is_of_job,
+        urgent,
+        timeout_millis,
+        is_last_view,
+        ..
+    } = task;
     let deadline = Deadline::after(Duration::from_millis(timeout_millis.into()));
-    Inference { pixels, flow: Flow { client, urgent }, is_of_job, is_last_view, deadline }
+    Inference {
+        pixels,
+        flow: Flow { client, urgent },
+        is_of_job,
+        is_last_view,
+        deadline,
+    }
 }

@@ -26,8 +26,11 @@ impl Search<'_> {
     /// value cannot push out the others.
     pub(super) fn collapsed(&self, Collapse { attribute, max_hits }: &Collapse) -> Result<Vec<Candidate>, StateError> {
         let mut values = Collapser::new(*max_hits as usize).after(self.query.shown.as_ref());
-        let (mut scope, mut kept, wanted) =
-            (Cow::Borrowed(&self.selected.scope), Vec::new(), self.query.limit as usize);
+        let (mut scope, mut kept, wanted) = (
+            Cow::Borrowed(&self.selected.scope),
+            Vec::new(),
+            self.query.limit as usize,
+        );
         let (mut depth, begun) = (self.limit, Instant::now());
         while begun.elapsed() < MAX_TIME {
             let (found, before) = (self.best(&scope, depth)?, kept.len());
@@ -45,7 +48,10 @@ impl Search<'_> {
                         }
                     }
                 }
-                kept.extend(is_admitted.then_some(Candidate { collapsed_by, ..candidate }));
+                kept.extend(is_admitted.then_some(Candidate {
+                    collapsed_by,
+                    ..candidate
+                }));
             }
             if seen.len() < depth || kept.len() >= wanted {
                 sort(&mut kept);
@@ -64,7 +70,11 @@ impl Search<'_> {
                     .iter()
                     .for_each(|of_full| allowed.remove_all(of_full));
                 let is_stuck = kept.len() == before && left - allowed.len() < depth;
-                depth = if is_stuck { (2 * depth).min(MOST_CANDIDATES).max(depth) } else { self.limit };
+                depth = if is_stuck {
+                    (2 * depth).min(MOST_CANDIDATES).max(depth)
+                } else {
+                    self.limit
+                };
             }
         }
         Err(StateError::TooSlow(MAX_TIME))

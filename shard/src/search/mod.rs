@@ -38,8 +38,9 @@ pub struct Reading<'a> {
 /// # Errors
 /// If the group does not serve all slots, if the collection or one of the fields is dropped, or if the hits are too large.
 pub fn answer(state: &ImageState, reading: Reading, query: &GroupQuery) -> Result<GroupHits, StateError> {
-    let (snapshot, mut selected) =
-        state.snapshot_with(reading.uid, reading.slots, |now| Selected::of(now, query, reading.expiry))?;
+    let (snapshot, mut selected) = state.snapshot_with(reading.uid, reading.slots, |now| {
+        Selected::of(now, query, reading.expiry)
+    })?;
     for (at, id) in query.excluded_ids.iter().enumerate() {
         let doc = snapshot.doc_of(id)?;
         selected.scope.skipped.extend(doc);
@@ -50,17 +51,29 @@ pub fn answer(state: &ImageState, reading: Reading, query: &GroupQuery) -> Resul
     let search = Search::new(&snapshot, query, &selected);
     let mut best = match &query.collapse {
         Some(collapse) => search.collapsed(collapse)?,
-        None => search.unshown(search.best_above(&selected.scope, search.limit, reading.floor)?, query.limit),
+        None => search.unshown(
+            search.best_above(&selected.scope, search.limit, reading.floor)?,
+            query.limit,
+        ),
     };
     let own = search.own_hits(&mut best)?;
     let mut bytes = 0;
-    let mut hit = |Candidate { doc, id, fused, scores, collapsed_by }| -> Result<_, StateError> {
+    let mut hit = |Candidate {
+                       doc,
+                       id,
+                       fused,
+                       scores,
+                       collapsed_by,
+                   }|
+     -> Result<_, StateError> {
         let matched = match plan::words_of(query).filter(|(at, _)| selected.score(*at, doc).is_some()) {
             Some((_, words)) => score::of_image(words, &id, &snapshot.attributes(doc)?),
             None => None,
         };
-        let known =
-            (0..).zip(scores).filter(|_| query.retrievers.len() > 1).filter_map(|(at, score)| Some((at, score?.value)));
+        let known = (0..)
+            .zip(scores)
+            .filter(|_| query.retrievers.len() > 1)
+            .filter_map(|(at, score)| Some((at, score?.value)));
         let hit = GroupHit {
             id,
             score: fused.value,
@@ -72,10 +85,17 @@ pub fn answer(state: &ImageState, reading: Reading, query: &GroupQuery) -> Resul
         };
         // Checked before the next image is read: there may be a thousand.
         bytes += hit.values.values().map(Bytes::len).sum::<usize>();
-        if bytes > MAX_MESSAGE_BYTES { Err(StateError::TooLarge) } else { Ok(hit) }
+        if bytes > MAX_MESSAGE_BYTES {
+            Err(StateError::TooLarge)
+        } else {
+            Ok(hit)
+        }
     };
     let hits = best.into_iter().map(&mut hit).collect::<Result<_, _>>()?;
-    Ok(GroupHits { hits, own_hits: own.into_iter().map(hit).collect::<Result<_, _>>()? })
+    Ok(GroupHits {
+        hits,
+        own_hits: own.into_iter().map(hit).collect::<Result<_, _>>()?,
+    })
 }
 
 #[cfg(test)]

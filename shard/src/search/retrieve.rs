@@ -69,7 +69,11 @@ impl<'a> Search<'a> {
 
     /// The first `most` candidates that no earlier page had.
     pub(super) fn unshown(&self, candidates: Vec<Candidate>, most: u32) -> Vec<Candidate> {
-        candidates.into_iter().filter(|one| !self.shown.contains(&one.id)).take(most as usize).collect()
+        candidates
+            .into_iter()
+            .filter(|one| !self.shown.contains(&one.id))
+            .take(most as usize)
+            .collect()
     }
 
     /// The `limit` best images of `scope` by the fusion, the best first.
@@ -103,18 +107,25 @@ impl<'a> Search<'a> {
     ) -> Result<Vec<Candidate>, StateError> {
         let at = bonus.retriever as usize;
         let worst = |best: &[Candidate]| {
-            best.get(limit.max(1) - 1).map(|worst| worst.fused.value).into_iter().chain(floor).reduce(f32::max)
+            best.get(limit.max(1) - 1)
+                .map(|worst| worst.fused.value)
+                .into_iter()
+                .chain(floor)
+                .reduce(f32::max)
         };
         let mut tiers = self.selected.tiers(scope, at).peekable();
-        let mut best =
-            tiers.next().map_or(Ok(Vec::new()), |(matched, tier)| self.of_tier(at, matched, &tier, limit))?;
+        let mut best = tiers.next().map_or(Ok(Vec::new()), |(matched, tier)| {
+            self.of_tier(at, matched, &tier, limit)
+        })?;
         // If enough images match best, few others can be among the hits, and the rest need not be read.
         let next = tiers.peek().map_or(0.0, |(matched, _)| *matched);
         let least = worst(&best).map(|worst| worst - bonus.weight * next - ROUNDING);
         let least =
             least.filter(|least| *least > self.fusion.signals.iter().map(|own| own.weight * own.baseline).sum());
         let near = self.near(scope, limit, least)?;
-        let seen = near.iter().map(|one| fusion::without_bonus(&self.fusion, &one.scores).value);
+        let seen = near
+            .iter()
+            .map(|one| fusion::without_bonus(&self.fusion, &one.scores).value);
         let nearest = seen.fold(fusion::without_bonus(&self.fusion, &[]).value, f32::max);
         merge(&mut best, near);
         for (matched, tier) in tiers {
@@ -132,7 +143,10 @@ impl<'a> Search<'a> {
         if own.len() < limit {
             // The others lack the embedding. A name must find them all the same.
             let others = self.first_by_id(at, matched, tier, limit, |doc| own.iter().all(|one| one.doc != doc))?;
-            let fused = |one: Candidate| Candidate { fused: fusion::fuse(&self.fusion, &one.scores), ..one };
+            let fused = |one: Candidate| Candidate {
+                fused: fusion::fuse(&self.fusion, &one.scores),
+                ..one
+            };
             merge(&mut own, others.into_iter().map(fused).collect());
         }
         Ok(own)
@@ -144,17 +158,31 @@ impl<'a> Search<'a> {
         let (signals, boost) = (&self.fusion.signals, self.fusion.boost.map(|boost| boost as usize));
         // With several signals, one can make up for another.
         let floor = |signal: &Signal| least.filter(|_| signals.len() == 1).map(|least| least / signal.weight);
-        let depth = if signals.len() > 1 { 2 * limit + SPARE_CANDIDATES } else { limit };
+        let depth = if signals.len() > 1 {
+            2 * limit + SPARE_CANDIDATES
+        } else {
+            limit
+        };
         // So boosted images are found even if many others are equally near, and the others still follow.
-        let boosted = boost.and_then(|boost| self.selected.tiers(scope, boost).next()).map(|(_, boosted)| boosted);
+        let boosted = boost
+            .and_then(|boost| self.selected.tiers(scope, boost).next())
+            .map(|(_, boosted)| boosted);
         let mut found = BTreeMap::new();
         for scope in std::iter::once(scope).chain(&boosted) {
-            signals.iter().try_for_each(|signal| self.gather(signal, scope, depth, floor(signal), &mut found))?;
+            signals
+                .iter()
+                .try_for_each(|signal| self.gather(signal, scope, depth, floor(signal), &mut found))?;
         }
-        let inputs = signals.iter().flat_map(|signal| &signal.inputs).map(|input| input.retriever as usize);
+        let inputs = signals
+            .iter()
+            .flat_map(|signal| &signal.inputs)
+            .map(|input| input.retriever as usize);
         let bonus = self.fusion.bonus.map(|bonus| bonus.retriever as usize);
         let lacking = Vec::from_iter(inputs.filter(|_| signals.len() > 1).chain(boost).chain(bonus));
-        let mut best = found.into_values().map(|one| self.fused(one, &lacking)).collect::<Result<Vec<_>, _>>()?;
+        let mut best = found
+            .into_values()
+            .map(|one| self.fused(one, &lacking))
+            .collect::<Result<Vec<_>, _>>()?;
         sort(&mut best);
         Ok(best)
     }
@@ -170,10 +198,14 @@ impl<'a> Search<'a> {
     ) -> Result<(), StateError> {
         for input in &signal.inputs {
             // Most of what a later input finds cannot be among the best, and need not be read.
-            let (at, least) =
-                (input.retriever as usize, floor.map_or(f32::MIN, |floor| fusion::needed(signal, input, floor)));
+            let (at, least) = (
+                input.retriever as usize,
+                floor.map_or(f32::MIN, |floor| fusion::needed(signal, input, floor)),
+            );
             let own = self.retrieve(at, scope, depth, least)?;
-            floor = floor.or(own.get(depth.max(1) - 1).map(|worst| fusion::counted(signal, input, worst.fused.value)));
+            floor = floor.or(own
+                .get(depth.max(1) - 1)
+                .map(|worst| fusion::counted(signal, input, worst.fused.value)));
             own.into_iter().for_each(|candidate| add(found, candidate));
         }
         Ok(())
@@ -182,11 +214,22 @@ impl<'a> Search<'a> {
     /// The best images of the retrievers that ask for that, unless they are `hits`. Those get the scores.
     pub(super) fn own_hits(&self, hits: &mut [Candidate]) -> Result<Vec<Candidate>, StateError> {
         let mut found = BTreeMap::new();
-        for (at, retriever) in self.query.retrievers.iter().enumerate().filter(|(_, retriever)| retriever.own_hits > 0)
+        for (at, retriever) in self
+            .query
+            .retrievers
+            .iter()
+            .enumerate()
+            .filter(|(_, retriever)| retriever.own_hits > 0)
         {
-            let own =
-                self.retrieve(at, &self.selected.scope, retriever.own_hits as usize + self.shown.count(), f32::MIN)?;
-            self.unshown(own, retriever.own_hits).into_iter().for_each(|candidate| add(&mut found, candidate));
+            let own = self.retrieve(
+                at,
+                &self.selected.scope,
+                retriever.own_hits as usize + self.shown.count(),
+                f32::MIN,
+            )?;
+            self.unshown(own, retriever.own_hits)
+                .into_iter()
+                .for_each(|candidate| add(&mut found, candidate));
         }
         for hit in hits {
             found.remove(&hit.doc).into_iter().for_each(|own| take_scores(hit, own));
@@ -198,9 +241,17 @@ impl<'a> Search<'a> {
     /// The `k` best images of one retriever, the best first. Its score stands for the fused one.
     fn retrieve(&self, at: usize, scope: &Scope, k: usize, least: f32) -> Result<Vec<Candidate>, StateError> {
         if let Some(Some((field, embedding))) = self.knn.get(at) {
-            let query = Nearest { field: *field, embedding, k, least, accuracy: self.query.accuracy.unwrap_or(1.0) };
+            let query = Nearest {
+                field: *field,
+                embedding,
+                k,
+                least,
+                accuracy: self.query.accuracy.unwrap_or(1.0),
+            };
             let nearest = self.snapshot.nearest(query, scope)?.into_iter();
-            return Ok(nearest.map(|one| self.candidate(at, one.doc, one.record.id.clone(), one.score)).collect());
+            return Ok(nearest
+                .map(|one| self.candidate(at, one.doc, one.record.id.clone(), one.score))
+                .collect());
         }
         let (mut found, mut tiers) = (Vec::new(), self.selected.tiers(scope, at));
         while found.len() < k
@@ -221,27 +272,50 @@ impl<'a> Search<'a> {
         is_wanted: impl Fn(DocId) -> bool,
     ) -> Result<Vec<Candidate>, StateError> {
         let is_wanted = |doc| is_wanted(doc) && !tier.skipped.contains(&doc);
-        let docs = tier.allowed.iter().flat_map(|all| self.snapshot.first_by_id(all, k, is_wanted));
-        let of =
-            |doc| Ok(self.snapshot.id_of(doc)?.map(|id| self.candidate(at, doc, id, Score { value, place: None })));
+        let docs = tier
+            .allowed
+            .iter()
+            .flat_map(|all| self.snapshot.first_by_id(all, k, is_wanted));
+        let of = |doc| {
+            Ok(self
+                .snapshot
+                .id_of(doc)?
+                .map(|id| self.candidate(at, doc, id, Score { value, place: None })))
+        };
         docs.map(of).filter_map(Result::transpose).collect()
     }
 
     fn candidate(&self, at: usize, doc: DocId, id: String, score: Score) -> Candidate {
-        let scores = (0..self.knn.len()).map(|other| (other == at).then_some(score)).collect();
-        Candidate { doc, id, scores, fused: score, collapsed_by: Bytes::new() }
+        let scores = (0..self.knn.len())
+            .map(|other| (other == at).then_some(score))
+            .collect();
+        Candidate {
+            doc,
+            id,
+            scores,
+            fused: score,
+            collapsed_by: Bytes::new(),
+        }
     }
 
     /// Lets these `retrievers` score a candidate unless they have, and fuses its scores.
     fn fused(&self, mut candidate: Candidate, retrievers: &[usize]) -> Result<Candidate, StateError> {
         for &at in retrievers {
-            let Some(own @ None) = candidate.scores.get_mut(at) else { continue };
+            let Some(own @ None) = candidate.scores.get_mut(at) else {
+                continue;
+            };
             *own = match &self.knn[at] {
                 Some((field, embedding)) => self.snapshot.score(*field, embedding, candidate.doc)?,
-                None => self.selected.score(at, candidate.doc).map(|value| Score { value, place: None }),
+                None => self
+                    .selected
+                    .score(at, candidate.doc)
+                    .map(|value| Score { value, place: None }),
             };
         }
-        Ok(Candidate { fused: fusion::fuse(&self.fusion, &candidate.scores), ..candidate })
+        Ok(Candidate {
+            fused: fusion::fuse(&self.fusion, &candidate.scores),
+            ..candidate
+        })
     }
 }
 
@@ -253,7 +327,11 @@ fn add(found: &mut BTreeMap<DocId, Candidate>, new: Candidate) {
 }
 
 fn take_scores(known: &mut Candidate, new: Candidate) {
-    known.scores.iter_mut().zip(new.scores).for_each(|(known, new)| *known = known.or(new));
+    known
+        .scores
+        .iter_mut()
+        .zip(new.scores)
+        .for_each(|(known, new)| *known = known.or(new));
 }
 
 /// Adds `more` to `best`, which then has each image once, the best first.

@@ -32,7 +32,11 @@ impl Selected {
         };
         let tiers = query.retrievers.iter().enumerate().filter_map(tiers).collect();
         let excluded = Vec::from_iter(
-            query.excluded.iter().filter_map(|filter| now.index.select_any(filter)).chain(now.expired(expiry)),
+            query
+                .excluded
+                .iter()
+                .filter_map(|filter| now.index.select_any(filter))
+                .chain(now.expired(expiry)),
         );
         let everything = || now.index.select(&Filter::default());
         let mut scope = Scope {
@@ -61,15 +65,34 @@ impl Selected {
 
     /// The parts of `scope` to which a retriever of a condition or of words gives each score, the best first.
     pub(super) fn tiers<'a>(&'a self, scope: &'a Scope, retriever: usize) -> impl Iterator<Item = (f32, Scope)> + 'a {
-        self.tiers.get(&retriever).into_iter().flatten().filter_map(|(score, tier)| {
-            let allowed = scope.allowed.as_ref().map_or_else(|| tier.clone(), |allowed| allowed.intersection(tier));
-            (!allowed.is_empty())
-                .then(|| (*score, Scope { allowed: Some(allowed), skipped: scope.skipped.clone(), ..*scope }))
-        })
+        self.tiers
+            .get(&retriever)
+            .into_iter()
+            .flatten()
+            .filter_map(|(score, tier)| {
+                let allowed = scope
+                    .allowed
+                    .as_ref()
+                    .map_or_else(|| tier.clone(), |allowed| allowed.intersection(tier));
+                (!allowed.is_empty()).then(|| {
+                    (
+                        *score,
+                        Scope {
+                            allowed: Some(allowed),
+                            skipped: scope.skipped.clone(),
+                            ..*scope
+                        },
+                    )
+                })
+            })
     }
 
     /// The score of a document by such a retriever.
     pub(super) fn score(&self, retriever: usize, doc: DocId) -> Option<f32> {
-        self.tiers.get(&retriever)?.iter().find(|(_, tier)| tier.contains(doc)).map(|(score, _)| *score)
+        self.tiers
+            .get(&retriever)?
+            .iter()
+            .find(|(_, tier)| tier.contains(doc))
+            .map(|(score, _)| *score)
     }
 }

@@ -28,9 +28,19 @@ fn embeddings(picture: u64) -> [Embeddings; 2] {
     let rng = &mut StdRng::seed_from_u64(picture);
     let (mut whole, mut parts, theme) = (Embeddings::from(unit(rng)), Embeddings::default(), unit(rng));
     let mut part = |into: &mut Embeddings, n: u64| {
-        let mut near: Vec<_> = unit(rng).iter().zip(&theme).map(|(own, common)| own + 2.0 * common).collect();
+        let mut near: Vec<_> = unit(rng)
+            .iter()
+            .zip(&theme)
+            .map(|(own, common)| own + 2.0 * common)
+            .collect();
         omma_common::vector::normalise(&mut near, DIMENSION).unwrap();
-        into.parts.push((BoundingBox { width: 1.0 / (n + 2) as f32, ..boxes::WHOLE }, near));
+        into.parts.push((
+            BoundingBox {
+                width: 1.0 / (n + 2) as f32,
+                ..boxes::WHOLE
+            },
+            near,
+        ));
     };
     (0..if picture.is_multiple_of(5) { 3 } else { 0 }).for_each(|n| part(&mut whole, 20 + n));
     (0..=picture % 12).for_each(|n| part(&mut parts, n));
@@ -38,43 +48,94 @@ fn embeddings(picture: u64) -> [Embeddings; 2] {
 }
 
 fn record(id: &str, picture: u64) -> PutRecord {
-    let values = [FIRST, PARTS].into_iter().zip(embeddings(picture).map(|all| all.to_value())).collect();
-    let record = PutRecord { id: id.to_owned(), values, ..PutRecord::default() };
-    with_attributes(record, [("odd".to_owned(), omma_proto::attributes::float((picture % 2) as f64))].into())
+    let values = [FIRST, PARTS]
+        .into_iter()
+        .zip(embeddings(picture).map(|all| all.to_value()))
+        .collect();
+    let record = PutRecord {
+        id: id.to_owned(),
+        values,
+        ..PutRecord::default()
+    };
+    with_attributes(
+        record,
+        [("odd".to_owned(), omma_proto::attributes::float((picture % 2) as f64))].into(),
+    )
 }
 
 fn brute_force(pictures: &BTreeMap<String, u64>, query: &[f32], only_odd: bool) -> Vec<GroupHit> {
     let best = |(id, picture): (&String, &u64)| {
         let [whole, parts] = embeddings(*picture);
         let scores = |all: &Embeddings| Vec::from_iter(all.iter().map(|(place, one)| (dot(query, one), place)));
-        let discounted =
-            scores(&parts).into_iter().map(|(score, place)| (UNRELATED + 0.7 * (score - UNRELATED), place));
-        let (score, place) = scores(&whole).into_iter().chain(discounted).max_by(|a, b| a.0.total_cmp(&b.0)).unwrap();
-        GroupHit { id: id.clone(), score, r#box: place, ..GroupHit::default() }
+        let discounted = scores(&parts)
+            .into_iter()
+            .map(|(score, place)| (UNRELATED + 0.7 * (score - UNRELATED), place));
+        let (score, place) = scores(&whole)
+            .into_iter()
+            .chain(discounted)
+            .max_by(|a, b| a.0.total_cmp(&b.0))
+            .unwrap();
+        GroupHit {
+            id: id.clone(),
+            score,
+            r#box: place,
+            ..GroupHit::default()
+        }
     };
-    let mut hits: Vec<_> = pictures.iter().filter(|(_, picture)| !only_odd || *picture % 2 == 1).map(best).collect();
+    let mut hits: Vec<_> = pictures
+        .iter()
+        .filter(|(_, picture)| !only_odd || *picture % 2 == 1)
+        .map(best)
+        .collect();
     hits.sort_by(|a, b| b.score.total_cmp(&a.score));
     hits
 }
 
 fn fused(retrievers: [Retriever; 2], signals: Vec<Signal>, limit: usize) -> GroupQuery {
-    let fusion = Some(Fusion { signals, ..Fusion::default() });
-    GroupQuery { retrievers: retrievers.into(), fusion, limit: limit as u32, ..GroupQuery::default() }
+    let fusion = Some(Fusion {
+        signals,
+        ..Fusion::default()
+    });
+    GroupQuery {
+        retrievers: retrievers.into(),
+        fusion,
+        limit: limit as u32,
+        ..GroupQuery::default()
+    }
 }
 
 /// The graph may miss a few; but k hits are k images, and each has the score and the box of its best part.
 fn check(state: &ImageState, pictures: &BTreeMap<String, u64>, rng: &mut StdRng) {
     let (mut wanted, mut missed) = (0, 0);
-    for (k, filter) in [1, 10, 150, 1000].into_iter().flat_map(|k| [(k, None), (k, Some("odd = 1"))]) {
+    for (k, filter) in [1, 10, 150, 1000]
+        .into_iter()
+        .flat_map(|k| [(k, None), (k, Some("odd = 1"))])
+    {
         let embedding = unit(rng);
-        let signal = Signal { weight: 1.0, baseline: UNRELATED, inputs: vec![fusion::whole(0), fusion::of_regions(1)] };
-        let query = fused([FIRST, PARTS].map(|field| plan::knn(field, to_bytes(&embedding))), vec![signal], k);
+        let signal = Signal {
+            weight: 1.0,
+            baseline: UNRELATED,
+            inputs: vec![fusion::whole(0), fusion::of_regions(1)],
+        };
+        let query = fused(
+            [FIRST, PARTS].map(|field| plan::knn(field, to_bytes(&embedding))),
+            vec![signal],
+            k,
+        );
         let all = brute_force(pictures, &embedding, filter.is_some());
-        let found =
-            state.find(query, filter).unwrap().into_iter().map(|hit| GroupHit { scores: Default::default(), ..hit });
+        let found = state.find(query, filter).unwrap().into_iter().map(|hit| GroupHit {
+            scores: Default::default(),
+            ..hit
+        });
         let (found, best) = (Vec::from_iter(found), &all[..k.min(all.len())]);
-        assert!(found.len() == best.len() && found.windows(2).all(|pair| pair[0].id != pair[1].id), "{k} {filter:?}");
-        (wanted, missed) = (wanted + best.len(), missed + best.iter().filter(|hit| !found.contains(hit)).count());
+        assert!(
+            found.len() == best.len() && found.windows(2).all(|pair| pair[0].id != pair[1].id),
+            "{k} {filter:?}"
+        );
+        (wanted, missed) = (
+            wanted + best.len(),
+            missed + best.iter().filter(|hit| !found.contains(hit)).count(),
+        );
     }
     assert!(missed * 100 <= wanted, "{missed} of {wanted}");
 }
@@ -84,18 +145,35 @@ fn the_best_part_counts_and_an_image_is_a_hit_once() {
     let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
     let mut pictures: BTreeMap<_, _> = (0..IMAGES).map(|n| (format!("i{n}"), n)).collect();
     let mut state = open(&dir);
-    apply(&state, 1, put_in(schema(PARTS, &[FIRST, PARTS]), pictures.iter().map(|(id, n)| record(id, *n)).collect()));
+    apply(
+        &state,
+        1,
+        put_in(
+            schema(PARTS, &[FIRST, PARTS]),
+            pictures.iter().map(|(id, n)| record(id, *n)).collect(),
+        ),
+    );
     check(&state, &pictures, rng);
     for round in 1..=3 {
         until("there is a checkpoint", || {
             state.stats().unindexed == 0 && (round > 1 || state.stats().checkpoint_age.is_some())
         });
-        let mut some = || (0..60).map(|_| format!("i{}", rng.random_range(0..IMAGES))).collect::<Vec<_>>();
-        let (replaced, ids) = (some().into_iter().zip(round * 1000..).collect::<BTreeMap<_, _>>(), some());
+        let mut some = || {
+            (0..60)
+                .map(|_| format!("i{}", rng.random_range(0..IMAGES)))
+                .collect::<Vec<_>>()
+        };
+        let (replaced, ids) = (
+            some().into_iter().zip(round * 1000..).collect::<BTreeMap<_, _>>(),
+            some(),
+        );
         apply(
             &state,
             2 * round,
-            put_in(schema(PARTS, &[FIRST, PARTS]), replaced.iter().map(|(id, n)| record(id, *n)).collect()),
+            put_in(
+                schema(PARTS, &[FIRST, PARTS]),
+                replaced.iter().map(|(id, n)| record(id, *n)).collect(),
+            ),
         );
         pictures.extend(replaced);
         pictures.retain(|id, _| !ids.contains(id));
@@ -113,7 +191,11 @@ fn the_best_part_counts_and_an_image_is_a_hit_once() {
     check(&follower, &pictures, rng);
     let (id, picture) = pictures.iter().find(|(_, picture)| *picture % 5 == 0).unwrap();
     let returned = state.embedding_of(id).unwrap();
-    assert_eq!(returned, embeddings(*picture)[0].whole, "only that of the whole image is returned");
+    assert_eq!(
+        returned,
+        embeddings(*picture)[0].whole,
+        "only that of the whole image is returned"
+    );
 }
 
 #[test]
@@ -124,18 +206,38 @@ fn several_fields_rank_by_the_weighted_sum_of_their_scores() {
     // Every sixth image lacks the second field.
     let images = Vec::from_iter((0..60).map(|n| (format!("i{n}"), unit(rng), (n % 6 > 0).then(|| unit(rng)))));
     let record = |(id, own, other): &(String, Vec<f32>, Option<Vec<f32>>)| {
-        with_value(embedded(id, own), SECOND, other.as_deref().map(embedding_value).unwrap_or_default())
+        with_value(
+            embedded(id, own),
+            SECOND,
+            other.as_deref().map(embedding_value).unwrap_or_default(),
+        )
     };
-    apply(&state, 1, put_in(schema(SECOND, &[FIRST, SECOND]), images.iter().map(record).collect()));
+    apply(
+        &state,
+        1,
+        put_in(schema(SECOND, &[FIRST, SECOND]), images.iter().map(record).collect()),
+    );
     let score = |(id, own, other): &(String, Vec<f32>, Option<Vec<f32>>)| {
-        (id.clone(), 0.25 * dot(&first, own) + 0.75 * other.as_ref().map_or(MISSING, |other| dot(&second, other)))
+        (
+            id.clone(),
+            0.25 * dot(&first, own) + 0.75 * other.as_ref().map_or(MISSING, |other| dot(&second, other)),
+        )
     };
     let mut expected = Vec::from_iter(images.iter().map(score));
     expected.sort_by(|a, b| b.1.total_cmp(&a.1));
-    let signal = |(at, weight)| Signal { weight, baseline: MISSING, inputs: vec![fusion::whole(at)] };
+    let signal = |(at, weight)| Signal {
+        weight,
+        baseline: MISSING,
+        inputs: vec![fusion::whole(at)],
+    };
     let retrievers = [plan::knn(FIRST, to_bytes(&first)), plan::knn(SECOND, to_bytes(&second))];
-    let hits = state.find(fused(retrievers, [(0, 0.25), (1, 0.75)].map(signal).into(), 20), None).unwrap();
-    assert_eq!(Vec::from_iter(hits.into_iter().map(|hit| (hit.id, hit.score))), expected[..20]);
+    let hits = state
+        .find(fused(retrievers, [(0, 0.25), (1, 0.75)].map(signal).into(), 20), None)
+        .unwrap();
+    assert_eq!(
+        Vec::from_iter(hits.into_iter().map(|hit| (hit.id, hit.score))),
+        expected[..20]
+    );
 }
 
 #[test]
@@ -144,22 +246,56 @@ fn words_add_to_the_score_whatever_their_weight_and_however_many_images_have_the
     let names = ["red kettle", "kettle", "red kettles", "kettel", "lamp", "lamp", "lamp"];
     let images = Vec::from_iter((0..60).map(|n| (format!("{} {n}", names[rng.random_range(0..7)]), unit(rng))));
     let state = open(&dir);
-    apply(&state, 1, put_in(schema(FIRST, &[FIRST]), images.iter().map(|(id, own)| embedded(id, own)).collect()));
-    let asked = words::asked("red kettle").into_iter().map(|text| Word { text, ..Word::default() });
-    let asked = Words { words: asked.collect(), attributes: vec![words::ID.to_owned()] };
-    for (k, weight) in [1, 3, 10, 99].into_iter().flat_map(|k| [0.01, 0.1, 0.5, 3.0].map(|weight| (k, weight))) {
-        let (embedding, signal) = (unit(rng), Signal { weight: 1.0, baseline: 0.0, inputs: vec![fusion::whole(0)] });
-        let mut query = fused([plan::knn(FIRST, to_bytes(&embedding)), plan::words(asked.clone())], vec![signal], k);
+    apply(
+        &state,
+        1,
+        put_in(
+            schema(FIRST, &[FIRST]),
+            images.iter().map(|(id, own)| embedded(id, own)).collect(),
+        ),
+    );
+    let asked = words::asked("red kettle").into_iter().map(|text| Word {
+        text,
+        ..Word::default()
+    });
+    let asked = Words {
+        words: asked.collect(),
+        attributes: vec![words::ID.to_owned()],
+    };
+    for (k, weight) in [1, 3, 10, 99]
+        .into_iter()
+        .flat_map(|k| [0.01, 0.1, 0.5, 3.0].map(|weight| (k, weight)))
+    {
+        let (embedding, signal) = (
+            unit(rng),
+            Signal {
+                weight: 1.0,
+                baseline: 0.0,
+                inputs: vec![fusion::whole(0)],
+            },
+        );
+        let mut query = fused(
+            [plan::knn(FIRST, to_bytes(&embedding)), plan::words(asked.clone())],
+            vec![signal],
+            k,
+        );
         let all = query.fusion.get_or_insert_default();
         all.bonus = Some(Bonus { retriever: 1, weight });
         let score = |(id, own): &(String, Vec<f32>)| {
             let (seen, matched) = (dot(&embedding, own), score::of_image(&asked, id, &BTreeMap::new()));
-            (id.clone(), matched.map_or(seen, |(matched, _)| fusion::with_bonus(all, seen, matched)))
+            (
+                id.clone(),
+                matched.map_or(seen, |(matched, _)| fusion::with_bonus(all, seen, matched)),
+            )
         };
         let mut expected = Vec::from_iter(images.iter().map(score));
         expected.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
         expected.truncate(k);
-        let hits = state.find(query, None).unwrap().into_iter().map(|hit| (hit.id, hit.score));
+        let hits = state
+            .find(query, None)
+            .unwrap()
+            .into_iter()
+            .map(|hit| (hit.id, hit.score));
         assert_eq!(Vec::from_iter(hits), expected, "{k} {weight}");
     }
 }

@@ -27,7 +27,10 @@ impl Batch {
     /// About what its changes take in a memtable.
     pub(super) fn memory_bytes(&self) -> usize {
         const OF_ENTRY: usize = 100;
-        self.0.iter().map(|(key, value)| OF_ENTRY + key.len() + value.as_ref().map_or(0, |value| value.len())).sum()
+        self.0
+            .iter()
+            .map(|(key, value)| OF_ENTRY + key.len() + value.as_ref().map_or(0, |value| value.len()))
+            .sum()
     }
 
     /// Whether nothing would change.
@@ -56,7 +59,10 @@ pub(crate) struct Staged<'a> {
 
 impl<'a> Staged<'a> {
     pub(crate) fn new(table: &'a TableView) -> Self {
-        Self { table, batch: Batch::default() }
+        Self {
+            table,
+            batch: Batch::default(),
+        }
     }
 }
 

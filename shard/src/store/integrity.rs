@@ -33,10 +33,18 @@ fn damaged(file: &Path, problem: &str) -> io::Error {
 ///
 /// No kill leaves a wrong checksum: fjall syncs a list before the file `current` names it, and never changes it after that.
 fn check_lists(path: &Path) -> io::Result<()> {
-    for table in std::fs::read_dir(path.join("keyspaces")).into_iter().flatten().flatten() {
+    for table in std::fs::read_dir(path.join("keyspaces"))
+        .into_iter()
+        .flatten()
+        .flatten()
+    {
         // Missing files are left to fjall, which removes what remains of a table that was being created or dropped.
-        let Ok(current) = std::fs::read(table.path().join("current")) else { continue };
-        let Some((number, checksum)) = current.split_first_chunk::<8>() else { continue };
+        let Ok(current) = std::fs::read(table.path().join("current")) else {
+            continue;
+        };
+        let Some((number, checksum)) = current.split_first_chunk::<8>() else {
+            continue;
+        };
         let list = table.path().join(format!("v{}", u64::from_le_bytes(*number)));
         let Ok(bytes) = std::fs::read(&list) else { continue };
         if checksum.first_chunk::<16>() != Some(&xxh3_128(&bytes).to_le_bytes()) {
@@ -86,7 +94,9 @@ fn check_journals(path: &Path) -> io::Result<()> {
 /// Cuts the newest journal off before its first batch with a wrong checksum, unless that was flushed; returns whether it did.
 /// A power failure can leave any part of what was not flushed unwritten, but fjall only expects that of the end.
 pub(super) fn cut_torn_write(path: &Path, first_unflushed: u64) -> io::Result<bool> {
-    let Some((_, newest)) = journals(path)?.pop_last() else { return Ok(false) };
+    let Some((_, newest)) = journals(path)?.pop_last() else {
+        return Ok(false);
+    };
     let mut journal = BufReader::new(File::options().read(true).write(true).open(newest)?);
     let mut start = 0;
     while let Ok((_, sequence)) = next_batch(&mut journal) {
@@ -110,7 +120,10 @@ pub(super) fn cut_torn_write(path: &Path, first_unflushed: u64) -> io::Result<bo
 /// The journals by their numbers; the last is the newest.
 fn journals(path: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
     let numbered = |file: PathBuf| Some((file.file_name()?.to_str()?.strip_suffix(".jnl")?.parse().ok()?, file));
-    Ok(std::fs::read_dir(path)?.flatten().filter_map(|entry| numbered(entry.path())).collect())
+    Ok(std::fs::read_dir(path)?
+        .flatten()
+        .filter_map(|entry| numbered(entry.path()))
+        .collect())
 }
 
 /// The unused end of a journal is zeros. One flipped bit cannot clear both a batch's tag and its number of items.
@@ -123,24 +136,34 @@ fn has_more(journal: &mut BufReader<File>) -> io::Result<bool> {
 
 /// Tells the unused end of a journal from a sector that has become zeros.
 fn is_rest_unused(journal: &mut BufReader<File>) -> io::Result<bool> {
-    Ok(journal.bytes().find(|byte| !matches!(byte, Ok(0))).transpose()?.is_none())
+    Ok(journal
+        .bytes()
+        .find(|byte| !matches!(byte, Ok(0)))
+        .transpose()?
+        .is_none())
 }
 
 /// Reads the table and the sequence number of a batch. It skips keys and values, whose checksum fjall compares.
 fn next_batch(journal: &mut BufReader<File>) -> io::Result<(u64, u64)> {
     let invalid = || Err(ErrorKind::InvalidData.into());
-    let [START, start @ ..] = read::<MARK_BYTES>(journal)? else { return invalid() };
+    let [START, start @ ..] = read::<MARK_BYTES>(journal)? else {
+        return invalid();
+    };
     let mut start = start.as_slice();
     let (items, sequence, mut table) = (start.get_u32_le(), start.get_u64_le(), 0);
     for _ in 0..items {
         // An item is an insertion or a removal, and is not compressed.
-        let [ITEM, 0 | 1, 0, item @ ..] = read::<21>(journal)? else { return invalid() };
+        let [ITEM, 0 | 1, 0, item @ ..] = read::<21>(journal)? else {
+            return invalid();
+        };
         let mut item = item.as_slice();
         table = item.get_u64_le();
         let (key_bytes, _uncompressed, value_bytes) = (item.get_u16_le(), item.get_u32_le(), item.get_u32_le());
         journal.seek_relative(i64::from(key_bytes) + i64::from(value_bytes))?;
     }
-    let [END, .., b'F', b'J', b'L', 3] = read::<MARK_BYTES>(journal)? else { return invalid() };
+    let [END, .., b'F', b'J', b'L', 3] = read::<MARK_BYTES>(journal)? else {
+        return invalid();
+    };
     Ok((table, sequence))
 }
 

@@ -45,7 +45,9 @@ pub(super) fn recover(path: &Path, open: impl Fn(&Path) -> fjall::Result<Databas
 pub(super) fn skip_used_sequence_numbers(path: &Path, database: &Database) -> fjall::Result<()> {
     database.supervisor.seqno.fetch_max(database.seqno() + (1 << 32));
     // The next start must count on from here, even if nothing else is written.
-    database.keyspace(STARTS, KeyspaceCreateOptions::default)?.insert("newest", "")?;
+    database
+        .keyspace(STARTS, KeyspaceCreateOptions::default)?
+        .insert("newest", "")?;
     flush(path, database)
 }
 
@@ -54,11 +56,18 @@ pub(super) fn flush(path: &Path, database: &Database) -> fjall::Result<()> {
     let next = database.seqno();
     database.persist(PersistMode::SyncAll)?;
     // An older number stays true, so this write needs no sync, and may fail.
-    let file = File::options().write(true).create(true).truncate(false).open(path.join(FLUSHED));
+    let file = File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(path.join(FLUSHED));
     let _ = file.and_then(|file| file.write_all_at(&next.to_le_bytes(), 0));
     Ok(())
 }
 
 fn first_unflushed(path: &Path) -> u64 {
-    std::fs::read(path.join(FLUSHED)).unwrap_or_default().try_into().map_or(0, u64::from_le_bytes)
+    std::fs::read(path.join(FLUSHED))
+        .unwrap_or_default()
+        .try_into()
+        .map_or(0, u64::from_le_bytes)
 }

@@ -23,7 +23,10 @@ pub(crate) fn most_versions(folder: &Path) -> usize {
     let is_version = |file: &std::fs::DirEntry| file.file_name().to_string_lossy().starts_with('v');
     // The first is fjall's own list of tables, which gains versions with each table, and has no memtables.
     let tables = entries(&folder.join("keyspaces")).filter(|table| table.file_name() != "0");
-    tables.map(|table| entries(&table.path()).filter(is_version).count()).max().unwrap()
+    tables
+        .map(|table| entries(&table.path()).filter(is_version).count())
+        .max()
+        .unwrap()
 }
 
 #[test]
@@ -66,7 +69,9 @@ fn no_slow_reader_keeps_the_writes_of_other_tables_in_memory() {
 fn a_pinned_view_outlasts_compactions_and_keeps_no_later_writes() {
     let dir = tempfile::tempdir().unwrap();
     let table = open(&dir).table("t").unwrap();
-    ["in a file", "removed"].iter().for_each(|key| table.insert(key, "old").unwrap());
+    ["in a file", "removed"]
+        .iter()
+        .for_each(|key| table.insert(key, "old").unwrap());
     table.compact().unwrap();
     table.insert("in memory", "old").unwrap();
     table.remove("removed").unwrap();
@@ -76,7 +81,9 @@ fn a_pinned_view_outlasts_compactions_and_keeps_no_later_writes() {
     let view = view.pinned();
     for _ in 0..10 {
         table.remove("in a file").unwrap();
-        ["in memory", "removed"].iter().for_each(|key| table.insert(key, "new").unwrap());
+        ["in memory", "removed"]
+            .iter()
+            .for_each(|key| table.insert(key, "new").unwrap());
         table.compact().unwrap();
     }
     assert!(most_versions(dir.path()) < 10);
@@ -166,7 +173,10 @@ fn compaction_frees_the_space_of_removed_entries() {
     }
     let used_after_compaction = || {
         table.compact().unwrap();
-        files(&dir.path().join("keyspaces")).iter().map(|file| file.metadata().unwrap().len()).sum::<u64>()
+        files(&dir.path().join("keyspaces"))
+            .iter()
+            .map(|file| file.metadata().unwrap().len())
+            .sum::<u64>()
     };
     let full = used_after_compaction();
     table.remove_prefix(&[0, 0], || ()).unwrap();
@@ -189,8 +199,14 @@ fn a_view_does_not_change() {
     let view = table.view();
     put("a", "2");
     table.remove_prefix(b"b", || ()).unwrap();
-    assert_eq!((view.get("a").unwrap().unwrap().as_ref(), keys(view.prefix(b"")).len()), (&b"1"[..], 2));
-    assert_eq!((table.get("a").unwrap().unwrap().as_ref(), keys(table.prefix(b"")).len()), (&b"2"[..], 1));
+    assert_eq!(
+        (view.get("a").unwrap().unwrap().as_ref(), keys(view.prefix(b"")).len()),
+        (&b"1"[..], 2)
+    );
+    assert_eq!(
+        (table.get("a").unwrap().unwrap().as_ref(), keys(table.prefix(b"")).len()),
+        (&b"2"[..], 1)
+    );
     store.drop_table("t").unwrap();
     assert_eq!(keys(view.prefix(b"")).len(), 2, "also when the table is gone");
     assert_eq!(keys(store.table("t").unwrap().prefix(b"")).len(), 0);

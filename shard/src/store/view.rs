@@ -44,7 +44,9 @@ impl Loans {
     /// Counts a write, and ends the snapshots that keep more than a memtable. Returns their views, to be dropped without this lock.
     pub(super) fn count(&mut self, bytes: usize) -> Vec<Arc<Moment>> {
         self.written_bytes += bytes as u64;
-        let old = self.open.partition_point(|(before, _)| self.written_bytes - before > MEMTABLE_BYTES);
+        let old = self
+            .open
+            .partition_point(|(before, _)| self.written_bytes - before > MEMTABLE_BYTES);
         let ended = Vec::from_iter(self.open.drain(..old).filter_map(|(_, moment)| moment.upgrade()));
         ended.iter().for_each(|moment| *moment.snapshot.write() = None);
         ended
@@ -66,37 +68,66 @@ impl TableView {
         let snapshot = self.inner.database.snapshot();
         let seqno = snapshot.seqno();
         // The tree has this version as long as the snapshot exists.
-        let version = self.keyspace.tree.get_version_history_lock().get_version_for_snapshot(seqno);
+        let version = self
+            .keyspace
+            .tree
+            .get_version_history_lock()
+            .get_version_for_snapshot(seqno);
         let read = move |first: Bound<Value>, last: Bound<Value>, backwards: bool| -> Entries {
             let entries = Tree::create_internal_range(version.clone(), &(first, last), seqno, None);
             let entries = entries.map(|entry| Ok(entry.map(|entry| (entry.key.user_key, entry.value))?));
-            if backwards { Box::new(entries.rev()) } else { Box::new(entries) }
+            if backwards {
+                Box::new(entries.rev())
+            } else {
+                Box::new(entries)
+            }
         };
-        Arc::new(Moment { read: Box::new(read), snapshot: RwLock::new(Some(snapshot)), files: Mutex::default() })
+        Arc::new(Moment {
+            read: Box::new(read),
+            snapshot: RwLock::new(Some(snapshot)),
+            files: Mutex::default(),
+        })
     }
 
     pub(super) fn of_this_moment(&self) -> Self {
         let moment = self.now();
         self.inner.loans.lock().add(&moment);
-        Self { moment: Some(moment), ..self.clone() }
+        Self {
+            moment: Some(moment),
+            ..self.clone()
+        }
     }
 
     /// The same moment, for a reader that takes minutes. It keeps no later writes at all, and knows its [`TableView::replaced_bytes`].
     pub fn pinned(mut self) -> Self {
         let moment = self.moment.take().unwrap_or_else(|| self.now());
         (*moment.files.lock(), *moment.snapshot.write()) = (self.files(), None);
-        Self { moment: Some(moment), ..self }
+        Self {
+            moment: Some(moment),
+            ..self
+        }
     }
 
     /// Approximate size of the files that the table has replaced since this view was pinned. They stay on the disk as long as the view.
     pub fn replaced_bytes(&self) -> u64 {
         let Some(moment) = &self.moment else { return 0 };
         let current = HashMap::<_, _>::from_iter(self.files());
-        moment.files.lock().iter().filter(|(id, _)| !current.contains_key(id)).map(|(_, bytes)| bytes).sum()
+        moment
+            .files
+            .lock()
+            .iter()
+            .filter(|(id, _)| !current.contains_key(id))
+            .map(|(_, bytes)| bytes)
+            .sum()
     }
 
     fn files(&self) -> Vec<(TableId, u64)> {
-        self.keyspace.tree.current_version().iter_tables().map(|file| (file.id(), file.metadata.file_size)).collect()
+        self.keyspace
+            .tree
+            .current_version()
+            .iter_tables()
+            .map(|file| (file.id(), file.metadata.file_size))
+            .collect()
     }
 
     /// The value at `key`.
@@ -129,10 +160,12 @@ impl TableView {
         let entries = (moment.read)(owned(range.start_bound()), owned(range.end_bound()), backwards);
         let inner = self.inner.clone();
         let mut failed = false;
-        entries.map(move |entry| entry.map_err(|e| inner.error(e))).take_while(move |entry| {
-            let before = std::mem::replace(&mut failed, entry.is_err());
-            !before
-        })
+        entries
+            .map(move |entry| entry.map_err(|e| inner.error(e)))
+            .take_while(move |entry| {
+                let before = std::mem::replace(&mut failed, entry.is_err());
+                !before
+            })
     }
 
     /// Entries whose keys begin with `prefix`, in order, as with [`TableView::range`].

@@ -111,8 +111,17 @@ impl HttpClient {
                 .build()
                 .map_err(unusable)
         };
-        let clients = [build(AddressSpace::Local)?, build(AddressSpace::Private)?, build(AddressSpace::Public)?];
-        Ok(Self { clients, settings, no_tls, failures: Mutex::default() })
+        let clients = [
+            build(AddressSpace::Local)?,
+            build(AddressSpace::Private)?,
+            build(AddressSpace::Public)?,
+        ];
+        Ok(Self {
+            clients,
+            settings,
+            no_tls,
+            failures: Mutex::default(),
+        })
     }
 
     /// The client for a single request to a URL that the user has chosen.
@@ -125,7 +134,11 @@ impl HttpClient {
         let address = format!("{}:{}", host(url), url.port_or_known_default().unwrap_or_default());
         match url.scheme() {
             "https" => {}
-            "http" => self.settings.plaintext.check("", &address, "").map_err(|_| RequestError::Plaintext(address))?,
+            "http" => self
+                .settings
+                .plaintext
+                .check("", &address, "")
+                .map_err(|_| RequestError::Plaintext(address))?,
             other => return Err(unusable(format!("the URL cannot be used: {other} is not supported"))),
         }
         // Addresses are checked here, and names when they are resolved.
@@ -150,7 +163,10 @@ impl HttpClient {
             let mut headers = headers.clone();
             headers.extend(cookies.cookies(&url).map(|value| (COOKIE, value)));
             let answer = self.send(&url, headers, limit).await?;
-            let location = answer.headers().get(LOCATION).filter(|_| answer.status().is_redirection());
+            let location = answer
+                .headers()
+                .get(LOCATION)
+                .filter(|_| answer.status().is_redirection());
             let Some(location) = location else { return Ok(answer) };
             cookies.set_cookies(&mut answer.headers().get_all(SET_COOKIE).iter(), &url);
             let space = match self.settings.proxies.of(&url)? {
@@ -159,7 +175,9 @@ impl HttpClient {
             };
             (url, limit) = redirect::follow(&url, space.unwrap_or(AddressSpace::Public), location.as_bytes())?;
         }
-        Err(unusable(format!("the server redirected more than {MOST_REDIRECTS} times")))
+        Err(unusable(format!(
+            "the server redirected more than {MOST_REDIRECTS} times"
+        )))
     }
 
     async fn send(&self, url: &Url, headers: HeaderMap, limit: AddressSpace) -> Result<Response, RequestError> {
@@ -178,7 +196,12 @@ impl HttpClient {
         if error.is_builder() {
             return Err(unusable(format!("the URL cannot be used: {}", innermost(&error))));
         }
-        let reason = format!("{} cannot be reached{}: {}", host(url), self.route(url), innermost(&error));
+        let reason = format!(
+            "{} cannot be reached{}: {}",
+            host(url),
+            self.route(url),
+            innermost(&error)
+        );
         if error.is_connect() {
             let mut failures = self.failures.lock();
             let (count, last) = failures.entry(url.origin()).or_default();

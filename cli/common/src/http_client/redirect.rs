@@ -13,16 +13,27 @@ pub(super) fn follow(from: &Url, space: AddressSpace, location: &[u8]) -> Result
     let to = from.join(&percent_encode(location, CONTROLS).to_string());
     let to = to.map_err(|error| unusable(format!("the server redirected to an invalid URL: {error}")))?;
     if from.scheme() == "https" && to.scheme() == "http" {
-        return Err(unusable("the server redirected from https to http, which is not followed"));
+        return Err(unusable(
+            "the server redirected from https to http, which is not followed",
+        ));
     }
     let is_same_server = (from.host(), from.port()) == (to.host(), to.port());
-    Ok((to, if is_same_server { space } else { space.max(AddressSpace::Private) }))
+    Ok((
+        to,
+        if is_same_server {
+            space
+        } else {
+            space.max(AddressSpace::Private)
+        },
+    ))
 }
 
 pub(super) fn out_of_reach(to: &Url) -> RequestError {
     let advice = "name that URL itself if you trust it";
     let place = format!("{}://{}", to.scheme(), &to[Position::BeforeHost..Position::AfterPath]);
-    unusable(format!("the server redirected to {place}, which is on this machine or a private network; {advice}"))
+    unusable(format!(
+        "the server redirected to {place}, which is on this machine or a private network; {advice}"
+    ))
 }
 
 #[cfg(test)]
@@ -35,8 +46,18 @@ mod tests {
         for (from, space, location, expected) in [
             ("https://a/b?c=1", Public, "/x?y=2", Some(("https://a/x?y=2", Public))),
             ("https://a/", Public, "//cdn/z", Some(("https://cdn/z", Public))),
-            ("https://a/", Public, "/café x", Some(("https://a/caf%C3%A9%20x", Public))),
-            ("https://a/", Public, "https://bücher/", Some(("https://xn--bcher-kva/", Public))),
+            (
+                "https://a/",
+                Public,
+                "/café x",
+                Some(("https://a/caf%C3%A9%20x", Public)),
+            ),
+            (
+                "https://a/",
+                Public,
+                "https://bücher/",
+                Some(("https://xn--bcher-kva/", Public)),
+            ),
             ("https://me:secret@a/", Public, "//b/", Some(("https://b/", Public))),
             ("https://a/", Private, "https://b/", Some(("https://b/", Private))),
             ("http://a/", Local, "https://a/", Some(("https://a/", Local))),
@@ -45,7 +66,11 @@ mod tests {
             ("https://a/", Public, "https://[/", None),
         ] {
             let followed = follow(&Url::parse(from).unwrap(), space, location.as_bytes()).ok();
-            assert_eq!(followed.as_ref().map(|(to, limit)| (to.as_str(), *limit)), expected, "{from} {location}");
+            assert_eq!(
+                followed.as_ref().map(|(to, limit)| (to.as_str(), *limit)),
+                expected,
+                "{from} {location}"
+            );
         }
     }
 }

@@ -17,7 +17,9 @@ pub(crate) async fn serve(mut answer: impl FnMut(&str, &str) -> (String, Vec<u8>
             let (head, body) = answer(request.split(' ').nth(1).unwrap_or_default(), &request);
             let head = format!("HTTP/1.1 {head}\nConnection: close\nContent-Length: {}\n\n", body.len());
             // The client may have gone.
-            let _ = stream.write_all(&[head.replace('\n', "\r\n").as_bytes(), &body].concat()).await;
+            let _ = stream
+                .write_all(&[head.replace('\n', "\r\n").as_bytes(), &body].concat())
+                .await;
         }
     });
     format!("http://{address}")

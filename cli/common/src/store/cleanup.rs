@@ -19,7 +19,11 @@ impl Store {
         if let BackupLocation::Folder(root) = &self.location {
             return on_disk(&what, root, folders).await;
         }
-        let listed = self.objects.list_with_delimiter(None).await.map_err(|e| self.explain(&what, &e))?;
+        let listed = self
+            .objects
+            .list_with_delimiter(None)
+            .await
+            .map_err(|e| self.explain(&what, &e))?;
         Ok(listed.common_prefixes.into_iter().map(String::from).collect())
     }
 
@@ -52,7 +56,8 @@ async fn on_disk<T: Send + 'static>(
 ) -> Result<T, StoreError> {
     let root = PathBuf::from(root);
     let done = tokio::task::spawn_blocking(move || work(&root)).await;
-    done.unwrap_or_else(|error| Err(error.into())).map_err(|error| StoreError::cannot(what, error))
+    done.unwrap_or_else(|error| Err(error.into()))
+        .map_err(|error| StoreError::cannot(what, error))
 }
 
 fn folders(root: &Path) -> io::Result<Vec<String>> {
@@ -71,11 +76,21 @@ fn files(root: &Path) -> io::Result<Vec<ObjectInfo>> {
     for entry in WalkDir::new(root) {
         let entry = entry?;
         let name = entry.path().strip_prefix(root).ok().and_then(Path::to_str);
-        let Some(name) = name.filter(|_| entry.file_type().is_file()) else { continue };
+        let Some(name) = name.filter(|_| entry.file_type().is_file()) else {
+            continue;
+        };
         let metadata = entry.metadata()?;
-        let modified = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
+        let modified = metadata
+            .modified()?
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_nanos();
         let modified = u64::try_from(modified).unwrap_or(u64::MAX);
-        files.push(ObjectInfo { name: name.to_owned(), bytes: metadata.len(), modified });
+        files.push(ObjectInfo {
+            name: name.to_owned(),
+            bytes: metadata.len(),
+            modified,
+        });
     }
     Ok(files)
 }

@@ -61,9 +61,17 @@ mod tests {
         let folder = dir.path().join("a").join("b");
         assert!(open(&folder, Purpose::Reading).is_err());
         open(&folder, Purpose::Writing).unwrap();
-        let names =
-            ["group-1-00000.part", "group-1-00000.part#1", "manifest.json#22", "mine#1", "group-1.json#x", "group-#"];
-        names.iter().for_each(|name| std::fs::write(folder.join(name), "").unwrap());
+        let names = [
+            "group-1-00000.part",
+            "group-1-00000.part#1",
+            "manifest.json#22",
+            "mine#1",
+            "group-1.json#x",
+            "group-#",
+        ];
+        names
+            .iter()
+            .for_each(|name| std::fs::write(folder.join(name), "").unwrap());
         open(&folder, Purpose::Reading).unwrap();
         assert_eq!(std::fs::read_dir(&folder).unwrap().count(), names.len());
         open(&folder, Purpose::Writing).unwrap();

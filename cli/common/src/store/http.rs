@@ -27,14 +27,23 @@ pub(super) struct WebConnector {
 
 impl WebConnector {
     pub(super) fn new(settings: Settings) -> Self {
-        Self { settings, permits: Arc::new(Semaphore::new(CONCURRENT_REQUESTS)) }
+        Self {
+            settings,
+            permits: Arc::new(Semaphore::new(CONCURRENT_REQUESTS)),
+        }
     }
 }
 
 impl HttpConnector for WebConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<client::HttpClient> {
-        let duration = |key| options.get_config_value(&key).and_then(|text| humantime::parse_duration(&text).ok());
-        let allow_http = options.get_config_value(&ClientConfigKey::AllowHttp).is_some_and(|said| said == "true");
+        let duration = |key| {
+            options
+                .get_config_value(&key)
+                .and_then(|text| humantime::parse_duration(&text).ok())
+        };
+        let allow_http = options
+            .get_config_value(&ClientConfigKey::AllowHttp)
+            .is_some_and(|said| said == "true");
         let timeout = duration(ClientConfigKey::Timeout).unwrap_or(TIMEOUT);
         let client = HttpClient::new(Settings {
             plaintext: Plaintext::from_flag(allow_http),
@@ -44,8 +53,15 @@ impl HttpConnector for WebConnector {
             decompress: false,
             ..self.settings.clone()
         });
-        let client = client.map_err(|error| object_store::Error::Generic { store: "S3", source: error.into() })?;
-        Ok(client::HttpClient::new(Web { client, timeout, permits: self.permits.clone() }))
+        let client = client.map_err(|error| object_store::Error::Generic {
+            store: "S3",
+            source: error.into(),
+        })?;
+        Ok(client::HttpClient::new(Web {
+            client,
+            timeout,
+            permits: self.permits.clone(),
+        }))
     }
 }
 
@@ -60,14 +76,23 @@ struct Web {
 impl HttpService for Web {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let url = Url::parse(&request.uri().to_string()).map_err(|e| HttpError::new(HttpErrorKind::Unknown, e))?;
-        let client = self.client.client_for(&url).map_err(|e| HttpError::new(HttpErrorKind::Unknown, e))?;
+        let client = self
+            .client
+            .client_for(&url)
+            .map_err(|e| HttpError::new(HttpErrorKind::Unknown, e))?;
         // Fails only if the semaphore is closed, which never happens.
-        let _permit = self.permits.acquire().await.map_err(|e| HttpError::new(HttpErrorKind::Unknown, e))?;
+        let _permit = self
+            .permits
+            .acquire()
+            .await
+            .map_err(|e| HttpError::new(HttpErrorKind::Unknown, e))?;
         let call = async {
             let (parts, body) = client.call(request).await?.into_parts();
             // The limits of time and size apply to the body, too. A partial response is an error.
             let body = Limited::new(body, LARGEST_ANSWER).collect().await;
-            let body = body.map_err(|e| HttpError::new_boxed(HttpErrorKind::Interrupted, e))?.to_bytes();
+            let body = body
+                .map_err(|e| HttpError::new_boxed(HttpErrorKind::Interrupted, e))?
+                .to_bytes();
             if !url.query().is_some_and(|query| query.contains("list-type=2")) {
                 return Ok(HttpResponse::from_parts(parts, body.into()));
             }
@@ -78,8 +103,12 @@ impl HttpService for Web {
             }
             Ok(HttpResponse::from_parts(parts, odd_keys::escape_page(&page).into()))
         };
-        let late =
-            |_| HttpError::new_boxed(HttpErrorKind::Timeout, format!("no answer within {:?}", self.timeout).into());
+        let late = |_| {
+            HttpError::new_boxed(
+                HttpErrorKind::Timeout,
+                format!("no answer within {:?}", self.timeout).into(),
+            )
+        };
         tokio::time::timeout(self.timeout, call).await.map_err(late)?
     }
 }

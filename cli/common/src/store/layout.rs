@@ -37,7 +37,9 @@ pub fn part(location: &BackupLocation, group: u32, number: usize) -> String {
 
 /// The folder of one collection in a backup of all; `None` if no collection can have this name.
 pub fn collection_folder(name: &str) -> Option<String> {
-    check_collection_name(name).ok().map(|()| format!("{COLLECTIONS}{name}"))
+    check_collection_name(name)
+        .ok()
+        .map(|()| format!("{COLLECTIONS}{name}"))
 }
 
 /// The folder of a backup in a series, such as `2026-11-25T030000.123456Z`. Later times have greater names. Microseconds
@@ -62,7 +64,8 @@ pub fn is_written(path: &str) -> bool {
 
 /// Whether this is the name of a file on a disk while it is being written: its final name, `#` and a number.
 pub fn is_temporary(name: &str) -> bool {
-    name.rsplit_once('#').is_some_and(|(name, number)| is_file(name) && is_number(number))
+    name.rsplit_once('#')
+        .is_some_and(|(name, number)| is_file(name) && is_number(number))
 }
 
 fn is_file(name: &str) -> bool {
@@ -88,15 +91,38 @@ mod tests {
         let folder = collection_folder("photos-1").unwrap();
         let [disk, bucket] = ["a", "s3://abc"].map(|place| BackupLocation::parse(place.as_ref()).unwrap());
         assert_ne!(part(&bucket, 3, 0), part(&bucket, 3, 0));
-        for file in [MANIFEST.into(), ORIGIN.into(), group_manifest(12), part(&disk, 3, 123_456), part(&bucket, 3, 0)] {
-            for path in [file.clone(), format!("{file}#1"), format!("{folder}/{file}"), format!("{folder}/{file}#2")] {
+        for file in [
+            MANIFEST.into(),
+            ORIGIN.into(),
+            group_manifest(12),
+            part(&disk, 3, 123_456),
+            part(&bucket, 3, 0),
+        ] {
+            for path in [
+                file.clone(),
+                format!("{file}#1"),
+                format!("{folder}/{file}"),
+                format!("{folder}/{file}#2"),
+            ] {
                 assert!(is_written(&path), "{path}");
             }
-            for path in [format!("{file}.old"), format!("{file}#"), format!("a/{file}"), format!("{folder}/a/{file}")] {
+            for path in [
+                format!("{file}.old"),
+                format!("{file}#"),
+                format!("a/{file}"),
+                format!("{folder}/a/{file}"),
+            ] {
                 assert!(!is_written(&path), "{path}");
             }
         }
-        for path in ["", "group-photo.json", "group-1.jpg", "group-1.part", "group-1-.part", "group-of-friends#1"] {
+        for path in [
+            "",
+            "group-photo.json",
+            "group-1.jpg",
+            "group-1.part",
+            "group-1-.part",
+            "group-of-friends#1",
+        ] {
             assert!(!is_written(path), "{path}");
         }
         assert_eq!(["..", "a/b", ""].map(collection_folder), [None, None, None]);

@@ -31,18 +31,25 @@ impl BackupLocation {
             return Ok(Self::Folder(given.to_owned()));
         };
         let invalid = |why| format!("{text:?} cannot be used: {why}; use a folder, or s3://BUCKET/PREFIX");
-        let rest = text.strip_prefix(BUCKET).ok_or_else(|| invalid("only s3:// is supported"))?;
+        let rest = text
+            .strip_prefix(BUCKET)
+            .ok_or_else(|| invalid("only s3:// is supported"))?;
         let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         let fits = |c: char| c.is_ascii_alphanumeric() || ".-_".contains(c);
         if name.len() < 3 || name.len() > 255 || !name.chars().all(fits) {
-            return Err(invalid("a bucket's name has 3 to 255 letters, digits, dots, hyphens and underscores"));
+            return Err(invalid(
+                "a bucket's name has 3 to 255 letters, digits, dots, hyphens and underscores",
+            ));
         }
         let prefix = prefix.strip_suffix('/').unwrap_or(prefix);
         let odd = |part: &str| part.is_empty() || part == "." || part == ".." || part.contains(char::is_control);
         if !prefix.is_empty() && prefix.split('/').any(odd) {
             return Err(invalid("a part of its prefix is empty, \".\" or \"..\""));
         }
-        Ok(Self::Bucket { name: name.to_owned(), prefix: prefix.to_owned() })
+        Ok(Self::Bucket {
+            name: name.to_owned(),
+            prefix: prefix.to_owned(),
+        })
     }
 
     /// The location of a subfolder.
@@ -51,7 +58,10 @@ impl BackupLocation {
             Self::Folder(path) => Self::Folder(path.join(folder)),
             Self::Bucket { name, prefix } => {
                 let separator = if prefix.is_empty() { "" } else { "/" };
-                Self::Bucket { name: name.clone(), prefix: format!("{prefix}{separator}{folder}") }
+                Self::Bucket {
+                    name: name.clone(),
+                    prefix: format!("{prefix}{separator}{folder}"),
+                }
             }
         }
     }
@@ -86,7 +96,11 @@ mod tests {
     #[test]
     fn folders_and_buckets_are_told_apart() {
         for folder in ["a", "/a/b", "s3", "s3:/a", "./s3:a", "C:\\a"] {
-            assert_eq!(parse(folder).unwrap(), BackupLocation::Folder(folder.into()), "{folder}");
+            assert_eq!(
+                parse(folder).unwrap(),
+                BackupLocation::Folder(folder.into()),
+                "{folder}"
+            );
         }
         for (text, name, prefix, of) in [
             ("s3://abc", "abc", "", "s3://abc/x"),
@@ -95,7 +109,14 @@ mod tests {
             ("s3://abc/d e/f/", "abc", "d e/f", "s3://abc/d e/f/x"),
         ] {
             let location = parse(text).unwrap();
-            assert_eq!(location, BackupLocation::Bucket { name: name.into(), prefix: prefix.into() }, "{text}");
+            assert_eq!(
+                location,
+                BackupLocation::Bucket {
+                    name: name.into(),
+                    prefix: prefix.into()
+                },
+                "{text}"
+            );
             assert_eq!(location.of("x"), of);
             assert_eq!(location.join("x"), parse(of).unwrap());
         }

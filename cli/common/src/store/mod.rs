@@ -82,11 +82,21 @@ impl Store {
             BackupLocation::Folder(path) => {
                 let opened = folder::open(path, purpose);
                 let objects = opened.map_err(|e| StoreError::cannot(&format!("use {location}"), e))?;
-                Ok(Self { objects, location, names: None, gone })
+                Ok(Self {
+                    objects,
+                    location,
+                    names: None,
+                    gone,
+                })
             }
             BackupLocation::Bucket { name, prefix } => {
                 let opened = s3::open(name, prefix, std::env::vars())?;
-                let mut store = Self { objects: opened.first, location, names: Some(opened.names), gone };
+                let mut store = Self {
+                    objects: opened.first,
+                    location,
+                    names: Some(opened.names),
+                    gone,
+                };
                 store.check_access(purpose).await?;
                 store.objects = opened.objects;
                 Ok(store)
@@ -96,10 +106,15 @@ impl Store {
 
     /// Keeps other backups out of a folder until the file is dropped. Buckets and some network drives have no locks.
     pub fn lock(&self) -> Result<Option<File>, StoreError> {
-        let BackupLocation::Folder(path) = &self.location else { return Ok(None) };
+        let BackupLocation::Folder(path) = &self.location else {
+            return Ok(None);
+        };
         let folder = File::open(path).ok();
         if let Some(Err(TryLockError::WouldBlock)) = folder.as_ref().map(File::try_lock) {
-            return Err(StoreError::cannot(&format!("use {}", self.location), "another backup is being written there"));
+            return Err(StoreError::cannot(
+                &format!("use {}", self.location),
+                "another backup is being written there",
+            ));
         }
         Ok(folder)
     }
@@ -112,7 +127,9 @@ impl Store {
             Purpose::Writing | Purpose::Reading => self.reading(MANIFEST),
         };
         // Not `size`: the response to a HEAD request has no text that explains an error.
-        let Err(error) = self.objects.get_range(&path(MANIFEST), 0..1).await else { return Ok(()) };
+        let Err(error) = self.objects.get_range(&path(MANIFEST), 0..1).await else {
+            return Ok(());
+        };
         let explained = self.explain(&what, &error);
         match (explained.kind, &error) {
             (Kind::NoBucket, _) => return Err(explained),
@@ -122,15 +139,24 @@ impl Store {
         }
         // For a missing bucket some servers report a missing object, unless they are asked for a list. The credentials
         // may not permit that; the next request will tell.
-        let Some(Err(error)) = self.objects.list(None).next().await else { return Ok(()) };
+        let Some(Err(error)) = self.objects.list(None).next().await else {
+            return Ok(());
+        };
         let explained = self.explain(&what, &error);
-        if explained.kind == Kind::NoBucket { Err(explained) } else { Ok(()) }
+        if explained.kind == Kind::NoBucket {
+            Err(explained)
+        } else {
+            Ok(())
+        }
     }
 
     /// Lists all objects, in pages of 1000.
     pub async fn list(&self) -> Result<Vec<ObjectInfo>, StoreError> {
         let object = |meta: ObjectMeta| {
-            let modified = meta.last_modified.timestamp_nanos_opt().and_then(|nanos| u64::try_from(nanos).ok());
+            let modified = meta
+                .last_modified
+                .timestamp_nanos_opt()
+                .and_then(|nanos| u64::try_from(nanos).ok());
             ObjectInfo {
                 name: odd_keys::unescape(meta.location.as_ref()),
                 bytes: meta.size,
@@ -165,7 +191,9 @@ impl Store {
 
     /// As [`Store::read_first`], chunk by chunk.
     pub fn chunks(&self, name: &str, bytes: u64) -> impl Stream<Item = Result<Bytes, StoreError>> {
-        let ranges = (0..bytes).step_by(CHUNK as usize).map(move |at| at..bytes.min(at + CHUNK));
+        let ranges = (0..bytes)
+            .step_by(CHUNK as usize)
+            .map(move |at| at..bytes.min(at + CHUNK));
         let read = move |range: Range<u64>| async move {
             // Each request is tried again for a while, and there may be thousands.
             if let Some(error) = self.gone.get() {
@@ -208,7 +236,11 @@ impl Store {
     pub async fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool, StoreError> {
         // Some servers ignore the condition of the request.
         if self.size(name).await?.is_none() {
-            match self.objects.put_opts(&path(name), bytes.clone().into(), PutMode::Create.into()).await {
+            match self
+                .objects
+                .put_opts(&path(name), bytes.clone().into(), PutMode::Create.into())
+                .await
+            {
                 Ok(_) => return Ok(true),
                 // Perhaps from an earlier try of this very request.
                 Err(Error::AlreadyExists { .. }) => {}
@@ -224,8 +256,16 @@ impl Store {
     /// Starts an upload that creates or replaces a file. An existing file stays until the upload is finished.
     pub async fn upload(&self, name: &str) -> Result<Upload, StoreError> {
         let (what, names) = (self.writing(name), self.names.clone());
-        let upload = self.objects.put_multipart(&path(name)).await.map_err(|e| self.explain(&what, &e))?;
-        Ok(Upload { write: WriteMultipart::new_with_chunk_size(upload, CHUNK as usize), what, names })
+        let upload = self
+            .objects
+            .put_multipart(&path(name))
+            .await
+            .map_err(|e| self.explain(&what, &e))?;
+        Ok(Upload {
+            write: WriteMultipart::new_with_chunk_size(upload, CHUNK as usize),
+            what,
+            names,
+        })
     }
 
     fn explain(&self, what: &str, error: &Error) -> StoreError {
@@ -266,7 +306,9 @@ impl Upload {
     /// Finishes the upload. The file is complete and durable when this returns.
     pub async fn finish(self) -> Result<(), StoreError> {
         let finished = self.write.finish().await;
-        finished.map(drop).map_err(|e| explain(&self.what, self.names.as_ref(), &e))
+        finished
+            .map(drop)
+            .map_err(|e| explain(&self.what, self.names.as_ref(), &e))
     }
 
     /// Gives the upload up. An existing file stays.

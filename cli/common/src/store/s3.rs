@@ -53,7 +53,9 @@ fn configure(environment: impl Iterator<Item = (String, String)>) -> (AmazonS3Bu
 }
 
 fn endpoint(builder: &AmazonS3Builder) -> Option<String> {
-    builder.get_config_value(&Key::S3Endpoint).or_else(|| builder.get_config_value(&Key::Endpoint))
+    builder
+        .get_config_value(&Key::S3Endpoint)
+        .or_else(|| builder.get_config_value(&Key::Endpoint))
 }
 
 /// The server of all buckets, without a password, if the environment names another one than Amazon's.
@@ -73,13 +75,28 @@ pub(super) fn open(
         .with_allow_http(allow_http.is_some_and(|said| said.eq_ignore_ascii_case("true")))
         .with_timeout(REQUEST)
         .with_connect_timeout(CONNECT);
-    let region = builder.get_config_value(&Key::Region).unwrap_or_else(|| "us-east-1".to_owned());
+    let region = builder
+        .get_config_value(&Key::Region)
+        .unwrap_or_else(|| "us-east-1".to_owned());
     let endpoint = endpoint(&builder).unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
-    let settings = Settings { trust: ServerTrust { ca: authorities }, ..Settings::default() };
-    let route = Url::parse(&endpoint).map(|url| settings.proxies.route(&url)).unwrap_or_default();
-    let names = BucketNames { bucket: bucket.to_owned(), endpoint, route, region };
+    let settings = Settings {
+        trust: ServerTrust { ca: authorities },
+        ..Settings::default()
+    };
+    let route = Url::parse(&endpoint)
+        .map(|url| settings.proxies.route(&url))
+        .unwrap_or_default();
+    let names = BucketNames {
+        bucket: bucket.to_owned(),
+        endpoint,
+        route,
+        region,
+    };
     let connector = WebConnector::new(settings);
-    let builder = builder.with_bucket_name(bucket).with_client_options(options).with_http_connector(connector);
+    let builder = builder
+        .with_bucket_name(bucket)
+        .with_client_options(options)
+        .with_http_connector(connector);
     let prefix = Path::parse(prefix).map_err(StoreError::settings)?;
     let build = |max_retries, retry_timeout| {
         let backoff = BackoffConfig {
@@ -87,11 +104,22 @@ pub(super) fn open(
             max_backoff: Duration::from_secs(10),
             ..BackoffConfig::default()
         };
-        let built = builder.clone().with_retry(RetryConfig { backoff, max_retries, retry_timeout }).build();
+        let built = builder
+            .clone()
+            .with_retry(RetryConfig {
+                backoff,
+                max_retries,
+                retry_timeout,
+            })
+            .build();
         let store = built.map_err(|error| StoreError::settings(innermost(&error)))?;
         Ok::<Arc<dyn ObjectStore>, StoreError>(Arc::new(PrefixStore::new(store, prefix.clone())))
     };
-    Ok(OpenBucket { first: build(FIRST_RETRIES, FIRST_RETRY_FOR)?, objects: build(RETRIES, RETRY_FOR)?, names })
+    Ok(OpenBucket {
+        first: build(FIRST_RETRIES, FIRST_RETRY_FOR)?,
+        objects: build(RETRIES, RETRY_FOR)?,
+        names,
+    })
 }
 
 #[cfg(test)]
@@ -99,7 +127,13 @@ mod tests {
     use super::*;
 
     fn open(variables: &[(&str, &str)]) -> Result<OpenBucket, StoreError> {
-        super::open("abc", "", variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))
+        super::open(
+            "abc",
+            "",
+            variables
+                .iter()
+                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned())),
+        )
     }
 
     fn context(variables: &[(&str, &str)]) -> (String, String) {
@@ -110,10 +144,20 @@ mod tests {
     #[test]
     fn environment_variables_set_endpoint_region_and_keys() {
         let (endpoint, region) = context(&[]);
-        assert_eq!((endpoint.as_str(), region.as_str()), ("https://s3.us-east-1.amazonaws.com", "us-east-1"));
+        assert_eq!(
+            (endpoint.as_str(), region.as_str()),
+            ("https://s3.us-east-1.amazonaws.com", "us-east-1")
+        );
         let (endpoint, region) = context(&[("AWS_REGION", "eu-west-1"), ("AWS_ENDPOINT_URL", "")]);
-        assert_eq!((endpoint.as_str(), region.as_str()), ("https://s3.eu-west-1.amazonaws.com", "eu-west-1"));
-        let both = [("AWS_ENDPOINT_URL", "http://a:1"), ("AWS_ENDPOINT_URL_S3", "http://b:2"), ("HOME", "/")];
+        assert_eq!(
+            (endpoint.as_str(), region.as_str()),
+            ("https://s3.eu-west-1.amazonaws.com", "eu-west-1")
+        );
+        let both = [
+            ("AWS_ENDPOINT_URL", "http://a:1"),
+            ("AWS_ENDPOINT_URL_S3", "http://b:2"),
+            ("HOME", "/"),
+        ];
         assert_eq!(context(&both).0, "http://b:2");
         let half = open(&[("AWS_ACCESS_KEY_ID", "a")]).err().unwrap().to_string();
         assert!(half.contains("SecretAccessKey"), "{half}");

@@ -21,7 +21,9 @@ pub(super) fn sentence(status: &GetClusterStatusResponse, model: &str, images: u
         false => " With a GPU, decoding may take longer than that.",
     };
     let (images, time) = (count(images, "image", "images"), roughly(seconds));
-    Some(format!("{images} will take about {time} on idle nodes; the newest come first.{advice}"))
+    Some(format!(
+        "{images} will take about {time} on idle nodes; the newest come first.{advice}"
+    ))
 }
 
 fn roughly(seconds: f64) -> String {
@@ -44,14 +46,42 @@ mod tests {
     fn the_rates_of_all_nodes_add_up() {
         let on = |device: &str, pictures_per_second| {
             let (name, device) = ("siglip2".into(), device.into());
-            vec![ModelStatus { name, device, pictures_per_second, loaded: true, ..Default::default() }]
+            vec![ModelStatus {
+                name,
+                device,
+                pictures_per_second,
+                loaded: true,
+                ..Default::default()
+            }]
         };
-        let nodes = vec![NodeStatus { models: on("cpu", 2.0), ..Default::default() }; 2];
-        let mut status = GetClusterStatusResponse { nodes, ..Default::default() };
+        let nodes = vec![
+            NodeStatus {
+                models: on("cpu", 2.0),
+                ..Default::default()
+            };
+            2
+        ];
+        let mut status = GetClusterStatusResponse {
+            nodes,
+            ..Default::default()
+        };
         let slow = sentence(&status, "siglip2", 1_000_000).unwrap();
-        assert!(slow.starts_with("1,000,000 images will take about 3 days") && slow.contains("siglip2-160"), "{slow}");
-        status.encoder_nodes.push(EncoderNodeStatus { models: on("cuda:0", 276.0), ..Default::default() });
-        assert!(sentence(&status, "siglip2", 1_000_000).unwrap().contains("about 60 minutes"));
-        assert_eq!((sentence(&status, "other", 9), sentence(&status, "siglip2", 0)), (None, None));
+        assert!(
+            slow.starts_with("1,000,000 images will take about 3 days") && slow.contains("siglip2-160"),
+            "{slow}"
+        );
+        status.encoder_nodes.push(EncoderNodeStatus {
+            models: on("cuda:0", 276.0),
+            ..Default::default()
+        });
+        assert!(
+            sentence(&status, "siglip2", 1_000_000)
+                .unwrap()
+                .contains("about 60 minutes")
+        );
+        assert_eq!(
+            (sentence(&status, "other", 9), sentence(&status, "siglip2", 0)),
+            (None, None)
+        );
     }
 }

@@ -90,7 +90,9 @@ pub(crate) struct DropArgs {
 }
 
 fn name(text: &str) -> Result<String, String> {
-    check_collection_name(text).map(|()| text.to_owned()).map_err(|problem| format!("it {problem}"))
+    check_collection_name(text)
+        .map(|()| text.to_owned())
+        .map_err(|problem| format!("it {problem}"))
 }
 
 pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs) -> Result<(), CliError> {
@@ -99,21 +101,39 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
     let model = handover::model(omma, &args.model, args.name.as_deref()).await?;
     if reads_text(&model) {
         let (name, background, gated) = (args.name.unwrap_or_default(), args.background, args.gated);
-        let field = Field { name, model: model.name, background, gated, ..Field::default() };
+        let field = Field {
+            name,
+            model: model.name,
+            background,
+            gated,
+            ..Field::default()
+        };
         return fill(context, omma, &before.name, field, args.no_wait).await;
     }
     let own = model.vector_space.clone().unwrap_or_default();
     let space = if args.as_published { own } else { whole_space(&own) };
     // The same command goes on with an earlier one, even without its flags.
-    let there =
-        Schema::from(&before).added().find(|field| field.is_vector() && field.vector_space.as_ref() == Some(&space));
+    let there = Schema::from(&before)
+        .added()
+        .find(|field| field.is_vector() && field.vector_space.as_ref() == Some(&space));
     let background = args.background || there.is_some_and(|field| field.background);
-    let lacking = before.image_count().saturating_sub(there.map_or(0, |field| field.image_count()));
+    let lacking = before
+        .image_count()
+        .saturating_sub(there.map_or(0, |field| field.image_count()));
     // The admin of one collection may not see the status.
     let status = omma.status().await.unwrap_or_default();
-    estimate::sentence(&status, &model.name, lacking).into_iter().for_each(note);
+    estimate::sentence(&status, &model.name, lacking)
+        .into_iter()
+        .for_each(note);
     let (name, vector_space) = (args.name.unwrap_or_default(), args.as_published.then_some(space));
-    let field = Field { name, model: model.name, background, vector_space, gated: args.gated, ..Field::default() };
+    let field = Field {
+        name,
+        model: model.name,
+        background,
+        vector_space,
+        gated: args.gated,
+        ..Field::default()
+    };
     fill(context, omma, &args.collection, field, args.no_wait).await
 }
 
@@ -127,14 +147,22 @@ pub(super) async fn fill(
 ) -> Result<(), CliError> {
     let added = omma.add_field(collection, field).await?;
     let job_id = added.job_id;
-    let begun = format!("Job {job_id} backfills {} in {collection}", omma.get_job(job_id).await?.field);
+    let begun = format!(
+        "Job {job_id} backfills {} in {collection}",
+        omma.get_job(job_id).await?.field
+    );
     if no_wait {
-        return context.output.result(|| json!(added), || format!("{begun}. `omma jobs wait {job_id}` follows it."));
+        return context.output.result(
+            || json!(added),
+            || format!("{begun}. `omma jobs wait {job_id}` follows it."),
+        );
     }
     note(format!("{begun}; searches and writes go on meanwhile."));
     let job = follow(omma, job_id).await?;
     let (text, after) = (outcome(omma, &job).await?, omma.get_collection(collection).await?);
-    context.output.result(|| json!({ "collection": after, "job_id": job_id, "job": job }), || text)
+    context
+        .output
+        .result(|| json!({ "collection": after, "job_id": job_id, "job": job }), || text)
 }
 
 /// Finds what the cluster would refuse, before a large model is fetched and uploaded.
@@ -146,7 +174,10 @@ fn check_addition(collection: &Collection, args: &AddModelArgs) -> Result<(), St
     if args.background && collection.without_thumbnails {
         return Err(format!("--background needs thumbnails, and {name} keeps none"));
     }
-    let embedded = Schema::from(collection).added().filter(|field| field.has_embeddings()).count();
+    let embedded = Schema::from(collection)
+        .added()
+        .filter(|field| field.has_embeddings())
+        .count();
     if embedded >= MAX_VECTOR_FIELDS && collection.fields.iter().all(|field| field.model != model) {
         return Err(format!(
             "{name} has {MAX_VECTOR_FIELDS} fields with embeddings, and cannot have more: drop one first"
@@ -156,28 +187,60 @@ fn check_addition(collection: &Collection, args: &AddModelArgs) -> Result<(), St
 }
 
 pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs) -> Result<(), CliError> {
-    let AddFieldArgs { collection, name, source, background, no_wait, dimension, vector_space, .. } = args;
+    let AddFieldArgs {
+        collection,
+        name,
+        source,
+        background,
+        no_wait,
+        dimension,
+        vector_space,
+        ..
+    } = args;
     let Some(dimension) = dimension else {
         let field = Field {
             source: source.unwrap_or_else(|| name.clone()),
             name,
             background,
             words: args.words.iter().map(|word| word.trim().to_owned()).collect(),
-            projection: args.min_score.map(|match_threshold| Projection { match_threshold, ..Projection::default() }),
+            projection: args.min_score.map(|match_threshold| Projection {
+                match_threshold,
+                ..Projection::default()
+            }),
             label_attribute: args.labels.unwrap_or_default(),
             input: args.input.unwrap_or_default(),
             ..Field::default()
         };
         return fill(context, omma, &collection, field, no_wait).await;
     };
-    let vector_space = Some(VectorSpace { id: vector_space.unwrap_or_else(|| name.clone()), dimension });
-    let added = omma.add_field(&collection, Field { name, vector_space, ..Field::default() }).await?;
-    context.output.result(|| json!(added), || describe(&added.collection.clone().unwrap_or_default(), 0))
+    let vector_space = Some(VectorSpace {
+        id: vector_space.unwrap_or_else(|| name.clone()),
+        dimension,
+    });
+    let added = omma
+        .add_field(
+            &collection,
+            Field {
+                name,
+                vector_space,
+                ..Field::default()
+            },
+        )
+        .await?;
+    context.output.result(
+        || json!(added),
+        || describe(&added.collection.clone().unwrap_or_default(), 0),
+    )
 }
 
 pub(super) async fn drop(context: &Context, omma: &Omma, args: DropArgs) -> Result<(), CliError> {
     let DropArgs { collection, name } = args;
     let left = omma.drop_field(&collection, &name).await?;
-    let text = || format!("Dropped {name} and its values from {collection}. The default is {}.", left.default_field);
+    let text = || {
+        format!(
+            "Dropped {name} and its values from {collection}. The default is {}.",
+            left.default_field
+        )
+    };
     context.output.result(|| json!(left), text)
 }

@@ -150,7 +150,10 @@ fn dimension() -> impl TypedValueParser<Value = u32> {
 
 /// Precision of the vectors in HNSW graphs. Hits are always ranked by the exact embeddings.
 fn quantization() -> impl TypedValueParser<Value = Quantization> {
-    let kinds = [("i16", "2 bytes per dimension"), ("i8", "1 byte per dimension: the least memory")];
+    let kinds = [
+        ("i16", "2 bytes per dimension"),
+        ("i8", "1 byte per dimension: the least memory"),
+    ];
     PossibleValuesParser::new(kinds.map(|(name, help)| PossibleValue::new(name).help(help)))
         .map(|name| Quantization::from_str_name(&format!("QUANTIZATION_{}", name.to_uppercase())).unwrap_or_default())
 }
@@ -173,7 +176,13 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             let all = omma.list_collections().await?;
             context.output.result(
                 || json!({ "collections": all }),
-                || if all.is_empty() { "There are no collections yet.".into() } else { table(&all) },
+                || {
+                    if all.is_empty() {
+                        "There are no collections yet.".into()
+                    } else {
+                        table(&all)
+                    }
+                },
             )
         }
         CollectionCommand::Update { name, changes } => {
@@ -211,18 +220,26 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         let name = &args.name;
         omma_common::ids::check_collection_name(name).map_err(|e| CliError::Usage(format!("the name {name:?} {e}")))?;
         if omma.get_collection(name).await.is_ok() {
-            return Err(CliError::Failed(format!("{name} exists: `omma collection add-model` adds a model to it")));
+            return Err(CliError::Failed(format!(
+                "{name} exists: `omma collection add-model` adds a model to it"
+            )));
         }
     }
     let mut fields = Vec::new();
     for named in &args.models {
-        fields.push(Field { model: handover::model(omma, named, None).await?.name, ..Field::default() });
+        fields.push(Field {
+            model: handover::model(omma, named, None).await?.name,
+            ..Field::default()
+        });
     }
     if args.regions != Regions::Off {
         fields.push(args.regions.field());
     }
     let options = CollectionOptions {
-        vector_space: args.vector_space.zip(args.dimension).map(|(id, dimension)| VectorSpace { id, dimension }),
+        vector_space: args
+            .vector_space
+            .zip(args.dimension)
+            .map(|(id, dimension)| VectorSpace { id, dimension }),
         fields,
         quantization: args.quantization.unwrap_or_default(),
         without_thumbnails: args.without_thumbnails,
@@ -239,6 +256,9 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
 
 /// The names of a list with commas, each once.
 fn names(parts: &[String]) -> Vec<String> {
-    let names = parts.iter().map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
+    let names = parts
+        .iter()
+        .map(|name| name.trim().to_owned())
+        .filter(|name| !name.is_empty());
     std::collections::BTreeSet::from_iter(names).into_iter().collect()
 }

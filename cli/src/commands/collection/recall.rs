@@ -35,7 +35,10 @@ pub(crate) struct RecallArgs {
 }
 
 pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Result<(), CliError> {
-    let (most, target) = (usize::from(args.queries), omma.get_collection(&args.name).await?.target_recall);
+    let (most, target) = (
+        usize::from(args.queries),
+        omma.get_collection(&args.name).await?.target_recall,
+    );
     let queries = match &args.texts {
         Some(path) => {
             let text = std::fs::read_to_string(path)
@@ -43,14 +46,30 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
             let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
             Vec::from_iter(lines.take(most).map(|line| query::text(line.to_owned(), args.k)))
         }
-        None => sample(omma, &args.name, most).await?.into_iter().map(|id| query::stored(id, args.k)).collect(),
+        None => sample(omma, &args.name, most)
+            .await?
+            .into_iter()
+            .map(|id| query::stored(id, args.k))
+            .collect(),
     };
-    let fields = Vec::from_iter(args.model.map(|name| WeightedField { name, ..WeightedField::default() }));
+    let fields = Vec::from_iter(args.model.map(|name| WeightedField {
+        name,
+        ..WeightedField::default()
+    }));
     let (bar, mut recalls, mut refusal) = (progress::bar(queries.len() as u64, "recall"), Vec::new(), None);
     for query in queries {
-        let query = Query { fields: fields.clone(), leave_one_out: true, ..query };
-        let both = [None, Some(EXACT_ACCURACY)].map(|accuracy| Query { accuracy, ..query.clone() });
-        let answers = omma.batch_search(&args.name, both.into(), &SearchOptions::default()).await?;
+        let query = Query {
+            fields: fields.clone(),
+            leave_one_out: true,
+            ..query
+        };
+        let both = [None, Some(EXACT_ACCURACY)].map(|accuracy| Query {
+            accuracy,
+            ..query.clone()
+        });
+        let answers = omma
+            .batch_search(&args.name, both.into(), &SearchOptions::default())
+            .await?;
         // An image may have been deleted since, or lack the field.
         match answers.into_iter().collect::<Result<Vec<_>, _>>().as_deref() {
             Ok([usual, exact]) => recalls.extend(recall(&usual.hits, &exact.hits)),
@@ -60,9 +79,9 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
     }
     bar.finish_and_clear();
     if recalls.is_empty() {
-        return Err(CliError::Failed(
-            refusal.unwrap_or_else(|| "no search has found anything, so there is no recall".into()),
-        ));
+        return Err(CliError::Failed(refusal.unwrap_or_else(|| {
+            "no search has found anything, so there is no recall".into()
+        })));
     }
     let (n, target) = (recalls.len() as f64, target.unwrap_or(DEFAULT_TARGET_RECALL));
     let mean = recalls.iter().sum::<f64>() / n;
@@ -76,13 +95,21 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
 
 /// The ids of up to `most` images, at random.
 async fn sample(omma: &Omma, collection: &str, most: usize) -> Result<Vec<String>, CliError> {
-    let (options, mut token, mut ids) =
-        (ListOptions { page_size: 1_000, ..ListOptions::default() }, String::new(), Vec::new());
+    let (options, mut token, mut ids) = (
+        ListOptions {
+            page_size: 1_000,
+            ..ListOptions::default()
+        },
+        String::new(),
+        Vec::new(),
+    );
     let order = std::hash::RandomState::new();
     for _ in 0..MAX_PAGES {
         let page = omma.list_images(collection, &options, &token).await?;
         ids.extend(
-            page.images.into_iter().map(|image| (std::hash::BuildHasher::hash_one(&order, &image.id), image.id)),
+            page.images
+                .into_iter()
+                .map(|image| (std::hash::BuildHasher::hash_one(&order, &image.id), image.id)),
         );
         ids.sort_unstable();
         ids.truncate(most);

@@ -27,7 +27,11 @@ pub(super) enum Regions {
 impl Regions {
     /// The field that has them.
     pub(super) fn field(self) -> Field {
-        Field { source: source::REGIONS.to_owned(), background: self == Self::Background, ..Field::default() }
+        Field {
+            source: source::REGIONS.to_owned(),
+            background: self == Self::Background,
+            ..Field::default()
+        }
     }
 }
 
@@ -39,15 +43,22 @@ pub(super) async fn set(
     no_wait: bool,
 ) -> Result<(), CliError> {
     if to == Regions::Off {
-        for field in Schema::from(&collection.clone()).added().filter(|field| field.is_regions()) {
+        for field in Schema::from(&collection.clone())
+            .added()
+            .filter(|field| field.is_regions())
+        {
             collection = omma.drop_field(&collection.name, &field.name).await?;
         }
         return context.output.result(|| json!(collection), || describe(&collection, 0));
     }
-    let there = Schema::from(&collection).default_field().and_then(|default| default.base().regions_field());
+    let there = Schema::from(&collection)
+        .default_field()
+        .and_then(|default| default.base().regions_field());
     if there.is_some_and(|there| there.background != to.field().background) {
         let name = &collection.name;
-        return Err(CliError::Failed(format!("{name} has regions with the other setting: turn them off first")));
+        return Err(CliError::Failed(format!(
+            "{name} has regions with the other setting: turn them off first"
+        )));
     }
     fill(context, omma, &collection.name, to.field(), no_wait).await
 }

@@ -13,10 +13,17 @@ use crate::text::{count, thousands};
 
 /// One collection, of whose images so many have `expired`.
 pub(super) fn describe(collection: &Collection, expired: u64) -> String {
-    let images = collection.image_count.map(|n| format!(", with {}", count(n, "image", "images")));
-    let created = collection.create_time.map(|time| prost_types::Timestamp { nanos: 0, ..time });
-    let tenant =
-        if collection.tenant.is_empty() { String::new() } else { format!(" of the tenant {}", collection.tenant) };
+    let images = collection
+        .image_count
+        .map(|n| format!(", with {}", count(n, "image", "images")));
+    let created = collection
+        .create_time
+        .map(|time| prost_types::Timestamp { nanos: 0, ..time });
+    let tenant = if collection.tenant.is_empty() {
+        String::new()
+    } else {
+        format!(" of the tenant {}", collection.tenant)
+    };
     let searched = match collection.text_attributes.join(", ") {
         names if names.is_empty() => names,
         names => format!("\nSearches also look for their words in: {names}."),
@@ -28,7 +35,11 @@ pub(super) fn describe(collection: &Collection, expired: u64) -> String {
         images.unwrap_or_default(),
         rows(std::slice::from_ref(collection), false),
         expiry(collection, expired),
-        if collection.keep_gps { "\nIt keeps where pictures were taken." } else { "" },
+        if collection.keep_gps {
+            "\nIt keeps where pictures were taken."
+        } else {
+            ""
+        },
         recall(collection)
     )
 }
@@ -36,7 +47,11 @@ pub(super) fn describe(collection: &Collection, expired: u64) -> String {
 /// Says what the indexes have measured, unless they miss nothing and no recall was asked for.
 fn recall(collection: &Collection) -> String {
     let of = |(name, recall)| {
-        if collection.recalls.len() > 1 { format!("{recall:.3} for {name}") } else { format!("{recall:.3}") }
+        if collection.recalls.len() > 1 {
+            format!("{recall:.3} for {name}")
+        } else {
+            format!("{recall:.3}")
+        }
     };
     let measured = Vec::from_iter(collection.recalls.iter().map(of)).join(", ");
     let target = collection.target_recall.unwrap_or(DEFAULT_TARGET_RECALL);
@@ -54,7 +69,16 @@ pub(in crate::commands) fn table(collections: &[Collection]) -> String {
 
 fn rows(collections: &[Collection], is_named: bool) -> String {
     let is_counted = collections.iter().any(|collection| collection.image_count.is_some());
-    let columns = ["collection", "field", "model", "state", ">dimension", "vector space", ">images", ">memory"];
+    let columns = [
+        "collection",
+        "field",
+        "model",
+        "state",
+        ">dimension",
+        "vector space",
+        ">images",
+        ">memory",
+    ];
     let shown = usize::from(!is_named)..columns.len() - 2 * usize::from(!is_counted);
     let mut table = Table::new(&columns[shown.clone()]);
     for collection in collections {
@@ -73,10 +97,17 @@ fn rows(collections: &[Collection], is_named: bool) -> String {
                     None => "(supplied)".into(),
                 },
                 state(field, collection),
-                if field.has_embeddings() { space.dimension.to_string() } else { String::new() },
+                if field.has_embeddings() {
+                    space.dimension.to_string()
+                } else {
+                    String::new()
+                },
                 space.id,
                 field.image_count.map(thousands).unwrap_or_default(),
-                memory.take().map(|bytes| DecimalBytes(bytes).to_string()).unwrap_or_default(),
+                memory
+                    .take()
+                    .map(|bytes| DecimalBytes(bytes).to_string())
+                    .unwrap_or_default(),
             ];
             table.row(cells[shown.clone()].to_vec());
         }
@@ -87,7 +118,11 @@ fn rows(collections: &[Collection], is_named: bool) -> String {
 /// "ready, default"
 fn state(field: FieldView, collection: &Collection) -> String {
     let background = if field.background { ", background" } else { "" };
-    let default = if field.name == collection.default_field { ", default" } else { "" };
+    let default = if field.name == collection.default_field {
+        ", default"
+    } else {
+        ""
+    };
     let regions = if field.is_regions() { ", regions" } else { "" };
     let gated = if field.gated { ", gated" } else { "" };
     format!("{}{regions}{gated}{background}{default}", json::name(field.state()))
@@ -106,7 +141,10 @@ pub(super) async fn expired(omma: &Omma, collection: &Collection) -> Result<u64,
 fn expiry(collection: &Collection, expired: u64) -> String {
     let has_expired = match expired {
         0 => String::new(),
-        n => format!(" Already expired, still counted here, and soon deleted: {}.", count(n, "image", "images")),
+        n => format!(
+            " Already expired, still counted here, and soon deleted: {}.",
+            count(n, "image", "images")
+        ),
     };
     match collection.expiry_attribute.as_str() {
         "" => String::new(),
@@ -120,10 +158,19 @@ mod tests {
 
     #[test]
     fn expiry_is_explained() {
-        let collection = |name: &str| Collection { expiry_attribute: name.into(), ..Collection::default() };
+        let collection = |name: &str| Collection {
+            expiry_attribute: name.into(),
+            ..Collection::default()
+        };
         assert_eq!(expiry(&collection(""), 0), "");
-        assert_eq!(expiry(&collection("until"), 0), "\nImages expire at the time in their attribute until.\n");
+        assert_eq!(
+            expiry(&collection("until"), 0),
+            "\nImages expire at the time in their attribute until.\n"
+        );
         let some = expiry(&collection("until"), 3);
-        assert!(some.contains("until. Already expired, still counted here, and soon deleted: 3 images."), "{some}");
+        assert!(
+            some.contains("until. Already expired, still counted here, and soon deleted: 3 images."),
+            "{some}"
+        );
     }
 }

@@ -23,14 +23,26 @@ pub(in crate::commands) async fn search_duplicates(
 ) -> Result<(), CliError> {
     let copies = match &parts[..] {
         [(Part::Picture(picture), 1.0)] => {
-            context.connect().await?.duplicates_of_picture(collection, picture.clone()).await?
+            context
+                .connect()
+                .await?
+                .duplicates_of_picture(collection, picture.clone())
+                .await?
         }
         [(Part::ImageId(id), 1.0)] => context.connect().await?.duplicates_of_image(collection, id).await?,
         _ => return Err(CliError::Usage("--copies takes one picture, or one --id".into())),
     };
     let mut table = Table::new(&["id", ">score", "to the query"]);
-    copies.iter().for_each(|copy| table.row([copy.id.clone(), format!("{:.4}", copy.score), described(copy)]));
-    let for_people = || if copies.is_empty() { format!("{collection} has no copy of it.") } else { table.render() };
+    copies
+        .iter()
+        .for_each(|copy| table.row([copy.id.clone(), format!("{:.4}", copy.score), described(copy)]));
+    let for_people = || {
+        if copies.is_empty() {
+            format!("{collection} has no copy of it.")
+        } else {
+            table.render()
+        }
+    };
     context.output.result(|| json!({ "duplicates": copies }), for_people)
 }
 
@@ -43,17 +55,26 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
     let collection = &args.within.collection;
     let bar = progress::bar(omma.get_collection(collection).await?.image_count(), "Looking");
     let is_wanted = |copy: &Duplicate| {
-        copy.relation
-            .as_ref()
-            .is_some_and(|r| if args.kind.is_some() { r.kind() == copy_kind(args.kind) } else { is_copy(r.kind()) })
+        copy.relation.as_ref().is_some_and(|r| {
+            if args.kind.is_some() {
+                r.kind() == copy_kind(args.kind)
+            } else {
+                is_copy(r.kind())
+            }
+        })
     };
     let (mut images, mut token, mut checked, mut skipped) =
         (Vec::<DuplicatesOfImage>::new(), Some(String::new()), 0, 0);
     while let Some(next) = token {
         let mut page = omma.compare_collections(collection, reference, next).await?;
-        page.images.iter_mut().for_each(|image| image.duplicates.retain(is_wanted));
+        page.images
+            .iter_mut()
+            .for_each(|image| image.duplicates.retain(is_wanted));
         images.extend(page.images.into_iter().filter(|image| !image.duplicates.is_empty()));
-        (checked, skipped) = (checked + u64::from(page.checked_count), skipped + u64::from(page.skipped_count));
+        (checked, skipped) = (
+            checked + u64::from(page.checked_count),
+            skipped + u64::from(page.skipped_count),
+        );
         bar.set_position(checked);
         token = Some(page.next_page_token).filter(|token| !token.is_empty());
     }
@@ -66,21 +87,41 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
     }
     let (found, limit) = (images.len(), args.limit(context));
     images.truncate(limit);
-    let pairs = || images.iter().flat_map(|image| image.duplicates.iter().map(|copy| (image.id.clone(), copy)));
+    let pairs = || {
+        images
+            .iter()
+            .flat_map(|image| image.duplicates.iter().map(|copy| (image.id.clone(), copy)))
+    };
     if args.csv {
         let row = |(id, copy): (String, &Duplicate)| {
             let [kind, is_whole, part, differences] = cells(copy.relation.as_ref());
             [id, copy.id.clone(), kind, is_whole, part, differences]
         };
-        return print_csv(["id", "copy", "kind", "is_whole", "box", "differences"], pairs().map(row));
+        return print_csv(
+            ["id", "copy", "kind", "is_whole", "box", "differences"],
+            pairs().map(row),
+        );
     }
     let for_people = || {
         let mut table = Table::new(&["id", "copy", "to the image"]);
         pairs().for_each(|(id, copy)| table.row([id, copy.id.clone(), described(copy)]));
-        let (table, all) =
-            (if found > 0 { table.render() + "\n" } else { String::new() }, count(checked, "image", "images"));
-        let more = if found > limit { " -n 0 lists all, and so does --csv." } else { "" };
-        format!("{table}Found {} of the {all} of {collection} in {reference}.{more}", thousands(found as u64))
+        let (table, all) = (
+            if found > 0 {
+                table.render() + "\n"
+            } else {
+                String::new()
+            },
+            count(checked, "image", "images"),
+        );
+        let more = if found > limit {
+            " -n 0 lists all, and so does --csv."
+        } else {
+            ""
+        };
+        format!(
+            "{table}Found {} of the {all} of {collection} in {reference}.{more}",
+            thousands(found as u64)
+        )
     };
     let for_programs =
         || json!({ "images": images, "checked_count": checked, "skipped_count": skipped, "more": found > limit });

@@ -66,7 +66,13 @@ pub(super) async fn each_group(
     mut take: impl FnMut(DuplicateGroup),
 ) -> Result<Vec<DuplicateKindCount>, CliError> {
     let (collection, kind, mut counts) = (collection.to_owned(), kind.into(), Vec::new());
-    let mut request = ListDuplicatesRequest { collection, kind, include_parts, page_size: 200, ..Default::default() };
+    let mut request = ListDuplicatesRequest {
+        collection,
+        kind,
+        include_parts,
+        page_size: 200,
+        ..Default::default()
+    };
     loop {
         let page = omma.list_duplicates_with(request.clone()).await?;
         page.groups.into_iter().for_each(&mut take);
@@ -84,7 +90,9 @@ impl Listed {
             let file = File(&image.file_attributes);
             if image.verdict() == Verdict::Spare && !file.is_further_part() && !file.flag(MISSING) {
                 self.spare_files += 1;
-                self.spare_bytes = self.spare_bytes.saturating_add(file.integer("bytes").map_or(0, i64::unsigned_abs));
+                self.spare_bytes = self
+                    .spare_bytes
+                    .saturating_add(file.integer("bytes").map_or(0, i64::unsigned_abs));
             }
             self.to_look_at += u64::from(image.verdict() == Verdict::Look && image.keep);
         }
@@ -95,12 +103,25 @@ impl Listed {
 
 pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs) -> Result<(), CliError> {
     let (mut listed, limit) = (Listed::default(), args.limit(context));
-    listed.counts =
-        each_group(omma, &args.within.collection, copy_kind(args.kind), false, |group| listed.add(group, limit))
-            .await?;
-    let Listed { groups, counts, more, spare_files, spare_bytes, .. } = &listed;
+    listed.counts = each_group(omma, &args.within.collection, copy_kind(args.kind), false, |group| {
+        listed.add(group, limit)
+    })
+    .await?;
+    let Listed {
+        groups,
+        counts,
+        more,
+        spare_files,
+        spare_bytes,
+        ..
+    } = &listed;
     if args.csv {
-        return print_csv(COLUMNS, groups.iter().flat_map(|group| group.images.iter().map(|image| row(group, image))));
+        return print_csv(
+            COLUMNS,
+            groups
+                .iter()
+                .flat_map(|group| group.images.iter().map(|image| row(group, image))),
+        );
     }
     let for_programs = || json!({ "groups": groups, "counts": counts, "more": more, "spare_files": spare_files, "spare_bytes": spare_bytes });
     context.output.result(for_programs, || for_people(&listed))
@@ -108,7 +129,11 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs) -> Res
 
 /// What an image's file knows; empty if it does not.
 fn fact(image: &DuplicateImage, name: &str) -> String {
-    image.file_attributes.get(name).map(|value| json!(value).to_string()).unwrap_or_default()
+    image
+        .file_attributes
+        .get(name)
+        .map(|value| json!(value).to_string())
+        .unwrap_or_default()
 }
 
 fn row(group: &DuplicateGroup, image: &DuplicateImage) -> [String; 16] {
@@ -154,15 +179,36 @@ pub(crate) fn table_of(groups: &[DuplicateGroup]) -> String {
     table.render()
 }
 
-fn for_people(Listed { groups, counts, more, spare_files, spare_bytes, to_look_at }: &Listed) -> String {
-    let found = counts.iter().filter(|count| count.image_count > 0).map(|count| match count.hidden_count {
-        0 => format!("{}: {}", plain(count.kind()), thousands(count.image_count)),
-        hidden => format!("{}: {} ({} hidden)", plain(count.kind()), thousands(count.image_count), thousands(hidden)),
-    });
+fn for_people(
+    Listed {
+        groups,
+        counts,
+        more,
+        spare_files,
+        spare_bytes,
+        to_look_at,
+    }: &Listed,
+) -> String {
+    let found = counts
+        .iter()
+        .filter(|count| count.image_count > 0)
+        .map(|count| match count.hidden_count {
+            0 => format!("{}: {}", plain(count.kind()), thousands(count.image_count)),
+            hidden => format!(
+                "{}: {} ({} hidden)",
+                plain(count.kind()),
+                thousands(count.image_count),
+                thousands(hidden)
+            ),
+        });
     let found = found.collect::<Vec<_>>().join(", ");
     if groups.is_empty() {
         let others = format!("There are no such groups. Beside the first of each group, {found}. --kind lists them.");
-        return if found.is_empty() { "There are no duplicates.".into() } else { others };
+        return if found.is_empty() {
+            "There are no duplicates.".into()
+        } else {
+            others
+        };
     }
     let next = "`omma duplicates free` frees the disk of them, and `omma duplicates hide --all` only leaves them out of searches.";
     let lines = [
@@ -170,10 +216,17 @@ fn for_people(Listed { groups, counts, more, spare_files, spare_bytes, to_look_a
         more.then(|| "There are more groups: -n 0 lists all, and so does --csv.".to_owned()),
         Some(format!("Beside the first of each group, {found}.")),
         (*spare_files > 0).then(|| {
-            format!("{} spare, with {}. {next}", count(*spare_files, "copy is", "copies are"), size(*spare_bytes))
+            format!(
+                "{} spare, with {}. {next}",
+                count(*spare_files, "copy is", "copies are"),
+                size(*spare_bytes)
+            )
         }),
         (*to_look_at > 0).then(|| {
-            format!("{} a look. The web page shows them side by side.", count(*to_look_at, "copy needs", "copies need"))
+            format!(
+                "{} a look. The web page shows them side by side.",
+                count(*to_look_at, "copy needs", "copies need")
+            )
         }),
     ];
     Vec::from_iter(lines.into_iter().flatten()).join("\n")
@@ -185,7 +238,11 @@ fn cells_for_people(image: &DuplicateImage) -> [String; 5] {
         decided => json::name(decided),
     };
     let (width, height) = (fact(image, "width"), fact(image, "height"));
-    let pixels = if width.is_empty() { width } else { format!("{width}x{height}") };
+    let pixels = if width.is_empty() {
+        width
+    } else {
+        format!("{width}x{height}")
+    };
     let relation = match image.identical_to.as_str() {
         "" => image.relation.as_ref().map(describe).unwrap_or_default(),
         twin => format!("identical to {twin}"),

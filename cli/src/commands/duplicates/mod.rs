@@ -121,19 +121,25 @@ pub(crate) async fn run(context: &Context, args: DuplicatesArgs) -> Result<(), C
 /// Prints rows as CSV.
 fn print_csv<const N: usize>(columns: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Result<(), CliError> {
     let mut out = csv::Writer::from_writer(std::io::stdout().lock());
-    let mut rows = [columns.map(str::to_owned)].into_iter().chain(rows.map(|row| row.map(as_text)));
-    let written = rows.try_for_each(|row| out.write_record(row)).map_err(|error| match error.into_kind() {
-        csv::ErrorKind::Io(error) => error,
-        other => std::io::Error::other(format!("{other:?}")),
-    });
+    let mut rows = [columns.map(str::to_owned)]
+        .into_iter()
+        .chain(rows.map(|row| row.map(as_text)));
+    let written = rows
+        .try_for_each(|row| out.write_record(row))
+        .map_err(|error| match error.into_kind() {
+            csv::ErrorKind::Io(error) => error,
+            other => std::io::Error::other(format!("{other:?}")),
+        });
     written.and_then(|()| out.flush()).map_err(CliError::output)
 }
 
 /// Puts an apostrophe before whatever a spreadsheet could run as a formula (CWE-1236): ids come from anyone who may store an image.
 /// In many countries spreadsheets split lines at semicolons, whatever the quotation marks say, so a cell may begin there, too.
 fn as_text(cell: String) -> String {
-    let is_formula =
-        |part: &str| part.trim_start_matches(|c: char| c.is_whitespace() || c == '"').starts_with(['=', '+', '-', '@']);
+    let is_formula = |part: &str| {
+        part.trim_start_matches(|c: char| c.is_whitespace() || c == '"')
+            .starts_with(['=', '+', '-', '@'])
+    };
     cell.split_inclusive([';', '\t', '\r', '\n'])
         .flat_map(|part| [if is_formula(part) { "'" } else { "" }, part])
         .collect()

@@ -19,7 +19,11 @@ pub(super) fn describe(relation: &Relation) -> String {
         (kind, _) => plain(kind),
     };
     let differences: Vec<_> = relation.differences().map(plain).collect();
-    if differences.is_empty() { kind } else { format!("{kind} ({})", differences.join(", ")) }
+    if differences.is_empty() {
+        kind
+    } else {
+        format!("{kind} ({})", differences.join(", "))
+    }
 }
 
 /// Why an image is spare, or needs a look.
@@ -58,11 +62,21 @@ pub(super) fn why(image: &DuplicateImage) -> String {
 
 /// The cells of CSV: the kind, whether the image is the whole, the box, and the differences.
 pub(super) fn cells(relation: Option<&Relation>) -> [String; 4] {
-    let Some(relation) = relation else { return Default::default() };
-    let numbers = |BoundingBox { left, top, width, height }| format!("{left:.3} {top:.3} {width:.3} {height:.3}");
+    let Some(relation) = relation else {
+        return Default::default();
+    };
+    let numbers = |BoundingBox {
+                       left,
+                       top,
+                       width,
+                       height,
+                   }| format!("{left:.3} {top:.3} {width:.3} {height:.3}");
     [
         json::name(relation.kind()),
-        relation.r#box.map(|_| relation.is_whole.to_string()).unwrap_or_default(),
+        relation
+            .r#box
+            .map(|_| relation.is_whole.to_string())
+            .unwrap_or_default(),
         relation.r#box.map(numbers).unwrap_or_default(),
         relation.differences().map(json::name).collect::<Vec<_>>().join(" "),
     ]

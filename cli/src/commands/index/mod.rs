@@ -17,7 +17,13 @@ use crate::progress;
 use crate::text::{count, duration, printable, thousands};
 
 pub(crate) async fn run(context: &Context, options: Options) -> Result<(), CliError> {
-    Ok(omma_sync::run(&options, context.client(), Arc::new(context.output), Shutdown::on_signals).await?)
+    Ok(omma_sync::run(
+        &options,
+        context.client(),
+        Arc::new(context.output),
+        Shutdown::on_signals,
+    )
+    .await?)
 }
 
 impl Observer for Output {
@@ -32,10 +38,20 @@ impl Observer for Output {
             }
             Event::Indexed { collection, tally } => report::show(*self, collection, tally)?,
             Event::Watching => self.say("Watching the folder. Ctrl-C ends it.")?,
-            Event::Watched { took, created, replaced, deleted, failed } => {
+            Event::Watched {
+                took,
+                created,
+                replaced,
+                deleted,
+                failed,
+            } => {
                 let (took, added) = (duration(took), count(created, "picture was", "pictures were"));
                 let (replaced, deleted) = (thousands(replaced), thousands(deleted));
-                let failures = if failed > 0 { format!(", {failed} failed") } else { String::new() };
+                let failures = if failed > 0 {
+                    format!(", {failed} failed")
+                } else {
+                    String::new()
+                };
                 self.say(format!(
                     "Watched for {took}: {added} added, {replaced} replaced, {deleted} deleted{failures}."
                 ))?;
@@ -56,7 +72,10 @@ impl Observer for Output {
         if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
             return false;
         }
-        let (_, mut answer) = (write!(std::io::stderr(), "{} [y/N] ", printable(question)), String::new());
+        let (_, mut answer) = (
+            write!(std::io::stderr(), "{} [y/N] ", printable(question)),
+            String::new(),
+        );
         std::io::stdin().read_line(&mut answer).is_ok() && answer.trim().to_lowercase().starts_with('y')
     }
 }

@@ -64,7 +64,11 @@ fn containers(tally: &Tally) -> [(Examples, u64); 3] {
     [ContainerKind::Film, ContainerKind::Archive, ContainerKind::Pages].map(|kind| {
         let (mut files, mut parts) = (Examples::default(), 0);
         let has_parts = |count: u64| count > 0 || kind != ContainerKind::Pages;
-        for (id, one) in tally.containers.iter().filter(|(_, one)| one.kind == kind && has_parts(one.parts)) {
+        for (id, one) in tally
+            .containers
+            .iter()
+            .filter(|(_, one)| one.kind == kind && has_parts(one.parts))
+        {
             files.add(id);
             parts += one.parts;
         }
@@ -74,14 +78,20 @@ fn containers(tally: &Tally) -> [(Examples, u64); 3] {
 
 /// The number of ids, and the first of them.
 fn examples<'a>(mut ids: impl ExactSizeIterator<Item = &'a String>) -> Examples {
-    Examples { count: ids.len() as u64, example: ids.next().cloned().unwrap_or_default() }
+    Examples {
+        count: ids.len() as u64,
+        example: ids.next().cloned().unwrap_or_default(),
+    }
 }
 
 /// Lists errors and remarks, then a summary in the last line, where people look first.
 fn for_people(collection: &str, tally: &Tally) -> String {
     let mut lines = failures(&tally.failures);
     let mut formats: BTreeMap<&str, Examples> = BTreeMap::new();
-    tally.unreadable.iter().for_each(|file| formats.entry(file.format).or_default().add(&file.id));
+    tally
+        .unreadable
+        .iter()
+        .for_each(|file| formats.entry(file.format).or_default().add(&file.id));
     for (format, files) in &formats {
         let files = files.describe(&format!("{format} picture"), &format!("{format} pictures"));
         lines.push(format!("cannot be read yet: {files}"));
@@ -91,18 +101,66 @@ fn for_people(collection: &str, tally: &Tally) -> String {
         lines.extend((some.count > 0).then(|| format!("{what} {}{hint}", some.describe(one, many))));
     };
     add("left out:", &tally.odd_values, "attribute", "attributes", "");
-    add("failed:", &tally.unmatched, "id with attributes", "ids with attributes", ": none names a picture");
-    add("scaled down before sending:", &examples(tally.scaled.iter()), "large picture", "large pictures", "");
-    add("replaced:", &tally.replaced, "image that had another picture", "images that had other pictures", "");
+    add(
+        "failed:",
+        &tally.unmatched,
+        "id with attributes",
+        "ids with attributes",
+        ": none names a picture",
+    );
+    add(
+        "scaled down before sending:",
+        &examples(tally.scaled.iter()),
+        "large picture",
+        "large pictures",
+        "",
+    );
+    add(
+        "replaced:",
+        &tally.replaced,
+        "image that had another picture",
+        "images that had other pictures",
+        "",
+    );
     for (field, images) in &tally.dropped_fields {
-        add(&format!("lost the field {field} with the old picture:"), images, "image", "images", "");
+        add(
+            &format!("lost the field {field} with the old picture:"),
+            images,
+            "image",
+            "images",
+            "",
+        );
     }
     add("new attributes:", &tally.updated, "image", "images", "");
     let [(films, frames), (archives, members), (paged, further_pages)] = containers(tally);
-    add(&format!("films: {} of", count(frames, "frame", "frames")), &films, "film", "films", "");
-    add(&format!("archives: {} in", count(members, "picture", "pictures")), &archives, "archive", "archives", "");
-    add(&format!("pages: {} of", count(further_pages + paged.count, "page", "pages")), &paged, "file", "files", "");
-    add("deleted, because their file no longer has them:", &examples(tally.old_parts.iter()), "image", "images", "");
+    add(
+        &format!("films: {} of", count(frames, "frame", "frames")),
+        &films,
+        "film",
+        "films",
+        "",
+    );
+    add(
+        &format!("archives: {} in", count(members, "picture", "pictures")),
+        &archives,
+        "archive",
+        "archives",
+        "",
+    );
+    add(
+        &format!("pages: {} of", count(further_pages + paged.count, "page", "pages")),
+        &paged,
+        "file",
+        "files",
+        "",
+    );
+    add(
+        "deleted, because their file no longer has them:",
+        &examples(tally.old_parts.iter()),
+        "image",
+        "images",
+        "",
+    );
     add(
         "no longer in their archives, but still stored:",
         &tally.gone_members,
@@ -111,22 +169,46 @@ fn for_people(collection: &str, tally: &Tally) -> String {
         " (--prune deletes them)",
     );
     let hint = " (--include-expired brings them back, and so does --attributes with a later time)";
-    add("expired or deleted, and not stored again:", &tally.expired, "image", "images", hint);
+    add(
+        "expired or deleted, and not stored again:",
+        &tally.expired,
+        "image",
+        "images",
+        hint,
+    );
     let what =
         format!("not stored, because {collection} has other pictures, maybe of another folder, under their ids:");
     let hint = " (--prefix keeps both, --replace replaces them; use --moved-from if this folder had another path)";
     add(&what, &examples(tally.conflicts.iter()), "file", "files", hint);
     for (doubt, ids) in &tally.missing_images.kept {
         let (why, hint) = explain(*doubt);
-        add(&format!("still in {collection}, because {why}:"), &examples(ids.iter()), "image", "images", hint);
+        add(
+            &format!("still in {collection}, because {why}:"),
+            &examples(ids.iter()),
+            "image",
+            "images",
+            hint,
+        );
     }
     if let Some(deleted @ 1..) = tally.deleted {
         let images = count(deleted, "image", "images");
-        lines.push(format!("deleted, because their files are missing or left out: {images}"));
+        lines.push(format!(
+            "deleted, because their files are missing or left out: {images}"
+        ));
     } else {
         let what = format!("missing from the folder or left out, but still in {collection}:");
-        let hint = if tally.deleted.is_some() { "" } else { " (--prune deletes them)" };
-        add(&what, &examples(tally.missing_images.ids.iter()), "image", "images", hint);
+        let hint = if tally.deleted.is_some() {
+            ""
+        } else {
+            " (--prune deletes them)"
+        };
+        add(
+            &what,
+            &examples(tally.missing_images.ids.iter()),
+            "image",
+            "images",
+            hint,
+        );
     }
     lines.push(summary(collection, tally));
     lines.join("\n")
@@ -139,7 +221,10 @@ fn explain(doubt: Doubt) -> (&'static str, &'static str) {
             "their folder is there but has no pictures",
             " (is a disk missing? If not, delete the folder or name it in --exclude)",
         ),
-        Doubt::Renamed => ("their files may have new names that are not stored yet", " (--prune waits for that)"),
+        Doubt::Renamed => (
+            "their files may have new names that are not stored yet",
+            " (--prune waits for that)",
+        ),
         Doubt::OutOfSight => (
             "they have attributes, and their files may be in a folder that this run could not see",
             " (index the whole folder; make each subfolder readable, or name it in --exclude)",
@@ -183,11 +268,17 @@ fn summary(collection: &str, tally: &Tally) -> String {
     let pictures = count(tally.total, "picture", "pictures");
     let begin = match (there, tally.total) {
         _ if tally.interrupted => {
-            format!("Interrupted: {} of {pictures} are known to be in {collection}", thousands(there))
+            format!(
+                "Interrupted: {} of {pictures} are known to be in {collection}",
+                thousands(there)
+            )
         }
         // There may be more, from earlier runs.
         _ if tally.fatal_error.is_some() => {
-            format!("Stopped: {} of {pictures} are known to be in {collection}", thousands(there))
+            format!(
+                "Stopped: {} of {pictures} are known to be in {collection}",
+                thousands(there)
+            )
         }
         (0, 0) if tally.left_out.count(LeftOutReason::JustChanged) > 0 => {
             return format!("Nothing was put into {collection} yet.");
@@ -211,17 +302,32 @@ fn summary(collection: &str, tally: &Tally) -> String {
         (tally.failures.len() as u64, "failed"),
         (tally.unreadable.len() as u64, "cannot be read"),
     ];
-    let parts: Vec<_> =
-        parts.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{} {what}", thousands(*n))).collect();
-    let parts = if parts.is_empty() { String::new() } else { format!(": {}", parts.join(", ")) };
+    let parts: Vec<_> = parts
+        .iter()
+        .filter(|(n, _)| *n > 0)
+        .map(|(n, what)| format!("{} {what}", thousands(*n)))
+        .collect();
+    let parts = if parts.is_empty() {
+        String::new()
+    } else {
+        format!(": {}", parts.join(", "))
+    };
     let rates = match tally.stored() {
         0 => String::new(),
         stored => {
             let seconds = tally.took.as_secs_f64().max(1e-6);
-            format!(", {:.1} images/s, {:.1} MB/s", stored as f64 / seconds, tally.bytes_sent as f64 / 1e6 / seconds)
+            format!(
+                ", {:.1} images/s, {:.1} MB/s",
+                stored as f64 / seconds,
+                tally.bytes_sent as f64 / 1e6 / seconds
+            )
         }
     };
-    let end = if tally.interrupted || tally.fatal_error.is_some() { " Run it again to go on." } else { "" };
+    let end = if tally.interrupted || tally.fatal_error.is_some() {
+        " Run it again to go on."
+    } else {
+        ""
+    };
     format!("{begin}{parts}. It took {}{rates}.{end}", duration(tally.took))
 }
 
@@ -238,9 +344,19 @@ mod tests {
 
     #[test]
     fn each_kind_of_failure_has_a_line() {
-        let failure = |id: &str, reason: &str| Failure { id: id.into(), reason: reason.into() };
-        let all = [failure("a", "404 Not Found"), failure("b", "is broken"), failure("c", "404 Not Found")];
-        assert_eq!(failures(&all), ["failed: 2 pictures, such as a: 404 Not Found", "failed: b: is broken"]);
+        let failure = |id: &str, reason: &str| Failure {
+            id: id.into(),
+            reason: reason.into(),
+        };
+        let all = [
+            failure("a", "404 Not Found"),
+            failure("b", "is broken"),
+            failure("c", "404 Not Found"),
+        ];
+        assert_eq!(
+            failures(&all),
+            ["failed: 2 pictures, such as a: 404 Not Found", "failed: b: is broken"]
+        );
     }
 
     #[test]
@@ -255,8 +371,14 @@ mod tests {
         assert!(outcome(tally(0, 1), 1, false).starts_with("The picture is in photos: 1 unchanged. It took 2.0 s."));
         assert!(outcome(tally(3, 0), 4, false).starts_with("3 of 4 pictures are in photos: 3 new."));
         assert!(outcome(tally(0, 0), 4, false).starts_with("None of 4 pictures is in photos. It"));
-        assert_eq!(outcome(tally(0, 0), 0, false), "There are no pictures to put into photos.");
+        assert_eq!(
+            outcome(tally(0, 0), 0, false),
+            "There are no pictures to put into photos."
+        );
         let stopped = outcome(tally(3, 0), 4, true);
-        assert!(stopped.starts_with("Interrupted: 3 of 4") && stopped.ends_with("Run it again to go on."), "{stopped}");
+        assert!(
+            stopped.starts_with("Interrupted: 3 of 4") && stopped.ends_with("Run it again to go on."),
+            "{stopped}"
+        );
     }
 }

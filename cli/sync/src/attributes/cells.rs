@@ -30,12 +30,19 @@ impl Type {
     }
 
     pub(super) fn name(self) -> &'static str {
-        TYPES.iter().find(|(_, kind)| *kind == self).map_or("", |(word, _)| word)
+        TYPES
+            .iter()
+            .find(|(_, kind)| *kind == self)
+            .map_or("", |(word, _)| word)
     }
 
     /// Notations for this type, the usual one first.
     pub(super) fn readings(self) -> Vec<CellFormat> {
-        CellFormat::value_variants().iter().copied().filter(|reading| reading.kind() == self).collect()
+        CellFormat::value_variants()
+            .iter()
+            .copied()
+            .filter(|reading| reading.kind() == self)
+            .collect()
     }
 }
 
@@ -87,7 +94,10 @@ pub(super) fn value(cell: &str, reading: CellFormat) -> Option<AttributeValue> {
         CellFormat::Float => number(cell),
         CellFormat::DecimalComma => {
             let (whole, fraction) = cell.rsplit_once(',').unwrap_or((cell, "0"));
-            number(&format!("{}.{fraction}", ungrouped(whole, &['.', ' ', '\u{a0}', '\u{202f}', '\''])?))
+            number(&format!(
+                "{}.{fraction}",
+                ungrouped(whole, &['.', ' ', '\u{a0}', '\u{202f}', '\''])?
+            ))
         }
         CellFormat::CommaGroups => {
             let (whole, fraction) = cell.split_once('.').unwrap_or((cell, "0"));
@@ -100,9 +110,11 @@ pub(super) fn value(cell: &str, reading: CellFormat) -> Option<AttributeValue> {
             parse_timestamp(&Moment::parse(cell)?.in_full(reading)?).map(timestamp)
         }
         CellFormat::List => list(cell).map(strings),
-        CellFormat::Strings => {
-            Some(strings(cell.split(BETWEEN_STRINGS).map(str::trim).filter(|part| !part.is_empty())))
-        }
+        CellFormat::Strings => Some(strings(
+            cell.split(BETWEEN_STRINGS)
+                .map(str::trim)
+                .filter(|part| !part.is_empty()),
+        )),
     }
 }
 
@@ -126,15 +138,18 @@ fn number(text: &str) -> Option<AttributeValue> {
 fn ungrouped(text: &str, between: &[char]) -> Option<String> {
     let digits = text.trim_start_matches(['-', '+']);
     let groups: Vec<&str> = digits.split(between).collect();
-    let all_digits = groups.iter().all(|group| !group.is_empty() && group.bytes().all(|b| b.is_ascii_digit()));
+    let all_digits = groups
+        .iter()
+        .all(|group| !group.is_empty() && group.bytes().all(|b| b.is_ascii_digit()));
     let of_three = groups.len() == 1 || (groups[0].len() <= 3 && groups[1..].iter().all(|group| group.len() == 3));
     (all_digits && of_three).then(|| format!("{}{}", &text[..text.len() - digits.len()], groups.concat()))
 }
 
 /// Whether a cell is a placeholder for a missing value.
 pub(super) fn is_nothing(cell: &str) -> bool {
-    const WORDS: [&str; 16] =
-        ["", "-", "--", "–", "—", "?", "n/a", "na", "#n/a", "#nv", "k.a.", "k. a.", "nan", "null", "<na>", "\\n"];
+    const WORDS: [&str; 16] = [
+        "", "-", "--", "–", "—", "?", "n/a", "na", "#n/a", "#nv", "k.a.", "k. a.", "nan", "null", "<na>", "\\n",
+    ];
     // What spreadsheets show in place of a result, in any language: #DIV/0!, #NAME?, #WERT!.
     let is_error = cell.starts_with('#') && cell.ends_with(['!', '?']);
     // Cameras and databases write zeros if they do not know the time.
@@ -148,7 +163,9 @@ pub(super) fn is_code(cell: &str) -> Option<&'static str> {
     let digits = cell.trim_start_matches(['-', '+']);
     let all_digits = digits.bytes().all(|b| b.is_ascii_digit());
     let exponent = digits.split_once(['e', 'E']).is_some_and(|(mantissa, exponent)| {
-        [mantissa, exponent].iter().all(|part| part.bytes().all(|b| b.is_ascii_digit()))
+        [mantissa, exponent]
+            .iter()
+            .all(|part| part.bytes().all(|b| b.is_ascii_digit()))
     });
     match digits.as_bytes() {
         [b'0', b'0'..=b'9', ..] => Some("begins with a zero"),
@@ -178,10 +195,15 @@ pub(super) struct Moment<'a> {
 impl<'a> Moment<'a> {
     pub(super) fn parse(text: &'a str) -> Option<Self> {
         let (date, time) = text.split_once([' ', 'T', 't']).unwrap_or((text, ""));
-        let between = date.chars().find(|c| !c.is_ascii_digit()).filter(|c| ['-', ':', '/', '.'].contains(c))?;
+        let between = date
+            .chars()
+            .find(|c| !c.is_ascii_digit())
+            .filter(|c| ['-', ':', '/', '.'].contains(c))?;
         let date: Vec<&str> = date.split(between).collect();
         let time = time.trim();
-        let end = time.find(|c: char| !c.is_ascii_digit() && ![':', '.', ','].contains(&c)).unwrap_or(time.len());
+        let end = time
+            .find(|c: char| !c.is_ascii_digit() && ![':', '.', ','].contains(&c))
+            .unwrap_or(time.len());
         let (time, rest) = time.split_at(end);
         let half = match rest.trim().replace('.', "").to_uppercase().as_str() {
             "AM" => Some(0),
@@ -189,7 +211,13 @@ impl<'a> Moment<'a> {
             _ => None,
         };
         let zone = if half.is_some() { None } else { zoned(rest.trim())? };
-        Some(Self { date: date.try_into().ok()?, between, time, half, zone })
+        Some(Self {
+            date: date.try_into().ok()?,
+            between,
+            time,
+            half,
+            zone,
+        })
     }
 
     /// Whether its year has two digits.
@@ -214,7 +242,11 @@ impl<'a> Moment<'a> {
         let digits =
             |text: &str, most: usize| (1..=most).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_digit());
         let mut time = if self.time.is_empty() { "0:00" } else { self.time }.splitn(3, ':');
-        let (hour, minute, second) = (time.next()?, time.next()?, time.next().unwrap_or("00").replace(',', "."));
+        let (hour, minute, second) = (
+            time.next()?,
+            time.next()?,
+            time.next().unwrap_or("00").replace(',', "."),
+        );
         let hour = match self.half {
             Some(half) => (hour.parse::<u32>().ok().filter(|hour| (1..=12).contains(hour))? % 12 + half).to_string(),
             None => hour.to_owned(),
@@ -274,7 +306,10 @@ mod tests {
     fn lists_are_those_of_programs() {
         let of = |cell| value(cell, CellFormat::List);
         assert_eq!(of(r#"["cat", "it's", 5]"#), Some(strings(["cat", "it's", "5"])));
-        assert_eq!((of("['cat', 'dog']"), of("[]")), (Some(strings(["cat", "dog"])), Some(strings([""; 0]))));
+        assert_eq!(
+            (of("['cat', 'dog']"), of("[]")),
+            (Some(strings(["cat", "dog"])), Some(strings([""; 0])))
+        );
         assert_eq!([of("[cat]"), of("cat"), of(r#"[["cat"]]"#)], [None, None, None]);
     }
 
@@ -287,9 +322,19 @@ mod tests {
             assert_eq!(is_code(number), None, "{number}");
         }
         assert!(
-            ["", "n/a", "NaN", "NULL", "-", "#N/A", "#DIV/0!", "k.A.", "0000:00:00 00:00:00"]
-                .iter()
-                .all(|cell| is_nothing(cell))
+            [
+                "",
+                "n/a",
+                "NaN",
+                "NULL",
+                "-",
+                "#N/A",
+                "#DIV/0!",
+                "k.A.",
+                "0000:00:00 00:00:00"
+            ]
+            .iter()
+            .all(|cell| is_nothing(cell))
         );
         assert!(!is_nothing("no") && !is_nothing("0"));
     }
@@ -320,9 +365,15 @@ mod tests {
         ] {
             assert_eq!(seconds(cell, reading), half_past_noon, "{cell}");
         }
-        assert_eq!(seconds("5/2/2024 12:30 AM", CellFormat::MonthFirst), half_past_noon.map(|noon| noon + 12 * 3600));
+        assert_eq!(
+            seconds("5/2/2024 12:30 AM", CellFormat::MonthFirst),
+            half_past_noon.map(|noon| noon + 12 * 3600)
+        );
         assert_eq!(seconds("5/1/2024 13:30 PM", CellFormat::MonthFirst), None);
-        assert_eq!(seconds("2024-05-01", CellFormat::YearFirst), seconds("2024-05-01 00:00:00", CellFormat::YearFirst));
+        assert_eq!(
+            seconds("2024-05-01", CellFormat::YearFirst),
+            seconds("2024-05-01 00:00:00", CellFormat::YearFirst)
+        );
         for bad in [
             "",
             "2024",

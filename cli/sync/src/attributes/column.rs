@@ -27,11 +27,17 @@ fn column(text: &str, wanted: Option<&str>, usual: &[&str]) -> Result<HashMap<St
     })?;
     let mut found = HashMap::new();
     for row in &rows {
-        let (id, cell) = (row.get(id_column).unwrap_or_default(), row.get(column).unwrap_or_default());
+        let (id, cell) = (
+            row.get(id_column).unwrap_or_default(),
+            row.get(column).unwrap_or_default(),
+        );
         if id.is_empty() || cell.is_empty() {
             continue;
         }
-        if let Some(other) = found.insert(id.to_owned(), cell.to_owned()).filter(|other| other != cell) {
+        if let Some(other) = found
+            .insert(id.to_owned(), cell.to_owned())
+            .filter(|other| other != cell)
+        {
             return Err(format!("{id:?} occurs twice, as {other:?} and {cell:?}"));
         }
     }
@@ -48,7 +54,13 @@ mod tests {
         let table = "path;Class;size\na.jpg;007;1\nb.jpg;;2\na.jpg;007;3\n";
         let of = |wanted| column(table, wanted, &usual);
         assert_eq!(of(None).unwrap(), [("a.jpg".to_owned(), "007".to_owned())].into());
-        assert_eq!(of(Some("size")).unwrap_err(), "\"a.jpg\" occurs twice, as \"1\" and \"3\"");
-        assert_eq!(of(Some("kind")).unwrap_err(), "there is no column kind, only: path, Class, size");
+        assert_eq!(
+            of(Some("size")).unwrap_err(),
+            "\"a.jpg\" occurs twice, as \"1\" and \"3\""
+        );
+        assert_eq!(
+            of(Some("kind")).unwrap_err(),
+            "there is no column kind, only: path, Class, size"
+        );
     }
 }

@@ -18,7 +18,11 @@ pub(super) struct ColumnNotation {
 impl ColumnNotation {
     /// The column is text, whatever its cells look like.
     pub(super) fn text(why: String) -> Self {
-        Self { reading: CellFormat::String, unit: None, why: Some(why) }
+        Self {
+            reading: CellFormat::String,
+            unit: None,
+            why: Some(why),
+        }
     }
 
     /// Parses a cell; `None` if it has another notation.
@@ -55,10 +59,24 @@ pub(super) fn reading_of(cells: &[(u64, &str)], separator: u8) -> ColumnNotation
 pub(super) fn reading_as(cells: &[(u64, &str)], kind: Type) -> ColumnNotation {
     let unit = first_unit(cells).filter(|_| matches!(kind, Type::Integer | Type::Float));
     let numbers = without(cells, unit);
-    let fitting = |reading: &CellFormat| numbers.iter().filter(|(_, cell)| value(cell, *reading).is_some()).count();
+    let fitting = |reading: &CellFormat| {
+        numbers
+            .iter()
+            .filter(|(_, cell)| value(cell, *reading).is_some())
+            .count()
+    };
     // The first of equally good ones.
-    let reading = kind.readings().into_iter().rev().max_by_key(fitting).unwrap_or(CellFormat::String);
-    ColumnNotation { reading, unit, why: how(&numbers, reading, unit) }
+    let reading = kind
+        .readings()
+        .into_iter()
+        .rev()
+        .max_by_key(fitting)
+        .unwrap_or(CellFormat::String);
+    ColumnNotation {
+        reading,
+        unit,
+        why: how(&numbers, reading, unit),
+    }
 }
 
 fn first_unit(cells: &[(u64, &str)]) -> Option<&'static str> {
@@ -91,16 +109,19 @@ fn how(cells: &[(u64, &str)], reading: CellFormat, unit: Option<&str>) -> Option
 /// Explains why a column is text although its cells look like numbers or times.
 fn better_as_text(cells: &[(u64, &str)], reading: CellFormat) -> Option<String> {
     match reading.kind() {
-        Type::Integer | Type::Float => {
-            cells.iter().find_map(|(_, cell)| Some(format!("as {cell:?} {}", is_code(cell)?)))
-        }
+        Type::Integer | Type::Float => cells
+            .iter()
+            .find_map(|(_, cell)| Some(format!("as {cell:?} {}", is_code(cell)?))),
         Type::Timestamp => {
             let others = [CellFormat::YearFirst, CellFormat::DayFirst, CellFormat::MonthFirst]
                 .into_iter()
                 .filter(|r| *r != reading);
             let mut others = others.filter(|other| cells.iter().all(|(_, cell)| value(cell, *other).is_some()));
-            let cell =
-                others.find_map(|other| cells.iter().find(|(_, cell)| value(cell, other) != value(cell, reading)));
+            let cell = others.find_map(|other| {
+                cells
+                    .iter()
+                    .find(|(_, cell)| value(cell, other) != value(cell, reading))
+            });
             cell.map(|(_, cell)| format!("as it is unclear which part of {cell:?} is the day: write it as 2024-12-31"))
         }
         _ => None,
@@ -112,11 +133,17 @@ fn better_as_text(cells: &[(u64, &str)], reading: CellFormat) -> Option<String> 
 fn ambiguous_separator(cells: &[(u64, &str)], reading: CellFormat, separator: u8) -> Option<String> {
     let parts = |cell: &str| {
         let (whole, rest) = cell.trim_start_matches(['-', '+']).split_once(['.', ','])?;
-        let all_digits = [whole, rest].iter().all(|part| part.bytes().all(|b| b.is_ascii_digit()));
+        let all_digits = [whole, rest]
+            .iter()
+            .all(|part| part.bytes().all(|b| b.is_ascii_digit()));
         let of_three = (1..=3).contains(&whole.len()) && !whole.starts_with('0') && rest.len() == 3;
         (all_digits && of_three).then(|| (whole.to_owned(), rest.to_owned()))
     };
-    let separated: Vec<&str> = cells.iter().map(|(_, cell)| *cell).filter(|cell| cell.contains(['.', ','])).collect();
+    let separated: Vec<&str> = cells
+        .iter()
+        .map(|(_, cell)| *cell)
+        .filter(|cell| cell.contains(['.', ',']))
+        .collect();
     let (whole, rest) = parts(separated.first()?)?;
     let unclear =
         reading.kind() == Type::Float && separator != b',' && separated.iter().all(|cell| parts(cell).is_some());
@@ -143,7 +170,11 @@ fn unknown_notation(cells: &[(u64, &str)]) -> Option<String> {
     ];
     const BOOLS: [&str; 10] = ["yes", "no", "y", "n", "ja", "nein", "oui", "non", "si", "sí"];
     let most = |is_such: &dyn Fn(&str) -> bool| {
-        let such: Vec<&str> = cells.iter().map(|(_, cell)| *cell).filter(|cell| is_such(cell)).collect();
+        let such: Vec<&str> = cells
+            .iter()
+            .map(|(_, cell)| *cell)
+            .filter(|cell| is_such(cell))
+            .collect();
         such.first().copied().filter(|_| such.len() * 2 >= cells.len())
     };
     let has_month = |cell: &str| {
@@ -159,7 +190,9 @@ fn unknown_notation(cells: &[(u64, &str)]) -> Option<String> {
     };
     let is_time = |cell: &str| has_month(cell) || has_parts(cell);
     if let Some(cell) = most(&is_time) {
-        return Some(format!("as {cell:?} is not a time in a known notation: write it as 2024-12-31 14:30"));
+        return Some(format!(
+            "as {cell:?} is not a time in a known notation: write it as 2024-12-31 14:30"
+        ));
     }
     let is_bool = |cell: &str| BOOLS.contains(&cell.to_lowercase().as_str());
     if let Some((_, cell)) = cells.first().filter(|_| cells.iter().all(|(_, cell)| is_bool(cell))) {
@@ -170,25 +203,36 @@ fn unknown_notation(cells: &[(u64, &str)]) -> Option<String> {
 
 /// Whether a cell begins with a digit, or has as many digits as letters.
 fn is_mostly_number(cell: &str) -> bool {
-    let (digits, letters) =
-        (cell.chars().filter(char::is_ascii_digit).count(), cell.chars().filter(|c| c.is_alphabetic()).count());
+    let (digits, letters) = (
+        cell.chars().filter(char::is_ascii_digit).count(),
+        cell.chars().filter(|c| c.is_alphabetic()).count(),
+    );
     cell.starts_with(|c: char| c.is_ascii_digit()) || (digits > 0 && digits >= letters)
 }
 
 /// The first cell that made a column text, if at least half of the cells have a narrower type.
 fn odd_cell(cells: &[(u64, &str)], readings: &[CellFormat]) -> Option<String> {
-    let narrow = readings.iter().filter(|reading| !matches!(reading, CellFormat::String | CellFormat::Strings));
+    let narrow = readings
+        .iter()
+        .filter(|reading| !matches!(reading, CellFormat::String | CellFormat::Strings));
     let fitting = |reading: CellFormat| cells.iter().filter(|(_, cell)| value(cell, reading).is_some()).count();
-    let (most, reading) = narrow.map(|reading| (fitting(*reading), *reading)).max_by_key(|(count, _)| *count)?;
-    let (line, cell) =
-        cells.iter().find(|(_, cell)| value(cell, reading).is_none()).filter(|_| most * 2 >= cells.len())?;
+    let (most, reading) = narrow
+        .map(|reading| (fitting(*reading), *reading))
+        .max_by_key(|(count, _)| *count)?;
+    let (line, cell) = cells
+        .iter()
+        .find(|(_, cell)| value(cell, reading).is_none())
+        .filter(|_| most * 2 >= cells.len())?;
     let others = match reading.kind() {
         Type::Timestamp => "times",
         Type::Bool => "bools",
         Type::Strings => "lists",
         _ => "numbers",
     };
-    Some(format!("because of {cell:?} in line {line}, while {most} of {} cells are {others}", cells.len()))
+    Some(format!(
+        "because of {cell:?} in line {line}, while {most} of {} cells are {others}",
+        cells.len()
+    ))
 }
 
 #[cfg(test)]
@@ -212,39 +256,109 @@ mod tests {
             (&["1", "2.5"], b';', CellFormat::Float, ""),
             (&["1,5", "2"], b';', CellFormat::DecimalComma, "with a decimal comma"),
             (&["1,5", "2"], b',', CellFormat::DecimalComma, "with a decimal comma"),
-            (&["1,234", "17"], b',', CellFormat::CommaGroups, "with separated thousands"),
-            (&["1,234", "17"], b'\t', CellFormat::String, "as \"1,234\" may be 1234 or 1.234: write 1234 or 1.2340"),
+            (
+                &["1,234", "17"],
+                b',',
+                CellFormat::CommaGroups,
+                "with separated thousands",
+            ),
+            (
+                &["1,234", "17"],
+                b'\t',
+                CellFormat::String,
+                "as \"1,234\" may be 1234 or 1.234: write 1234 or 1.2340",
+            ),
             (&["1.234", "0.500"], b';', CellFormat::Float, ""),
             (&["1.234", "2.500"], b',', CellFormat::Float, ""),
-            (&["1.234.567", "2.500"], b';', CellFormat::DecimalComma, "with a decimal comma"),
-            (&["5,99 €", "7 €"], b';', CellFormat::DecimalComma, "in €, with a decimal comma"),
+            (
+                &["1.234.567", "2.500"],
+                b';',
+                CellFormat::DecimalComma,
+                "with a decimal comma",
+            ),
+            (
+                &["5,99 €", "7 €"],
+                b';',
+                CellFormat::DecimalComma,
+                "in €, with a decimal comma",
+            ),
             (
                 &["5,99 €", "7 $"],
                 b';',
                 CellFormat::String,
                 "because of \"7 $\" in line 3, while 1 of 2 cells are numbers",
             ),
-            (&["12 pcs", "3 pcs"], b',', CellFormat::String, "as \"12 pcs\" is more than a number"),
-            (&["CHF 12.50", "CHF 1'200.00"], b';', CellFormat::CommaGroups, "in CHF, with separated thousands"),
-            (&["Fr. 12.50", "Fr. 7"], b';', CellFormat::String, "as \"Fr. 12.50\" is more than a number"),
-            (&["0171/123", "4,5/5"], b';', CellFormat::String, "as \"0171/123\" is more than a number"),
-            (&["5/13/2024 2:30 PM"], b',', CellFormat::MonthFirst, "in UTC, as there is no time zone"),
-            (&["5/13/24"], b',', CellFormat::MonthFirst, "with years from 1970 to 2069"),
-            (&["13.5.98", "1.2.24"], b';', CellFormat::DayFirst, "with years from 1970 to 2069"),
+            (
+                &["12 pcs", "3 pcs"],
+                b',',
+                CellFormat::String,
+                "as \"12 pcs\" is more than a number",
+            ),
+            (
+                &["CHF 12.50", "CHF 1'200.00"],
+                b';',
+                CellFormat::CommaGroups,
+                "in CHF, with separated thousands",
+            ),
+            (
+                &["Fr. 12.50", "Fr. 7"],
+                b';',
+                CellFormat::String,
+                "as \"Fr. 12.50\" is more than a number",
+            ),
+            (
+                &["0171/123", "4,5/5"],
+                b';',
+                CellFormat::String,
+                "as \"0171/123\" is more than a number",
+            ),
+            (
+                &["5/13/2024 2:30 PM"],
+                b',',
+                CellFormat::MonthFirst,
+                "in UTC, as there is no time zone",
+            ),
+            (
+                &["5/13/24"],
+                b',',
+                CellFormat::MonthFirst,
+                "with years from 1970 to 2069",
+            ),
+            (
+                &["13.5.98", "1.2.24"],
+                b';',
+                CellFormat::DayFirst,
+                "with years from 1970 to 2069",
+            ),
             (&["31/12/24"], b',', CellFormat::String, &unclear("31/12/24")),
             (&["31-Dec-2024"], b',', CellFormat::String, &not_a_time("31-Dec-2024")),
             (&["12:30", "14:00"], b',', CellFormat::String, &not_a_time("12:30")),
-            (&["yes", "no"], b',', CellFormat::String, "as \"yes\" is a word: write true or false"),
+            (
+                &["yes", "no"],
+                b',',
+                CellFormat::String,
+                "as \"yes\" is a word: write true or false",
+            ),
             (&["x", "y"], b',', CellFormat::String, ""),
             (&["['a', 'b']", "[]"], b';', CellFormat::List, ""),
             (&["TRUE", "false"], b',', CellFormat::Bool, ""),
             (&["2024-05-01", "2024-05-02"], b',', CellFormat::YearFirst, ""),
-            (&["2024-05-01", "2024-05-02 08:00:00"], b',', CellFormat::YearFirst, "in UTC, as there is no time zone"),
+            (
+                &["2024-05-01", "2024-05-02 08:00:00"],
+                b',',
+                CellFormat::YearFirst,
+                "in UTC, as there is no time zone",
+            ),
             (&["13/05/2024", "01/05/2024"], b',', CellFormat::DayFirst, ""),
             (&["05/13/2024", "01/05/2024"], b',', CellFormat::MonthFirst, ""),
             (&["01.05.2024"], b';', CellFormat::DayFirst, ""),
             (&["03/05/2024"], b',', CellFormat::String, &unclear("03/05/2024")),
-            (&["417", "00417"], b',', CellFormat::String, "as \"00417\" begins with a zero"),
+            (
+                &["417", "00417"],
+                b',',
+                CellFormat::String,
+                "as \"00417\" begins with a zero",
+            ),
             (
                 &["5", "cheap", "6"],
                 b',',

@@ -15,7 +15,10 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
     for (line, text) in (1..).zip(text.lines()).filter(|(_, text)| !text.trim().is_empty()) {
         let object: serde_json::Map<String, Value> =
             serde_json::from_str(text).map_err(|e| format!("line {line}: is not a JSON object: {e}"))?;
-        let id = object.get("id").and_then(Value::as_str).ok_or_else(|| format!("line {line}: has no \"id\""))?;
+        let id = object
+            .get("id")
+            .and_then(Value::as_str)
+            .ok_or_else(|| format!("line {line}: has no \"id\""))?;
         let mut attributes = Attributes::new();
         for (name, value) in object.iter().filter(|(name, value)| *name != "id" && !value.is_null()) {
             let (name, kind) = split_name(name);
@@ -34,7 +37,11 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
         keep(&mut named, id, attributes, line)?;
     }
     let understood = Some(understood(&named, as_text)).filter(|text| !text.is_empty());
-    Ok(Table { odd: odd.summarise(&named)?, named, understood })
+    Ok(Table {
+        odd: odd.summarise(&named)?,
+        named,
+        understood,
+    })
 }
 
 /// One sentence on the types of each attribute.
@@ -85,7 +92,10 @@ mod tests {
     }
 
     fn of(pairs: &[(&str, AttributeValue)]) -> Attributes {
-        pairs.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect()
+        pairs
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), value.clone()))
+            .collect()
     }
 
     #[test]
@@ -95,7 +105,9 @@ mod tests {
             {"id": "b", "t:timestamp": "1970-01-01 00:00:01", "f:float": 3, "odd:name": 1}"#;
         let table = parse(text).unwrap();
         assert!(
-            table.understood.is_some_and(|text| text.starts_with("b is bool; f is float; l is strings; n is integer"))
+            table
+                .understood
+                .is_some_and(|text| text.starts_with("b is bool; f is float; l is strings; n is integer"))
         );
         let given: AttributesById = table.named.into_iter().collect();
         let a = [
@@ -110,17 +122,26 @@ mod tests {
             ("f", float(3.0)),
             ("odd:name", integer(1)),
         ];
-        assert_eq!(given, AttributesById::from([("a".to_owned(), of(&a)), ("b".to_owned(), of(&b))]));
+        assert_eq!(
+            given,
+            AttributesById::from([("a".to_owned(), of(&a)), ("b".to_owned(), of(&b))])
+        );
     }
 
     #[test]
     fn numbers_may_be_text() {
-        let table = super::parse("{\"id\": \"a\", \"sku\": 417}", &[("sku".to_owned(), "as it was".to_owned())].into())
-            .unwrap();
+        let table = super::parse(
+            "{\"id\": \"a\", \"sku\": 417}",
+            &[("sku".to_owned(), "as it was".to_owned())].into(),
+        )
+        .unwrap();
         assert_eq!(table.named[0].1, of(&[("sku", string("417"))]));
         assert_eq!(table.understood.unwrap(), "sku is string (as it was)");
         assert_eq!(
-            parse("{\"id\": \"a\", \"n\": 1}\n{\"id\": \"b\", \"n\": \"x\"}").unwrap().understood.unwrap(),
+            parse("{\"id\": \"a\", \"n\": 1}\n{\"id\": \"b\", \"n\": \"x\"}")
+                .unwrap()
+                .understood
+                .unwrap(),
             "n is integer or string (mixed)"
         );
     }
@@ -128,7 +149,10 @@ mod tests {
     #[test]
     fn one_odd_value_is_left_out() {
         let table = parse("{\"id\": \"a\", \"n:float\": 1}\n{\"id\": \"b\", \"n:float\": \"x\"}").unwrap();
-        assert_eq!((table.named.len(), table.odd.example.as_str()), (2, "line 2, n: \"x\" is not of type Float"));
+        assert_eq!(
+            (table.named.len(), table.odd.example.as_str()),
+            (2, "line 2, n: \"x\" is not of type Float")
+        );
     }
 
     #[test]
@@ -137,7 +161,10 @@ mod tests {
             ("{}", "line 1: has no \"id\""),
             ("{\"id\": \"a\"}\n[1]", "line 2: is not a JSON object"),
             ("{\"id\": \"a\", \"b\": {}}", "line 1, b:"),
-            ("{\"id\": \"a\", \"b:bool\": \"maybe\"}", "line 1, b: \"maybe\" is not of type Bool"),
+            (
+                "{\"id\": \"a\", \"b:bool\": \"maybe\"}",
+                "line 1, b: \"maybe\" is not of type Bool",
+            ),
             ("{\"id\": \"a\", \"b\": 18446744073709551615}", "line 1, b:"),
         ] {
             let error = parse(text).unwrap_err();

@@ -103,25 +103,33 @@ impl Table {
     pub(crate) fn for_files(self, files: &[PictureFile]) -> Matched {
         let by_name: HashMap<PathBuf, &PictureFile> = files.iter().map(|file| (file.name.clone(), file)).collect();
         // A Mac may write "é" as two characters where the table has one, or the other way round.
-        let composed =
-            files.iter().flat_map(|file| [(compose(&file.name.to_string_lossy()), file), (compose(&file.id), file)]);
+        let composed = files
+            .iter()
+            .flat_map(|file| [(compose(&file.name.to_string_lossy()), file), (compose(&file.id), file)]);
         let by_composed: HashMap<String, &PictureFile> = composed.collect();
         let mut by_likeness = HashMap::<String, Option<&PictureFile>>::new();
         for file in files {
             for name in [file.name.clone(), file.name.with_extension(""), file.id.clone().into()] {
-                let same = by_likeness.entry(compose(&name.to_string_lossy()).to_lowercase()).or_insert(Some(file));
+                let same = by_likeness
+                    .entry(compose(&name.to_string_lossy()).to_lowercase())
+                    .or_insert(Some(file));
                 *same = same.filter(|same| same.id == file.id);
             }
         }
         let by_id: HashMap<&str, &PictureFile> = files.iter().map(|file| (file.id.as_str(), file)).collect();
         let by_path: HashMap<&Path, &PictureFile> = files.iter().map(|file| (file.path.as_path(), file)).collect();
         let find = |name: &str| {
-            let named = |name: &str| by_name.get(Path::new(name.trim_start_matches("./"))).or_else(|| by_id.get(name));
+            let named = |name: &str| {
+                by_name
+                    .get(Path::new(name.trim_start_matches("./")))
+                    .or_else(|| by_id.get(name))
+            };
             let picture_file = named(name).or_else(|| named(&name.replace('\\', "/")));
             let composed = || by_composed.get(compose(&name.replace('\\', "/")).trim_start_matches("./"));
             let picture_file = picture_file.or_else(composed);
-            let picture_file =
-                picture_file.or_else(|| by_path.get(Path::new(name).canonicalize().ok()?.as_path())).copied();
+            let picture_file = picture_file
+                .or_else(|| by_path.get(Path::new(name).canonicalize().ok()?.as_path()))
+                .copied();
             let likeness = || compose(name.replace('\\', "/").trim_start_matches("./")).to_lowercase();
             picture_file.or_else(|| *by_likeness.get(&likeness())?)
         };
@@ -132,7 +140,10 @@ impl Table {
                 continue;
             };
             let before = matched.given.entry(file.id.clone()).or_default();
-            if attributes.iter().any(|(attribute, value)| before.get(attribute).is_some_and(|old| old != value)) {
+            if attributes
+                .iter()
+                .any(|(attribute, value)| before.get(attribute).is_some_and(|old| old != value))
+            {
                 matched.repeated.add(&name);
             }
             before.extend(attributes);
@@ -163,14 +174,18 @@ pub(crate) fn type_name(value: &AttributeValue) -> &'static str {
 
 /// Splits a column's name such as "price:float" into name and type.
 fn split_name(name: &str) -> (&str, Option<Type>) {
-    let typed = name.rsplit_once(':').and_then(|(name, last)| Some((name, Some(Type::named(last)?))));
+    let typed = name
+        .rsplit_once(':')
+        .and_then(|(name, last)| Some((name, Some(Type::named(last)?))));
     typed.unwrap_or((name, None))
 }
 
 fn keep(named: &mut Vec<(String, Attributes)>, id: &str, attributes: Attributes, line: usize) -> Result<(), String> {
     if attributes.len() > MAX_ATTRIBUTES {
         let n = attributes.len();
-        return Err(format!("line {line}: {n} attributes; an image may have {MAX_ATTRIBUTES}: leave some columns out"));
+        return Err(format!(
+            "line {line}: {n} attributes; an image may have {MAX_ATTRIBUTES}: leave some columns out"
+        ));
     }
     named.push((id.to_owned(), attributes));
     Ok(())
@@ -184,54 +199,107 @@ mod tests {
 
     #[test]
     fn pictures_may_be_named_in_several_ways() {
-        let picture_file =
-            |id: &str, name: &str| PictureFile { id: id.into(), name: name.into(), ..PictureFile::default() };
-        let files =
-            [picture_file("p/a.jpg", "a.jpg"), picture_file("~1/b.jpg", "sub/b.jpg"), picture_file("p/c.jpg", "c.jpg")];
+        let picture_file = |id: &str, name: &str| PictureFile {
+            id: id.into(),
+            name: name.into(),
+            ..PictureFile::default()
+        };
+        let files = [
+            picture_file("p/a.jpg", "a.jpg"),
+            picture_file("~1/b.jpg", "sub/b.jpg"),
+            picture_file("p/c.jpg", "c.jpg"),
+        ];
         let attributes = |n| Attributes::from([("n".to_owned(), integer(n))]);
         let names = ["./a.jpg", "sub\\b.jpg", "p/c.jpg", "d.jpg"];
-        let named = names.iter().zip(1..).map(|(name, n)| ((*name).to_owned(), attributes(n))).collect();
-        let matched = Table { named, ..Table::default() }.for_files(&files);
+        let named = names
+            .iter()
+            .zip(1..)
+            .map(|(name, n)| ((*name).to_owned(), attributes(n)))
+            .collect();
+        let matched = Table {
+            named,
+            ..Table::default()
+        }
+        .for_files(&files);
         let expected = [("p/a.jpg", 1), ("~1/b.jpg", 2), ("p/c.jpg", 3)];
-        assert_eq!(matched.given, expected.map(|(id, n)| (id.to_owned(), attributes(n))).into());
+        assert_eq!(
+            matched.given,
+            expected.map(|(id, n)| (id.to_owned(), attributes(n))).into()
+        );
         assert_eq!((matched.unknown, matched.repeated.count), (vec!["d.jpg".into()], 0));
         // Two names of one picture: the last row counts.
-        let named = [("a.jpg", 1), ("./a.jpg", 2)].map(|(name, n)| (name.to_owned(), attributes(n))).into();
-        let matched = Table { named, ..Table::default() }.for_files(&files);
-        assert_eq!((&matched.given["p/a.jpg"], matched.repeated.example.as_str()), (&attributes(2), "./a.jpg"));
+        let named = [("a.jpg", 1), ("./a.jpg", 2)]
+            .map(|(name, n)| (name.to_owned(), attributes(n)))
+            .into();
+        let matched = Table {
+            named,
+            ..Table::default()
+        }
+        .for_files(&files);
+        assert_eq!(
+            (&matched.given["p/a.jpg"], matched.repeated.example.as_str()),
+            (&attributes(2), "./a.jpg")
+        );
     }
 
     #[test]
     fn names_may_differ_in_case_and_lack_the_extension() {
         let names = ["A.JPG", "sub/1163.jpg", "b.jpg", "b.png", "c.jpg", "C.jpg"];
-        let files = names.map(|name| PictureFile { id: name.into(), name: name.into(), ..PictureFile::default() });
+        let files = names.map(|name| PictureFile {
+            id: name.into(),
+            name: name.into(),
+            ..PictureFile::default()
+        });
         let rows = ["a.jpg", "Sub\\1163", "b", "B.PNG", "c.JPG"].map(|name| (name.to_owned(), Attributes::new()));
-        let matched = Table { named: rows.into(), ..Table::default() }.for_files(&files);
+        let matched = Table {
+            named: rows.into(),
+            ..Table::default()
+        }
+        .for_files(&files);
         let mut ids: Vec<_> = matched.given.into_keys().collect();
         ids.sort_unstable();
         assert_eq!(
             (ids, matched.unknown),
-            (vec!["A.JPG".into(), "b.png".into(), "sub/1163.jpg".into()], vec!["b".into(), "c.JPG".into()])
+            (
+                vec!["A.JPG".into(), "b.png".into(), "sub/1163.jpg".into()],
+                vec!["b".into(), "c.JPG".into()]
+            )
         );
     }
 
     #[test]
     fn accents_match_however_they_are_written() {
         let (composed, decomposed) = ("\u{dc}bung/caf\u{e9}.jpg", "U\u{308}bung/cafe\u{301}.jpg");
-        for (file, row) in
-            [(composed, decomposed), (decomposed, composed), (decomposed, ".\\\u{dc}bung\\caf\u{e9}.jpg")]
-        {
-            let files = [PictureFile { id: file.into(), name: file.into(), ..PictureFile::default() }];
-            let table = Table { named: [(row.to_owned(), Attributes::new())].into(), ..Table::default() };
+        for (file, row) in [
+            (composed, decomposed),
+            (decomposed, composed),
+            (decomposed, ".\\\u{dc}bung\\caf\u{e9}.jpg"),
+        ] {
+            let files = [PictureFile {
+                id: file.into(),
+                name: file.into(),
+                ..PictureFile::default()
+            }];
+            let table = Table {
+                named: [(row.to_owned(), Attributes::new())].into(),
+                ..Table::default()
+            };
             let matched = table.for_files(&files);
-            assert!(matched.given.contains_key(file) && matched.unknown.is_empty(), "{row:?}");
+            assert!(
+                matched.given.contains_key(file) && matched.unknown.is_empty(),
+                "{row:?}"
+            );
         }
     }
 
     #[test]
     fn unsupported_files_are_refused_with_a_hint() {
         let read = |path: &Path| read(path, &AsText::new());
-        assert!(read(Path::new("/no/such/file.csv")).unwrap_err().contains("/no/such/file.csv"));
+        assert!(
+            read(Path::new("/no/such/file.csv"))
+                .unwrap_err()
+                .contains("/no/such/file.csv")
+        );
         let folder = tempfile::tempdir().unwrap();
         for (name, says) in [("a.xlsx", "save the sheet as CSV"), ("a.doc", "must end in .csv")] {
             let path = folder.path().join(name);

@@ -41,7 +41,9 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
     let id_column = id_column(&headers, &rows)?;
     let has_id = |row: &StringRecord| row.get(id_column).is_some_and(|id| !id.is_empty());
     let mut nameless = Examples::default();
-    rows.iter().filter(|row| !has_id(row)).for_each(|row| nameless.add(&format!("line {}", line(row))));
+    rows.iter()
+        .filter(|row| !has_id(row))
+        .for_each(|row| nameless.add(&format!("line {}", line(row))));
     // Such as a row with totals.
     rows.retain(has_id);
     let (columns, unnamed) = columns(&headers, &rows, id_column, separator, as_text)?;
@@ -63,7 +65,10 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
                 // Only if the column's name says its type.
                 None => odd.add(
                     name,
-                    &format!("line {line}, {name}: {cell:?} is not of type {:?}", column.notation.reading.kind()),
+                    &format!(
+                        "line {line}, {name}: {cell:?} is not of type {:?}",
+                        column.notation.reading.kind()
+                    ),
                 ),
             }
         }
@@ -72,14 +77,23 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
     let mut understood = understood(separated, &columns, unnamed, &nothing);
     if let Some(name) = headers.get(id_column).filter(|name| !is_id(name)) {
         if names_picture(name) {
-            return Err(format!("the first line must name the columns, such as id,price, but has {name}"));
+            return Err(format!(
+                "the first line must name the columns, such as id,price, but has {name}"
+            ));
         }
         understood += &format!("; {name} names the pictures");
     }
     if nameless.count > 0 {
-        understood += &format!("; left out: {}", nameless.describe("row without an id", "rows without an id"));
+        understood += &format!(
+            "; left out: {}",
+            nameless.describe("row without an id", "rows without an id")
+        );
     }
-    Ok(Table { odd: odd.summarise(&named)?, named, understood: Some(understood) })
+    Ok(Table {
+        odd: odd.summarise(&named)?,
+        named,
+        understood: Some(understood),
+    })
 }
 
 /// Sets the line of each row. The reader names the line before if a row follows an empty line or a line break of two
@@ -87,7 +101,9 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
 fn set_lines(text: &str, start: usize, rows: &mut [StringRecord]) {
     let (bytes, mut line, mut counted) = (text.as_bytes(), 1, 0);
     for row in rows {
-        let Some(mut position) = row.position().cloned() else { continue };
+        let Some(mut position) = row.position().cloned() else {
+            continue;
+        };
         let rest = bytes.get(start + position.byte() as usize..).unwrap_or_default();
         let begin = bytes.len() - rest.len() + rest.iter().take_while(|byte| b"\r\n".contains(byte)).count();
         line += bytes[counted..begin].iter().filter(|byte| **byte == b'\n').count() as u64;
@@ -114,20 +130,33 @@ fn stands_for_nothing(cell: &str, declared_type: Option<Type>) -> bool {
 /// them. The others number rows or name folders. Without a candidate, takes one in which at least half of the cells
 /// name pictures: the header may be in any language.
 pub(super) fn id_column(headers: &StringRecord, rows: &[StringRecord]) -> Result<usize, String> {
-    let files = |at: usize| rows.iter().filter(|row| row.get(at).is_some_and(|cell| cell.contains('.'))).count();
-    let called = (0..headers.len()).rev().filter(|at| headers.get(*at).is_some_and(is_id));
+    let files = |at: usize| {
+        rows.iter()
+            .filter(|row| row.get(at).is_some_and(|cell| cell.contains('.')))
+            .count()
+    };
+    let called = (0..headers.len())
+        .rev()
+        .filter(|at| headers.get(*at).is_some_and(is_id));
     let pictures = |at: &usize| {
-        let cells = || rows.iter().filter_map(|row| row.get(*at)).filter(|cell| !cell.is_empty());
+        let cells = || {
+            rows.iter()
+                .filter_map(|row| row.get(*at))
+                .filter(|cell| !cell.is_empty())
+        };
         let named = cells().filter(|cell| names_picture(cell)).count();
         named > 0 && named * 2 >= cells().count()
     };
-    called.max_by_key(|at| files(*at)).or_else(|| (0..headers.len()).find(pictures)).ok_or_else(|| {
-        if headers.is_empty() {
-            return "is empty".to_owned();
-        }
-        let names: Vec<_> = headers.iter().take(10).collect();
-        format!("there is no column \"id\" or \"file\", only: {}", names.join(", "))
-    })
+    called
+        .max_by_key(|at| files(*at))
+        .or_else(|| (0..headers.len()).find(pictures))
+        .ok_or_else(|| {
+            if headers.is_empty() {
+                return "is empty".to_owned();
+            }
+            let names: Vec<_> = headers.iter().take(10).collect();
+            format!("there is no column \"id\" or \"file\", only: {}", names.join(", "))
+        })
 }
 
 fn names_picture(cell: &str) -> bool {
@@ -156,14 +185,22 @@ fn columns(
             return Err(format!("two columns are called {name:?}"));
         }
         let cells = rows.iter().filter_map(|row| Some((line(row), row.get(at)?)));
-        let cells: Vec<_> = cells.filter(|(_, cell)| !stands_for_nothing(cell, declared_type)).collect();
+        let cells: Vec<_> = cells
+            .filter(|(_, cell)| !stands_for_nothing(cell, declared_type))
+            .collect();
         let notation = match (declared_type, as_text.get(&name)) {
             (Some(kind), _) => reading_as(&cells, kind),
             (None, Some(why)) => ColumnNotation::text(why.clone()),
             (None, None) => reading_of(&cells, separator),
         };
         let is_empty = cells.is_empty();
-        columns.push(Column { at, name, declared_type, notation, is_empty });
+        columns.push(Column {
+            at,
+            name,
+            declared_type,
+            notation,
+            is_empty,
+        });
     }
     Ok((columns, unnamed))
 }

@@ -27,7 +27,10 @@ pub(super) fn decode(bytes: Vec<u8>) -> Result<(String, bool), String> {
     let (text, is_western) = match from {
         Some(from) => {
             let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| from([pair[0], pair[1]])).collect();
-            (String::from_utf16(&units).map_err(|_| "is neither UTF-8 nor UTF-16".to_owned())?, false)
+            (
+                String::from_utf16(&units).map_err(|_| "is neither UTF-8 nor UTF-16".to_owned())?,
+                false,
+            )
         }
         None => String::from_utf8(bytes).map(|text| (text, false)).or_else(|error| {
             let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
@@ -54,8 +57,14 @@ pub(super) fn separator(text: &str, wanted: impl Fn(&str) -> bool) -> (u8, &'sta
     });
     let detect = || {
         let columns = |separator| {
-            let mut reader = ReaderBuilder::new().delimiter(separator).trim(Trim::All).from_reader(text.as_bytes());
-            reader.headers().map(|headers| (headers.iter().any(&wanted), headers.len())).unwrap_or_default()
+            let mut reader = ReaderBuilder::new()
+                .delimiter(separator)
+                .trim(Trim::All)
+                .from_reader(text.as_bytes());
+            reader
+                .headers()
+                .map(|headers| (headers.iter().any(&wanted), headers.len()))
+                .unwrap_or_default()
         };
         // The first of equally good ones.
         let best = SEPARATORS.iter().rev().max_by_key(|(separator, _)| columns(*separator));
@@ -67,9 +76,16 @@ pub(super) fn separator(text: &str, wanted: impl Fn(&str) -> bool) -> (u8, &'sta
 /// The header and the rows of a table. Spreadsheets omit the separators of empty cells at the end of a row.
 pub(super) fn records(text: &str, separator: u8) -> Result<(StringRecord, Vec<StringRecord>), String> {
     let mut reader = ReaderBuilder::new();
-    let mut reader = reader.delimiter(separator).trim(Trim::All).flexible(true).from_reader(text.as_bytes());
+    let mut reader = reader
+        .delimiter(separator)
+        .trim(Trim::All)
+        .flexible(true)
+        .from_reader(text.as_bytes());
     let headers = reader.headers().map_err(|e| e.to_string())?.clone();
-    let rows = reader.records().collect::<Result<Vec<_>, _>>().map_err(|e| e.to_string())?;
+    let rows = reader
+        .records()
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|e| e.to_string())?;
     Ok((headers, rows))
 }
 
@@ -92,10 +108,20 @@ mod tests {
         for bytes in encoded {
             assert_eq!(decode(bytes.clone()), Ok((text.to_owned(), false)), "{bytes:?}");
         }
-        assert_eq!(decode(b"id;Gr\xf6\xdfe\na;1 \x80".to_vec()), Ok(("id;Größe\na;1 €".to_owned(), true)));
-        let (russian, damaged) = (b"id\n\xf0\xe0\xe7\xec\xe5\xf0".to_vec(), "id\nGrö\u{df}e".as_bytes()[..8].to_vec());
+        assert_eq!(
+            decode(b"id;Gr\xf6\xdfe\na;1 \x80".to_vec()),
+            Ok(("id;Größe\na;1 €".to_owned(), true))
+        );
+        let (russian, damaged) = (
+            b"id\n\xf0\xe0\xe7\xec\xe5\xf0".to_vec(),
+            "id\nGrö\u{df}e".as_bytes()[..8].to_vec(),
+        );
         for other in [russian, damaged] {
-            assert!(decode(other).unwrap_err().starts_with("line 2 is not UTF-8: save it as"));
+            assert!(
+                decode(other)
+                    .unwrap_err()
+                    .starts_with("line 2 is not UTF-8: save it as")
+            );
         }
         assert_eq!(decode(vec![]), Ok((String::new(), false)));
     }

@@ -1,7 +1,9 @@
 //! Units behind or before the numbers of a column, such as "5,99 €".
 
 /// Units that are recognised, in any case.
-const UNITS: [&str; 14] = ["€", "$", "£", "¥", "%", "EUR", "USD", "GBP", "CHF", "kg", "g", "km", "cm", "mm"];
+const UNITS: [&str; 14] = [
+    "€", "$", "£", "¥", "%", "EUR", "USD", "GBP", "CHF", "kg", "g", "km", "cm", "mm",
+];
 
 /// The unit of the number in a cell, if it has one.
 pub(super) fn unit_of(cell: &str) -> Option<&'static str> {
@@ -11,7 +13,10 @@ pub(super) fn unit_of(cell: &str) -> Option<&'static str> {
 /// The number in a cell with this unit; `None` if it has another one, or something else than a number.
 pub(super) fn without_unit<'a>(cell: &'a str, unit: &str) -> Option<&'a str> {
     let is_unit = |text: &str| text.eq_ignore_ascii_case(unit);
-    let behind = cell.len().checked_sub(unit.len()).and_then(|at| cell.split_at_checked(at));
+    let behind = cell
+        .len()
+        .checked_sub(unit.len())
+        .and_then(|at| cell.split_at_checked(at));
     let before = cell.split_at_checked(unit.len());
     let rest = match (behind, before) {
         (Some((rest, end)), _) if is_unit(end) => rest,
@@ -39,7 +44,11 @@ mod tests {
             ("g", None),
             ("€", None),
         ] {
-            assert_eq!(unit_of(cell).and_then(|unit| Some((unit, without_unit(cell, unit)?))), found, "{cell}");
+            assert_eq!(
+                unit_of(cell).and_then(|unit| Some((unit, without_unit(cell, unit)?))),
+                found,
+                "{cell}"
+            );
         }
     }
 }

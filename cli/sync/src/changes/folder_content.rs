@@ -61,7 +61,8 @@ impl FolderContent {
             self.ids.insert(file.id.clone());
             self.stamps.push((file.id.clone(), file.stamp));
         }
-        self.stamps.extend(listing.unopened.iter().map(|file| (file.id.clone(), file.stamp)));
+        self.stamps
+            .extend(listing.unopened.iter().map(|file| (file.id.clone(), file.stamp)));
         self.is_partial |= listing.has_unreadable_folder || !listing.scope.is_empty();
         self.others.extend(listing.others.iter().cloned());
         self.just_gone.extend(listing.just_gone.iter().cloned());
@@ -110,14 +111,19 @@ impl FolderContent {
         // An id with a digest does not name its folder.
         !self.empty_folders.is_empty()
             && (id.starts_with(&self.digest_prefix)
-                || id.match_indices('/').any(|(at, _)| self.empty_folders.contains(&id[..=at])))
+                || id
+                    .match_indices('/')
+                    .any(|(at, _)| self.empty_folders.contains(&id[..=at])))
     }
 
     /// Returns a function that says whether the file with a stamp may now be one of those that are not stored yet.
     pub(crate) fn unstored(&self, record: &IndexRecord) -> impl Fn(Stamp) -> bool + use<> {
         let keeps_times = self.keeps_times;
         let key = move |stamp: Stamp| (stamp.bytes, if keeps_times { stamp.modified } else { 0 });
-        let unstored = self.stamps.iter().filter(|(id, stamp)| record.stamp(id) != Some(*stamp));
+        let unstored = self
+            .stamps
+            .iter()
+            .filter(|(id, stamp)| record.stamp(id) != Some(*stamp));
         let keys: HashSet<_> = unstored.map(|(_, stamp)| key(*stamp)).collect();
         move |stamp| keys.contains(&key(stamp))
     }
@@ -129,8 +135,14 @@ mod tests {
     use crate::sources::picture_file::PictureFile;
 
     fn listing(ids: &[&str]) -> Listing {
-        let file = |id: &&str| PictureFile { id: (*id).to_owned(), ..PictureFile::default() };
-        Listing { files: ids.iter().map(file).collect(), ..Listing::default() }
+        let file = |id: &&str| PictureFile {
+            id: (*id).to_owned(),
+            ..PictureFile::default()
+        };
+        Listing {
+            files: ids.iter().map(file).collect(),
+            ..Listing::default()
+        }
     }
 
     fn content(listing: &Listing) -> FolderContent {
@@ -140,24 +152,58 @@ mod tests {
     #[test]
     fn only_what_is_certainly_gone_is_missing() {
         let (unsure, others, just_gone) = (vec!["disk".into()], vec!["live.mov".into()], vec!["saved.jpg".into()]);
-        let mut all = content(&Listing { unsure, others, just_gone, ..listing(&["a.jpg", "a.mp4"]) });
-        for id in ["a.jpg", "a.mp4#t=2.0", "disk/c.jpg", "~0123456789abcdef/d.jpg", "live.mov#t=0.0", "saved.jpg"] {
+        let mut all = content(&Listing {
+            unsure,
+            others,
+            just_gone,
+            ..listing(&["a.jpg", "a.mp4"])
+        });
+        for id in [
+            "a.jpg",
+            "a.mp4#t=2.0",
+            "disk/c.jpg",
+            "~0123456789abcdef/d.jpg",
+            "live.mov#t=0.0",
+            "saved.jpg",
+        ] {
             assert!(!all.is_missing(id), "{id}");
         }
-        assert!(all.is_missing("disk2/c.jpg"), "only its name begins like that of the unsure folder");
+        assert!(
+            all.is_missing("disk2/c.jpg"),
+            "only its name begins like that of the unsure folder"
+        );
         assert!(all.is_missing("b.jpg") && all.is_missing("b.mp4#t=2.0") && all.lacks("saved.jpg"));
         all.add(&listing(&["b.jpg"]));
         assert!(!all.is_missing("a.jpg") && !all.is_missing("b.jpg"));
         assert!(content(&listing(&["a.jpg"])).is_missing("~0123456789abcdef/d.jpg"));
         // Of a folder's record, a run over a subfolder only judges what is in it.
-        let part = content(&Listing { scope: "2024/".into(), ..listing(&["2024/a.jpg"]) });
-        assert_eq!(["2023/a.jpg", "2024/a.jpg", "2024/b.jpg"].map(|id| part.is_missing(id)), [false, false, true]);
+        let part = content(&Listing {
+            scope: "2024/".into(),
+            ..listing(&["2024/a.jpg"])
+        });
+        assert_eq!(
+            ["2023/a.jpg", "2024/a.jpg", "2024/b.jpg"].map(|id| part.is_missing(id)),
+            [false, false, true]
+        );
     }
 
     #[test]
     fn an_empty_folder_may_be_a_missing_disk() {
-        let content = content(&Listing { empty_folders: vec!["usb/".into(), "a/b/".into()], ..listing(&["a.jpg"]) });
-        let ids = ["usb/c.jpg", "usb/2024/c.jpg", "a/b/c.jpg", "~0123456789abcdef/d.jpg", "usb2/c.jpg", "a/c.jpg"];
-        assert_eq!(ids.map(|id| content.was_in_empty_folder(id)), [true, true, true, true, false, false]);
+        let content = content(&Listing {
+            empty_folders: vec!["usb/".into(), "a/b/".into()],
+            ..listing(&["a.jpg"])
+        });
+        let ids = [
+            "usb/c.jpg",
+            "usb/2024/c.jpg",
+            "a/b/c.jpg",
+            "~0123456789abcdef/d.jpg",
+            "usb2/c.jpg",
+            "a/c.jpg",
+        ];
+        assert_eq!(
+            ids.map(|id| content.was_in_empty_folder(id)),
+            [true, true, true, true, false, false]
+        );
     }
 }

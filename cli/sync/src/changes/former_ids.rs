@@ -40,17 +40,28 @@ impl FormerIds {
     pub(crate) fn of(record: &IndexRecord, folder_content: &FolderContent, files: &[PictureFile]) -> Self {
         let is_there_since = |file: &&PictureFile| record.stamp(&file.id) != Some(file.stamp);
         let mut by_stamp = HashMap::<_, Vec<&PictureFile>>::new();
-        for file in files.iter().filter(is_there_since).filter(|file| file.stamp.modified != 0) {
-            by_stamp.entry((file.stamp.bytes, file.stamp.modified)).or_default().push(file);
+        for file in files
+            .iter()
+            .filter(is_there_since)
+            .filter(|file| file.stamp.modified != 0)
+        {
+            by_stamp
+                .entry((file.stamp.bytes, file.stamp.modified))
+                .or_default()
+                .push(file);
         }
         // Programs that edit a picture may leave the old version beside it, as a.jpg_original or a.jpg~.
         let elsewhere = |id: &str| {
-            let same = record.stamp(id).and_then(|old| by_stamp.get(&(old.bytes, old.modified)));
+            let same = record
+                .stamp(id)
+                .and_then(|old| by_stamp.get(&(old.bytes, old.modified)));
             let others = same.into_iter().flatten().filter(|other| !other.id.starts_with(id));
             others.take(MAX_SUSPECTS).copied().collect::<Vec<_>>()
         };
         let is_elsewhere = |id: &str| !elsewhere(id).is_empty();
-        let changed = files.iter().filter(|file| record.digest(file).is_none() && !record.has_container(file));
+        let changed = files
+            .iter()
+            .filter(|file| record.digest(file).is_none() && !record.has_container(file));
         let changed: HashMap<&str, Stamp> = changed.map(|file| (file.id.as_str(), file.stamp)).collect();
         let mut former = Self::default();
         for (id, indexed) in &record.indexed {
@@ -60,7 +71,9 @@ impl FormerIds {
             if has_moved {
                 former.moved.extend([id.clone(), file.to_owned()]);
                 if !indexed.is_leftover && id == file {
-                    former.suspects.insert(id.clone(), elsewhere(id).into_iter().cloned().collect());
+                    former
+                        .suspects
+                        .insert(id.clone(), elsewhere(id).into_iter().cloned().collect());
                 }
             } else if now.is_some_and(|now| now.modified == 0 || now.bytes == indexed.stamp.bytes) {
                 // Only another size would show another picture. Web servers tell it later.
@@ -87,7 +100,11 @@ impl FormerIds {
     /// The ids whose pictures have moved, and are among those that a run has `stored`.
     pub(crate) fn passed_on(&self, stored: &[(String, IndexedFile)]) -> impl Iterator<Item = &String> {
         let digests: HashSet<_> = stored.iter().map(|(_, file)| file.digest).collect();
-        digests.into_iter().filter_map(|digest| self.ids.get(&digest)).flatten().filter(|id| self.has_moved(id))
+        digests
+            .into_iter()
+            .filter_map(|digest| self.ids.get(&digest))
+            .flatten()
+            .filter(|id| self.has_moved(id))
     }
 
     /// Whether the picture that had this id, with this digest, was seen in a new file. It was moved or copied: in a
@@ -95,7 +112,13 @@ impl FormerIds {
     /// a.jpg_original.
     pub(crate) fn has_copy(&self, id: &str, before: &[u8]) -> bool {
         let digest = blake3::Hash::from_slice(before).ok();
-        digest.is_some_and(|digest| self.changes.lock().copies.get(&digest).is_some_and(|copy| !copy.starts_with(id)))
+        digest.is_some_and(|digest| {
+            self.changes
+                .lock()
+                .copies
+                .get(&digest)
+                .is_some_and(|copy| !copy.starts_with(id))
+        })
     }
 
     /// Notes which picture a file has now. `is_new`: it had no picture before, or another one.
@@ -113,7 +136,10 @@ impl FormerIds {
     pub(crate) fn find(&self, record: &IndexRecord, digest: &blake3::Hash, file: &PictureFile) -> Vec<String> {
         let has_stayed = record.has_digest(&file.id, digest.as_bytes()) && !record.is_leftover(&file.id);
         let (ids, changes) = (self.ids.get(digest).filter(|_| !has_stayed), self.changes.lock());
-        let ids = ids.into_iter().flatten().filter(|old| !changes.unsure.contains_key(*old));
+        let ids = ids
+            .into_iter()
+            .flatten()
+            .filter(|old| !changes.unsure.contains_key(*old));
         let copies = most_alike(record, file, ids, |old| (old, record.stamp(old).unwrap_or_default()));
         copies.into_iter().cloned().collect()
     }
@@ -130,7 +156,11 @@ pub(crate) fn most_alike<T>(
     let likeness = |copy: &T| {
         let (id, stamp) = describe(copy);
         let parts = id.rsplit(['/', '#']).zip(file.id.rsplit(['/', '#']));
-        (stamp == file.stamp, !record.is_leftover(id), parts.take_while(|(old, new)| old == new).count())
+        (
+            stamp == file.stamp,
+            !record.is_leftover(id),
+            parts.take_while(|(old, new)| old == new).count(),
+        )
     };
     let mut copies: Vec<T> = copies.collect();
     let best = copies.iter().map(likeness).max();
@@ -143,21 +173,30 @@ mod tests {
     use super::*;
 
     fn file(id: &str, modified: u64) -> PictureFile {
-        PictureFile { id: id.into(), stamp: Stamp { bytes: 5, modified }, ..PictureFile::default() }
+        PictureFile {
+            id: id.into(),
+            stamp: Stamp { bytes: 5, modified },
+            ..PictureFile::default()
+        }
     }
 
     /// A record whose files all have the picture "1".
     fn record(files: &[PictureFile]) -> IndexRecord {
         let mut record = IndexRecord::default();
-        record
-            .indexed
-            .extend(files.iter().map(|file| (file.id.clone(), IndexedFile::new(file.stamp, blake3::hash(b"1")))));
+        record.indexed.extend(
+            files
+                .iter()
+                .map(|file| (file.id.clone(), IndexedFile::new(file.stamp, blake3::hash(b"1")))),
+        );
         record
     }
 
     #[test]
     fn copies_are_told_apart_by_their_times_and_paths() {
-        let (record, digest) = (record(&[file("cats/a.jpg", 7), file("dog/a.jpg", 8)]), blake3::hash(b"1"));
+        let (record, digest) = (
+            record(&[file("cats/a.jpg", 7), file("dog/a.jpg", 8)]),
+            blake3::hash(b"1"),
+        );
         let ids = FormerIds::of(&record, &FolderContent::default(), &[]);
         let find = |id, modified| ids.find(&record, &digest, &file(id, modified));
         assert_eq!(find("archive/dog/a.jpg", 9), ["dog/a.jpg"]);
@@ -181,8 +220,10 @@ mod tests {
         let [old, edited] = [7, 9].map(|modified| file("a.jpg", modified));
         let (other, mut record) = (file("b.jpg", 7), IndexRecord::default());
         for file in [&old, &other] {
-            let indexed =
-                IndexedFile { is_recent: true, ..IndexedFile::new(file.stamp, blake3::hash(file.id.as_bytes())) };
+            let indexed = IndexedFile {
+                is_recent: true,
+                ..IndexedFile::new(file.stamp, blake3::hash(file.id.as_bytes()))
+            };
             record.indexed.insert(file.id.clone(), indexed);
         }
         assert!(!FormerIds::of(&record, &FolderContent::default(), &[edited, other]).has_moved("a.jpg"));

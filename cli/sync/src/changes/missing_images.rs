@@ -36,18 +36,32 @@ pub(crate) async fn find(
     content: &FolderContent,
     record: &mut IndexRecord,
 ) -> Result<MissingImages, ClientError> {
-    let mut missing: Vec<String> = record.indexed.keys().filter(|id| content.is_missing(id)).cloned().collect();
+    let mut missing: Vec<String> = record
+        .indexed
+        .keys()
+        .filter(|id| content.is_missing(id))
+        .cloned()
+        .collect();
     missing.sort_unstable();
     let unexpired: Vec<String> = missing.iter().filter(|id| !record.has_expired(id)).cloned().collect();
-    let Stored { etags, with_attributes, unmarked } = look_up(omma, collection, record, &unexpired).await?;
-    let copies = record.indexed.iter().filter(|(id, file)| content.has(id) && with_attributes.contains(&file.digest));
+    let Stored {
+        etags,
+        with_attributes,
+        unmarked,
+    } = look_up(omma, collection, record, &unexpired).await?;
+    let copies = record
+        .indexed
+        .iter()
+        .filter(|(id, file)| content.has(id) && with_attributes.contains(&file.digest));
     let copies: Vec<String> = copies.map(|(id, _)| id.clone()).collect();
     let passed_on = look_up(omma, collection, record, &copies).await?.with_attributes;
     let there = record.indexed.iter().filter(|(id, _)| content.has(id));
     let there: HashSet<_> = there.map(|(_, indexed)| indexed.digest).collect();
     let (is_unstored, mut images, mut lost) = (content.unstored(record), MissingImages::default(), HashSet::new());
     for id in missing {
-        let Some((stamp, digest)) = record.indexed.get(&id).map(|file| (file.stamp, file.digest)) else { continue };
+        let Some((stamp, digest)) = record.indexed.get(&id).map(|file| (file.stamp, file.digest)) else {
+            continue;
+        };
         let doubt = if content.was_in_empty_folder(&id) {
             Some(Doubt::EmptyFolder)
         } else if is_unstored(stamp) {
@@ -64,7 +78,9 @@ pub(crate) async fn find(
         match doubt {
             _ if !etags.contains_key(&id) => {
                 record.lose(&id);
-                images.expired.extend((doubt.is_none() && record.has_expired(&id)).then_some(id));
+                images
+                    .expired
+                    .extend((doubt.is_none() && record.has_expired(&id)).then_some(id));
             }
             Some(doubt) => images.kept.entry(doubt).or_default().push(id),
             None if record.other_folder_has(&id, digest.as_bytes()).await => {
@@ -76,7 +92,12 @@ pub(crate) async fn find(
             }
         }
     }
-    Ok(MissingImages { lost: lost.len(), etags, unmarked, ..images })
+    Ok(MissingImages {
+        lost: lost.len(),
+        etags,
+        unmarked,
+        ..images
+    })
 }
 
 /// Images that still have the record's picture.
@@ -92,11 +113,18 @@ struct Stored {
 async fn look_up(omma: &Omma, collection: &str, record: &IndexRecord, ids: &[String]) -> Result<Stored, ClientError> {
     let mut found = Stored::default();
     for ids in ids.chunks(LOOKUP_IMAGES) {
-        let stored = omma.batch_get_images(collection, ids.to_vec(), &ReadOptions::default()).await?;
-        for image in stored.into_iter().filter(|image| record.has_digest(&image.id, &image.content_digest)) {
+        let stored = omma
+            .batch_get_images(collection, ids.to_vec(), &ReadOptions::default())
+            .await?;
+        for image in stored
+            .into_iter()
+            .filter(|image| record.has_digest(&image.id, &image.content_digest))
+        {
             let file = record.indexed.get(&image.id).filter(|_| !image.attributes.is_empty());
             found.with_attributes.extend(file.map(|file| file.digest));
-            found.unmarked.extend((!image.file_attributes.contains_key(MISSING)).then(|| image.id.clone()));
+            found
+                .unmarked
+                .extend((!image.file_attributes.contains_key(MISSING)).then(|| image.id.clone()));
             found.etags.insert(image.id, image.etag);
         }
     }
@@ -110,7 +138,11 @@ pub(crate) async fn mark(
     record: &mut IndexRecord,
     images: &MissingImages,
 ) -> Result<(), ClientError> {
-    let doubtful = images.kept.iter().filter(|(doubt, _)| **doubt != Doubt::OtherFolder).flat_map(|(_, ids)| ids);
+    let doubtful = images
+        .kept
+        .iter()
+        .filter(|(doubt, _)| **doubt != Doubt::OtherFolder)
+        .flat_map(|(_, ids)| ids);
     let is_due = |id: &&String| images.unmarked.contains(*id) && record.indexed.contains_key(*id);
     let ids = Vec::from_iter(images.ids.iter().chain(doubtful).filter(is_due));
     for ids in ids.chunks(LOOKUP_IMAGES) {
@@ -122,7 +154,8 @@ pub(crate) async fn mark(
             file_attributes: [(MISSING.to_owned(), boolean(true))].into(),
             ..AttributeUpdate::default()
         };
-        omma.update_attributes(collection, ids.iter().map(update).collect()).await?;
+        omma.update_attributes(collection, ids.iter().map(update).collect())
+            .await?;
     }
     Ok(())
 }
@@ -144,14 +177,23 @@ pub(crate) async fn delete(
     let shared = images.kept.get(&Doubt::OtherFolder).into_iter().flatten();
     record.forget(shared.chain(&images.expired).filter(|_| !content.is_empty()));
     let etags: Vec<(String, String)> = match prune {
-        Prune::Few | Prune::Most => images.ids.iter().filter_map(|id| images.etags.remove_entry(id)).collect(),
+        Prune::Few | Prune::Most => images
+            .ids
+            .iter()
+            .filter_map(|id| images.etags.remove_entry(id))
+            .collect(),
         Prune::All => {
-            images.kept.retain(|doubt, _| ![Doubt::OtherFolder, Doubt::OnlyAttributes].contains(doubt));
+            images
+                .kept
+                .retain(|doubt, _| ![Doubt::OtherFolder, Doubt::OnlyAttributes].contains(doubt));
             let renamed = [Doubt::Renamed, Doubt::OutOfSight].map(|doubt| images.kept.get(&doubt));
             let renamed: HashSet<&String> = renamed.into_iter().flatten().flatten().collect();
             let mut all = Vec::new();
-            let options =
-                ListOptions { id_prefix: prefix.to_owned(), page_size: MAX_IDS as u32, ..ListOptions::default() };
+            let options = ListOptions {
+                id_prefix: prefix.to_owned(),
+                page_size: MAX_IDS as u32,
+                ..ListOptions::default()
+            };
             let take = |image: Image| {
                 all.extend(
                     Some((image.id, image.etag)).filter(|(id, _)| content.is_missing(id) && !renamed.contains(id)),
@@ -166,7 +208,9 @@ pub(crate) async fn delete(
     };
     let mut deleted = 0;
     for etags in etags.chunks(MAX_IDS) {
-        let count = omma.delete_unchanged(collection, etags.iter().cloned().collect()).await?;
+        let count = omma
+            .delete_unchanged(collection, etags.iter().cloned().collect())
+            .await?;
         deleted += u64::from(count);
         // If another client has changed one of them, the next run looks at all again.
         record.forget(etags.iter().map(|(id, _)| id).filter(|_| count as usize == etags.len()));
@@ -189,7 +233,10 @@ fn refusal(prune: Prune, missing_images: &MissingImages, folder_content: &Folder
         ));
     }
     (prune == Prune::Few && lost > stayed).then(|| {
-        let (lost, left) = (count(lost as u64, "picture", "pictures"), count(stayed as u64, "picture", "pictures"));
+        let (lost, left) = (
+            count(lost as u64, "picture", "pictures"),
+            count(stayed as u64, "picture", "pictures"),
+        );
         format!(
             "nothing was deleted: {lost} of this folder would go, and only {left} would stay. {question} If not, use \
              --prune=most"
@@ -203,10 +250,21 @@ mod tests {
     use crate::sources::picture_file::{Listing, PictureFile};
 
     fn refused(prune: Prune, lost: usize, stayed: usize, files: usize) -> Option<String> {
-        let listing = Listing { files: vec![PictureFile::default(); files], ..Listing::default() };
+        let listing = Listing {
+            files: vec![PictureFile::default(); files],
+            ..Listing::default()
+        };
         let mut content = FolderContent::of(&listing, "", &IndexRecord::default(), true);
         content.stayed = stayed;
-        refusal(prune, &MissingImages { ids: vec!["b.jpg".into(); lost], lost, ..MissingImages::default() }, &content)
+        refusal(
+            prune,
+            &MissingImages {
+                ids: vec!["b.jpg".into(); lost],
+                lost,
+                ..MissingImages::default()
+            },
+            &content,
+        )
     }
 
     #[test]
@@ -221,8 +279,14 @@ mod tests {
     #[test]
     fn an_empty_folder_is_never_believed() {
         for prune in [Prune::Few, Prune::Most, Prune::All] {
-            assert!(refused(prune, 1, 0, 0).is_some_and(|why| why.contains("not a single picture")), "{prune:?}");
+            assert!(
+                refused(prune, 1, 0, 0).is_some_and(|why| why.contains("not a single picture")),
+                "{prune:?}"
+            );
         }
-        assert_eq!((refused(Prune::Few, 0, 0, 0), refused(Prune::All, 1, 0, 1)), (None, None));
+        assert_eq!(
+            (refused(Prune::Few, 0, 0, 0), refused(Prune::All, 1, 0, 1)),
+            (None, None)
+        );
     }
 }

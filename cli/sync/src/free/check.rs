@@ -28,8 +28,16 @@ pub(super) struct Checked {
 impl Checked {
     /// The user may have taken hours to answer.
     pub(super) fn is_unchanged(&self) -> Result<(), Why> {
-        self.kept.iter().all(Seen::is_unchanged).then_some(()).ok_or(Why::KeptChanged)?;
-        self.files.iter().all(Seen::is_unchanged).then_some(()).ok_or(Why::Changed)
+        self.kept
+            .iter()
+            .all(Seen::is_unchanged)
+            .then_some(())
+            .ok_or(Why::KeptChanged)?;
+        self.files
+            .iter()
+            .all(Seen::is_unchanged)
+            .then_some(())
+            .ok_or(Why::Changed)
     }
 }
 
@@ -58,28 +66,43 @@ impl Checker {
 
     /// Whether the user has named a folder with the file of this image.
     pub(super) fn may_free(&self, image: &Image) -> bool {
-        self.folders.files(file_of(&image.id)).iter().any(|path| self.folders.may_free(path))
+        self.folders
+            .files(file_of(&image.id))
+            .iter()
+            .any(|path| self.folders.may_free(path))
     }
 
     /// `None` if its file is not in the folders that the user has named.
     pub(super) fn check(&mut self, spare: &Image, kept: &Image) -> Result<Option<Checked>, Why> {
-        if [spare, kept].iter().any(|image| container_of(&image.id).is_some_and(|file| is_archive(Path::new(file)))) {
+        if [spare, kept]
+            .iter()
+            .any(|image| container_of(&image.id).is_some_and(|file| is_archive(Path::new(file))))
+        {
             return Err(Why::PartOfFile);
         }
-        let (mut paths, of_kept) = (self.folders.files(file_of(&spare.id)), self.folders.files(file_of(&kept.id)));
+        let (mut paths, of_kept) = (
+            self.folders.files(file_of(&spare.id)),
+            self.folders.files(file_of(&kept.id)),
+        );
         if !paths.is_empty() && !paths.iter().any(|path| self.folders.may_free(path)) {
             return Ok(None);
         }
         let elsewhere = Vec::from_iter(paths.extract_if(.., |path| !self.folders.may_free(path)));
         let mut image = spare.clone();
         // Another folder has a file of this image, too.
-        if self.as_indexed(spare, &elsewhere, [Why::NotFound, Why::Changed]).is_ok() {
+        if self
+            .as_indexed(spare, &elsewhere, [Why::NotFound, Why::Changed])
+            .is_ok()
+        {
             image.etag.clear();
         }
         let [file] = <[Seen; 1]>::try_from(self.as_indexed(spare, &paths, [Why::NotFound, Why::Changed])?)
             .or(Err(Why::InSeveralFolders))?;
         let stays = self.as_indexed(kept, &of_kept, [Why::KeptNotFound, Why::KeptChanged])?;
-        let stays = stays.into_iter().find(|other| other.state.file != file.state.file).ok_or(Why::SameFile)?;
+        let stays = stays
+            .into_iter()
+            .find(|other| other.state.file != file.state.file)
+            .ok_or(Why::SameFile)?;
         // One frame says nothing of its film.
         if file.digest != stays.digest
             && (spare.file_attributes.contains_key("page") || container_of(&spare.id).is_some())
@@ -91,17 +114,35 @@ impl Checker {
         let (mut files, mut kept) = (vec![file], vec![stays]);
         files.extend(self.see_all(&own.own)?);
         kept.extend(self.see_all(&theirs.all)?);
-        if files.iter().any(|one| one.state.names > 1 || one.path.is_symlink() || self.folders.is_linked(&one.path)) {
+        if files
+            .iter()
+            .any(|one| one.state.names > 1 || one.path.is_symlink() || self.folders.is_linked(&one.path))
+        {
             return Err(Why::Linked);
         }
         if !self.is_chosen_by_hand {
             let unread = self.see_all(&Vec::from_iter(own.unread().cloned()))?;
-            nothing_is_lost(&mut self.renderer, [(&files[0], &own), (&kept[0], &theirs)], &unread, &kept)?;
+            nothing_is_lost(
+                &mut self.renderer,
+                [(&files[0], &own), (&kept[0], &theirs)],
+                &unread,
+                &kept,
+            )?;
         }
         let (companions, bytes) = (own.own, files.iter().map(|one| one.state.bytes).sum());
-        let going =
-            Going { id: file_of(&spare.id).to_owned(), path: files[0].path.clone(), kept: real, companions, bytes };
-        Ok(Some(Checked { going, image, files, kept }))
+        let going = Going {
+            id: file_of(&spare.id).to_owned(),
+            path: files[0].path.clone(),
+            kept: real,
+            companions,
+            bytes,
+        };
+        Ok(Some(Checked {
+            going,
+            image,
+            files,
+            kept,
+        }))
     }
 
     /// Those of `paths` that have the bytes of `image`; at least one. The errors are for none at all, and for other bytes.
@@ -114,7 +155,11 @@ impl Checker {
         let digest = digest_of_file(image);
         let mut seen = self.see_all(paths)?;
         seen.retain(|one| Some(one.digest) == digest);
-        if seen.is_empty() { Err(if paths.is_empty() { not_found } else { changed }) } else { Ok(seen) }
+        if seen.is_empty() {
+            Err(if paths.is_empty() { not_found } else { changed })
+        } else {
+            Ok(seen)
+        }
     }
 
     fn see_all(&mut self, paths: &[PathBuf]) -> Result<Vec<Seen>, Why> {
@@ -124,6 +169,10 @@ impl Checker {
             }
             Ok(self.seen[path].clone())
         };
-        paths.iter().map(see).collect::<std::io::Result<_>>().map_err(unreadable)
+        paths
+            .iter()
+            .map(see)
+            .collect::<std::io::Result<_>>()
+            .map_err(unreadable)
     }
 }

@@ -33,9 +33,19 @@ pub(super) struct Companions {
 impl Neighbourhoods {
     pub(super) fn of(&mut self, picture: &Path) -> Companions {
         let folder = picture.parent().unwrap_or(picture);
-        let around = self.0.entry(folder.to_owned()).or_insert_with(|| Neighbourhood::of(folder));
+        let around = self
+            .0
+            .entry(folder.to_owned())
+            .or_insert_with(|| Neighbourhood::of(folder));
         let all = around.companions(picture);
-        Companions { own: all.iter().filter(|one| around.claims.get(*one) <= Some(&1)).cloned().collect(), all }
+        Companions {
+            own: all
+                .iter()
+                .filter(|one| around.claims.get(*one) <= Some(&1))
+                .cloned()
+                .collect(),
+            all,
+        }
     }
 }
 
@@ -46,7 +56,10 @@ impl Neighbourhood {
             .filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_dir()))
             .map(|entry| entry.path())
             .collect();
-        let mut around = Self { files, claims: HashMap::new() };
+        let mut around = Self {
+            files,
+            claims: HashMap::new(),
+        };
         let pictures = around.files.iter().filter(|path| of_name(path) != Kind::Other);
         for companion in Vec::from_iter(pictures.flat_map(|picture| around.companions(picture))) {
             *around.claims.entry(companion).or_default() += 1;
@@ -63,7 +76,10 @@ impl Neighbourhood {
         // Further versions of darktable.
         let version = |number: u8| {
             let mut name = picture.file_stem().unwrap_or_default().to_owned();
-            name.push(format!("_{number:02}.{}.xmp", picture.extension().unwrap_or_default().display()));
+            name.push(format!(
+                "_{number:02}.{}.xmp",
+                picture.extension().unwrap_or_default().display()
+            ));
             picture.with_file_name(name)
         };
         let others = others.chain((1..10).map(version));
@@ -79,7 +95,10 @@ impl Neighbourhood {
 }
 
 fn is_live_film(path: &Path) -> bool {
-    let stamp = path.metadata().map(|metadata| Stamp::from(&metadata)).unwrap_or_default();
+    let stamp = path
+        .metadata()
+        .map(|metadata| Stamp::from(&metadata))
+        .unwrap_or_default();
     live_photo::is_film_of_one(&PictureFile {
         path: path.to_owned(),
         name: path.to_owned(),
@@ -97,6 +116,8 @@ impl Companions {
     /// Those of which [`Companions::facts`] says nothing, or not all.
     pub(super) fn unread(&self) -> impl Iterator<Item = &PathBuf> {
         let is_cut_off = |path: &Path| path.metadata().is_ok_and(|found| found.len() > sidecars::MAX_BYTES);
-        self.all.iter().filter(move |path| is_cut_off(path) || sidecars::read(std::slice::from_ref(path)).is_empty())
+        self.all
+            .iter()
+            .filter(move |path| is_cut_off(path) || sidecars::read(std::slice::from_ref(path)).is_empty())
     }
 }

@@ -29,7 +29,10 @@ impl Destination {
             let made = std::fs::create_dir_all(folder).and_then(|()| folder.canonicalize());
             made.map_err(SyncError::io(format!("make the folder {}", folder.display())))
         };
-        Ok(Self { folder: folder.map(make).transpose()?, taken: HashSet::new() })
+        Ok(Self {
+            folder: folder.map(make).transpose()?,
+            taken: HashSet::new(),
+        })
     }
 
     /// To names that nothing has. A folder gets the subfolders of the ids.
@@ -45,17 +48,26 @@ impl Destination {
         // A picture and its sidecars get the same number, so that they still belong together.
         let numbered = |number: usize| {
             Vec::from_iter(one.files.iter().map(|file| {
-                let mut name = OsString::from(if number == 1 { String::new() } else { format!("{number}-") });
+                let mut name = OsString::from(if number == 1 {
+                    String::new()
+                } else {
+                    format!("{number}-")
+                });
                 name.push(shortened(file.path.file_name().unwrap_or_default()));
-                let note = notes.as_ref().map(|notes| notes.join(&name).with_added_extension("trashinfo"));
+                let note = notes
+                    .as_ref()
+                    .map(|notes| notes.join(&name).with_added_extension("trashinfo"));
                 Move::new(&file.path, folder.join(name), note, file.digest)
             }))
         };
         let is_free = |path: &Path| !self.taken.contains(path) && path.symlink_metadata().is_err();
-        let moves = (1..=MAX_NAMESAKES).map(numbered).find(|moves| moves.iter().flat_map(Move::places).all(is_free));
+        let moves = (1..=MAX_NAMESAKES)
+            .map(numbered)
+            .find(|moves| moves.iter().flat_map(Move::places).all(is_free));
         let moves =
             moves.ok_or_else(|| Error::other(format!("{} has too many files of its name", folder.display())))?;
-        self.taken.extend(moves.iter().flat_map(Move::places).map(Path::to_owned));
+        self.taken
+            .extend(moves.iter().flat_map(Move::places).map(Path::to_owned));
         Ok(moves)
     }
 }
@@ -72,7 +84,11 @@ fn shortened(name: &OsStr) -> OsString {
 
 /// The trash on the disk of `file`: the user's own, or one at the top of that disk.
 fn trash_for(file: &Path) -> Result<PathBuf> {
-    let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let variable = |name| {
+        std::env::var_os(name)
+            .map(PathBuf::from)
+            .filter(|path| path.is_absolute())
+    };
     let own = match IS_MAC {
         true => variable("HOME").map(|home| home.join(".Trash")),
         false => variable("XDG_DATA_HOME")
@@ -80,15 +96,38 @@ fn trash_for(file: &Path) -> Result<PathBuf> {
             .map(|data| data.join("Trash")),
     };
     let (disk, user) = (device(file), rustix::process::getuid().as_raw());
-    let top = file.ancestors().skip(1).take_while(|folder| device(folder) == disk).last();
-    let of_disk = top.map(|top| top.join(if IS_MAC { format!(".Trashes/{user}") } else { format!(".Trash-{user}") }));
+    let top = file
+        .ancestors()
+        .skip(1)
+        .take_while(|folder| device(folder) == disk)
+        .last();
+    let of_disk = top.map(|top| {
+        top.join(if IS_MAC {
+            format!(".Trashes/{user}")
+        } else {
+            format!(".Trash-{user}")
+        })
+    });
     let none = |why: &dyn std::fmt::Display| {
         Error::other(format!("its disk has no trash ({why}); --to names a folder instead"))
     };
-    let trash = own.filter(|own| device(own) == disk).or(of_disk).ok_or_else(|| none(&"it is no folder"))?;
-    DirBuilder::new().recursive(true).mode(0o700).create(&trash).map_err(|error| none(&error))?;
+    let trash = own
+        .filter(|own| device(own) == disk)
+        .or(of_disk)
+        .ok_or_else(|| none(&"it is no folder"))?;
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&trash)
+        .map_err(|error| none(&error))?;
     // On a shared disk, somebody else may have put a link or a folder of theirs there. Disks without owners show one for all.
     let owners = [user, file.metadata()?.uid()];
-    let is_own = trash.symlink_metadata().is_ok_and(|found| found.is_dir() && owners.contains(&found.uid()));
-    if is_own { Ok(trash) } else { Err(none(&format_args!("{} is not yours", trash.display()))) }
+    let is_own = trash
+        .symlink_metadata()
+        .is_ok_and(|found| found.is_dir() && owners.contains(&found.uid()));
+    if is_own {
+        Ok(trash)
+    } else {
+        Err(none(&format_args!("{} is not yours", trash.display())))
+    }
 }

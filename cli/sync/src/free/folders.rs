@@ -31,17 +31,30 @@ impl Folders {
     /// A `chosen` folder that this machine has no record of is taken for one that was indexed without a prefix.
     pub(crate) fn of(collection: &Collection, chosen: &[PathBuf]) -> Result<Self, SyncError> {
         let real = |folder: &PathBuf| folder.canonicalize().map_err(SyncError::reading(folder));
-        let (chosen, mut roots) =
-            (chosen.iter().map(real).collect::<Result<Vec<_>, _>>()?, indexed_folders(collection));
+        let (chosen, mut roots) = (
+            chosen.iter().map(real).collect::<Result<Vec<_>, _>>()?,
+            indexed_folders(collection),
+        );
         let recorded = roots.clone();
         // A backup that was first indexed without its prefix has only shared the library's images under those ids.
         roots.retain(|(prefix, folder)| {
             let is_shared = recorded.iter().any(|(same, other)| same == prefix && other != folder);
-            !(is_shared && recorded.iter().any(|(longer, same)| same == folder && longer.len() > prefix.len()))
+            !(is_shared
+                && recorded
+                    .iter()
+                    .any(|(longer, same)| same == folder && longer.len() > prefix.len()))
         });
-        let is_unknown =
-            |folder: &&PathBuf| recorded.iter().all(|(_, root)| !folder.starts_with(root) && !root.starts_with(folder));
-        roots.extend(chosen.iter().filter(is_unknown).map(|folder| (String::new(), folder.clone())));
+        let is_unknown = |folder: &&PathBuf| {
+            recorded
+                .iter()
+                .all(|(_, root)| !folder.starts_with(root) && !root.starts_with(folder))
+        };
+        roots.extend(
+            chosen
+                .iter()
+                .filter(is_unknown)
+                .map(|folder| (String::new(), folder.clone())),
+        );
         roots.retain(|(_, folder)| folder.is_absolute() && folder.is_dir());
         roots.sort();
         roots.dedup();
@@ -51,14 +64,28 @@ impl Folders {
                 "this machine has indexed no folder into {name}: name the folder that has its files"
             )));
         }
-        let roots = roots.into_iter().map(|(prefix, path)| Root { prefix, path, listed: OnceCell::new() }).collect();
-        Ok(Self { roots, chosen, linked: OnceCell::new() })
+        let roots = roots
+            .into_iter()
+            .map(|(prefix, path)| Root {
+                prefix,
+                path,
+                listed: OnceCell::new(),
+            })
+            .collect();
+        Ok(Self {
+            roots,
+            chosen,
+            linked: OnceCell::new(),
+        })
     }
 
     /// The files that may have this id. Only the last part of each path may be a link.
     pub(crate) fn files(&self, id: &str) -> Vec<PathBuf> {
-        let paths =
-            self.roots.iter().filter_map(|root| Some(root.path.join(root.name(id)?))).filter(|path| path.is_file());
+        let paths = self
+            .roots
+            .iter()
+            .filter_map(|root| Some(root.path.join(root.name(id)?)))
+            .filter(|path| path.is_file());
         let mut paths = Vec::from_iter(paths.filter_map(|path| Some(real_parent(&path).join(path.file_name()?))));
         paths.sort();
         paths.dedup();
@@ -73,14 +100,23 @@ impl Folders {
     pub(super) fn would_index(&self, folder: &Path) -> bool {
         let real = real_parent(folder).join(folder.file_name().unwrap_or_default());
         let is_hidden = |within: &Path| within.iter().any(|name| name.as_encoded_bytes().starts_with(b"."));
-        self.roots.iter().any(|root| real.strip_prefix(&root.path).is_ok_and(|within| !is_hidden(within)))
+        self.roots
+            .iter()
+            .any(|root| real.strip_prefix(&root.path).is_ok_and(|within| !is_hidden(within)))
     }
 
     /// Whether a symbolic link in some indexed folder leads to this file.
     pub(super) fn is_linked(&self, path: &Path) -> bool {
         let find = || {
-            let entries = self.roots.iter().flat_map(|root| WalkDir::new(&root.path).follow_links(true)).flatten();
-            entries.filter(|entry| entry.path_is_symlink()).filter_map(|link| link.path().canonicalize().ok()).collect()
+            let entries = self
+                .roots
+                .iter()
+                .flat_map(|root| WalkDir::new(&root.path).follow_links(true))
+                .flatten();
+            entries
+                .filter(|entry| entry.path_is_symlink())
+                .filter_map(|link| link.path().canonicalize().ok())
+                .collect()
         };
         self.linked.get_or_init(find).contains(path)
     }
@@ -89,8 +125,13 @@ impl Folders {
 impl Root {
     fn name(&self, id: &str) -> Option<PathBuf> {
         let list = || {
-            let listing =
-                list_selected(&self.path, &FileSelection { prefix: self.prefix.clone(), ..FileSelection::default() });
+            let listing = list_selected(
+                &self.path,
+                &FileSelection {
+                    prefix: self.prefix.clone(),
+                    ..FileSelection::default()
+                },
+            );
             listing.all().into_iter().map(|file| (file.id, file.name)).collect()
         };
         match id.starts_with(&digest_prefix(&self.prefix)) {
@@ -102,5 +143,6 @@ impl Root {
 
 /// Ids come from whoever may store an image, and must not lead out of a folder.
 pub(crate) fn stays_inside(name: &Path) -> bool {
-    name.components().all(|part| matches!(part, std::path::Component::Normal(_)))
+    name.components()
+        .all(|part| matches!(part, std::path::Component::Normal(_)))
 }

@@ -37,14 +37,31 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) fn new(Image { id, attributes, etag, .. }: &Image, moves: Vec<Move>) -> Self {
-        let image = Image { id: id.clone(), attributes: attributes.clone(), etag: etag.clone(), ..Image::default() };
-        Self { image: BASE64_STANDARD.encode(image.encode_to_vec()), moves }
+    pub(super) fn new(
+        Image {
+            id, attributes, etag, ..
+        }: &Image,
+        moves: Vec<Move>,
+    ) -> Self {
+        let image = Image {
+            id: id.clone(),
+            attributes: attributes.clone(),
+            etag: etag.clone(),
+            ..Image::default()
+        };
+        Self {
+            image: BASE64_STANDARD.encode(image.encode_to_vec()),
+            moves,
+        }
     }
 
     /// With its id, attributes and etag.
     pub(super) fn image(&self) -> Image {
-        BASE64_STANDARD.decode(&self.image).ok().and_then(|bytes| Image::decode(&bytes[..]).ok()).unwrap_or_default()
+        BASE64_STANDARD
+            .decode(&self.image)
+            .ok()
+            .and_then(|bytes| Image::decode(&bytes[..]).ok())
+            .unwrap_or_default()
     }
 
     pub(super) fn has_gone(&self) -> bool {
@@ -60,7 +77,10 @@ impl Journal {
         let lock = lock.map_err(SyncError::io(format!("write to {}", folder.display())))?;
         // Some network drives have no locks.
         if let Err(std::fs::TryLockError::WouldBlock) = lock.try_lock() {
-            return Err(SyncError::Failed(format!("another `omma duplicates free` is at work on {}", collection.name)));
+            return Err(SyncError::Failed(format!(
+                "another `omma duplicates free` is at work on {}",
+                collection.name
+            )));
         }
         Ok(Self { folder, _lock: lock })
     }
@@ -69,14 +89,21 @@ impl Journal {
         let path = self.folder.join(format!("{:020}.{OPEN}", nanos(SystemTime::now())));
         let text = serde_json::to_string(&Vec::from_iter(entries)).map_err(std::io::Error::other);
         let written = text.and_then(|text| replace(&path, &text));
-        written.map_err(SyncError::io(format!("note the moves in {}, so nothing was moved", self.folder.display())))?;
+        written.map_err(SyncError::io(format!(
+            "note the moves in {}, so nothing was moved",
+            self.folder.display()
+        )))?;
         drop(File::open(&self.folder).and_then(|folder| folder.sync_all()));
         Ok(Run(path))
     }
 
     /// The oldest first.
     pub(super) fn runs(&self) -> Vec<Run> {
-        let paths = std::fs::read_dir(&self.folder).into_iter().flatten().flatten().map(|entry| entry.path());
+        let paths = std::fs::read_dir(&self.folder)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path());
         let mut paths =
             Vec::from_iter(paths.filter(|path| path.extension().is_some_and(|end| end == OPEN || end == ENDED)));
         paths.sort();

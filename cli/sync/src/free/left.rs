@@ -51,7 +51,10 @@ impl fmt::Display for Why {
             Self::InSeveralFolders => out.write_str("several folders have a file with its id: name the folder to free"),
             Self::PartOfFile => out.write_str("it is only a part of its file"),
             Self::MayBeOriginal => out.write_str("at full resolution it may be the original"),
-            Self::Differs(x, y) => write!(out, "the two pictures differ at full resolution, near the pixel {x}, {y}"),
+            Self::Differs(x, y) => write!(
+                out,
+                "the two pictures differ at full resolution, near the pixel {x}, {y}"
+            ),
             Self::HasMore(names) => write!(out, "it has what the kept file lacks: {}", names.join(", ")),
             Self::Unreadable(why) => write!(out, "one of the two files cannot be read: {why}"),
             Self::NotMoved(why) => write!(out, "it cannot be moved: {why}"),

@@ -23,7 +23,10 @@ pub(super) fn nothing_is_lost(
     unread: &[Seen],
     kept: &[Seen],
 ) -> Result<(), Why> {
-    let ([goes, stays], beside) = (pair.map(|(file, _)| file), pair.map(|(_, companions)| companions.facts()));
+    let ([goes, stays], beside) = (
+        pair.map(|(file, _)| file),
+        pair.map(|(_, companions)| companions.facts()),
+    );
     let is_identical = goes.digest == stays.digest;
     let named =
         [goes, stays].map(|file| name_date::guess(&file.path.file_name().unwrap_or_default().to_string_lossy()));
@@ -31,22 +34,37 @@ pub(super) fn nothing_is_lost(
         // Decoding takes far longer than all else.
         true if beside[0].is_empty() && (named[0].is_empty() || named[0] == named[1]) => Default::default(),
         true => [(); 2].map({
-            let read =
-                goes.bytes().ok().and_then(|bytes| renderer.render(&bytes, false, 0, Limits::default().into()).ok());
+            let read = goes
+                .bytes()
+                .ok()
+                .and_then(|bytes| renderer.render(&bytes, false, 0, Limits::default().into()).ok());
             move |()| read.as_ref().map(|read| from_json(&read.facts)).unwrap_or_default()
         }),
         false => compare(renderer, goes, stays)?,
     };
     let [own, theirs] = [0, 1].map(|at| known(&inside[at], &beside[at]));
-    let mut more = Vec::from_iter(extras(File(&own), File(&theirs), is_identical).into_iter().map(str::to_owned));
+    let mut more = Vec::from_iter(
+        extras(File(&own), File(&theirs), is_identical)
+            .into_iter()
+            .map(str::to_owned),
+    );
     let seconds = |facts: &Attributes| File(facts).taken().map(|time| time.seconds);
     let earliest = seconds(&theirs).into_iter().chain(seconds(&named[1])).min();
-    if seconds(&named[0]).zip(earliest).is_some_and(|(own, theirs)| own + EARLIER < theirs) {
+    if seconds(&named[0])
+        .zip(earliest)
+        .is_some_and(|(own, theirs)| own + EARLIER < theirs)
+    {
         more.push("the date in its name".to_owned());
     }
-    let unique = unread.iter().filter(|one| kept.iter().all(|other| other.digest != one.digest));
+    let unique = unread
+        .iter()
+        .filter(|one| kept.iter().all(|other| other.digest != one.digest));
     more.extend(unique.map(|one| one.path.file_name().unwrap_or_default().display().to_string()));
-    if more.is_empty() { Ok(()) } else { Err(Why::HasMore(more)) }
+    if more.is_empty() {
+        Ok(())
+    } else {
+        Err(Why::HasMore(more))
+    }
 }
 
 /// All that a file and its sidecars say. Keywords add up here: those in the file go with it, whatever a sidecar has instead.

@@ -96,8 +96,10 @@ impl Plan {
         options: Options,
         progress: ProgressBar,
     ) -> Result<Self, SyncError> {
-        let ((pairs, mut left), collection) =
-            (images::of_pairs(omma, &collection.name, pairs).await?, collection.clone());
+        let ((pairs, mut left), collection) = (
+            images::of_pairs(omma, &collection.name, pairs).await?,
+            collection.clone(),
+        );
         let check = move || {
             let (folders, mut checked) = (Folders::of(&collection, &options.folders)?, Vec::new());
             if let Some(to) = options.to.as_ref().filter(|to| folders.would_index(to)) {
@@ -122,8 +124,16 @@ impl Plan {
             // Under several ids, one file may be spare twice, or spare and kept.
             let mut taken: HashSet<_> = checked.iter().map(|one| one.going.kept.clone()).collect();
             let twice = checked.extract_if(.., |one| !taken.insert(one.going.path.clone()));
-            left.extend(twice.map(|one| Left { id: one.going.id, why: Why::SameFile }));
-            Ok(Self { collection, to: options.to, checked, left })
+            left.extend(twice.map(|one| Left {
+                id: one.going.id,
+                why: Why::SameFile,
+            }));
+            Ok(Self {
+                collection,
+                to: options.to,
+                checked,
+                left,
+            })
         };
         blocking("checking the files", check).await?
     }
@@ -138,7 +148,12 @@ impl Plan {
     /// # Errors
     /// If the journal cannot be written, and then nothing is moved; or if the images cannot be deleted, which [`finish`] makes up for.
     pub async fn carry_out(self, omma: &Omma, progress: ProgressBar) -> Result<Freed, SyncError> {
-        let Self { collection, to, checked, .. } = self;
+        let Self {
+            collection,
+            to,
+            checked,
+            ..
+        } = self;
         let (name, journal) = (collection.name.clone(), Journal::open(&collection)?);
         let work = move || move_all(&journal, to.as_deref(), checked, &progress).map(|freed| (journal, freed));
         let (journal, freed) = blocking("moving the files", work).await??;
@@ -151,10 +166,15 @@ impl Plan {
 pub async fn finish(omma: &Omma, collection: &Collection) -> Result<(), SyncError> {
     let journal = Journal::open(collection)?;
     for run in journal.runs().iter().filter(|run| run.is_open()) {
-        let companions =
-            run.entries()?.into_iter().filter(Entry::has_gone).flat_map(|entry| entry.moves.into_iter().skip(1));
+        let companions = run
+            .entries()?
+            .into_iter()
+            .filter(Entry::has_gone)
+            .flat_map(|entry| entry.moves.into_iter().skip(1));
         // One that stays behind does no harm.
-        companions.filter(|one| one.is_in_place()).for_each(|one| drop(moves::away(&[one])));
+        companions
+            .filter(|one| one.is_in_place())
+            .for_each(|one| drop(moves::away(&[one])));
     }
     images::delete_moved(omma, &collection.name, &journal).await
 }
@@ -169,12 +189,18 @@ fn move_all(
     for one in checked {
         match destination.moves_for(&one) {
             Ok(moves) => ready.push((Entry::new(&one.image, moves), one)),
-            Err(error) => freed.left.push(Left { id: one.going.id, why: Why::NotMoved(error.to_string()) }),
+            Err(error) => freed.left.push(Left {
+                id: one.going.id,
+                why: Why::NotMoved(error.to_string()),
+            }),
         }
     }
     let run = journal.begin(ready.iter().map(|(entry, _)| entry))?;
     for (Entry { moves, .. }, one) in progress.wrap_iter(ready.into_iter()) {
-        match one.is_unchanged().and_then(|()| moves::away(&moves).map_err(|error| Why::NotMoved(error.to_string()))) {
+        match one
+            .is_unchanged()
+            .and_then(|()| moves::away(&moves).map_err(|error| Why::NotMoved(error.to_string())))
+        {
             Ok(()) => freed.moved.push(one.going),
             Err(why) => freed.left.push(Left { id: one.going.id, why }),
         }

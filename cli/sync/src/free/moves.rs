@@ -40,7 +40,11 @@ pub(super) enum Back {
 
 /// Moves a picture and its companions, or none of them.
 pub(super) fn away(moves: &[Move]) -> Result<()> {
-    let Some((done, error)) = moves.iter().enumerate().find_map(|(at, one)| Some((at, one.away().err()?))) else {
+    let Some((done, error)) = moves
+        .iter()
+        .enumerate()
+        .find_map(|(at, one)| Some((at, one.away().err()?)))
+    else {
         return Ok(());
     };
     // What cannot come back now is in the journal.
@@ -50,7 +54,13 @@ pub(super) fn away(moves: &[Move]) -> Result<()> {
 
 impl Move {
     pub(super) fn new(from: &Path, to: PathBuf, note: Option<PathBuf>, digest: blake3::Hash) -> Self {
-        Self { from: from.into(), disk: device(&to), to: to.into(), note: note.map(Into::into), digest: digest.into() }
+        Self {
+            from: from.into(),
+            disk: device(&to),
+            to: to.into(),
+            note: note.map(Into::into),
+            digest: digest.into(),
+        }
     }
 
     pub(super) fn source(&self) -> &Path {
@@ -75,7 +85,10 @@ impl Move {
     }
 
     fn origin(&self) -> String {
-        format!("[Trash Info]\nPath={}\n", percent_encode(self.from.as_encoded_bytes(), ESCAPED))
+        format!(
+            "[Trash Info]\nPath={}\n",
+            percent_encode(self.from.as_encoded_bytes(), ESCAPED)
+        )
     }
 
     fn away(&self) -> Result<()> {
@@ -86,7 +99,9 @@ impl Move {
                 .write_all(format!("{}DeletionDate={}\n", self.origin(), now.trim_end_matches('Z')).as_bytes())
         };
         let noted = self.note.iter().try_for_each(|note| write_note(Path::new(note)));
-        noted.and_then(|()| self.carry(self.source(), Path::new(&self.to))).inspect_err(|_| self.remove_note())
+        noted
+            .and_then(|()| self.carry(self.source(), Path::new(&self.to)))
+            .inspect_err(|_| self.remove_note())
     }
 
     /// Takes back as much of the move as has happened.
@@ -95,20 +110,28 @@ impl Move {
     /// If another file has its old name now, or it cannot be moved. It then stays where it is.
     pub(super) fn back(&self) -> Result<Back> {
         let (from, to) = (self.source(), Path::new(&self.to));
-        [from, to].into_iter().for_each(|path| drop(std::fs::remove_file(unfinished(path))));
+        [from, to]
+            .into_iter()
+            .for_each(|path| drop(std::fs::remove_file(unfinished(path))));
         let outcome = match (from.symlink_metadata(), self.has_bytes(to)) {
             // A kill has come between copying and removing. A link in the old place may lead to the moved file.
             (Ok(old), true) if old.is_file() && self.is_in_place() => {
                 std::fs::remove_file(to).map(|()| Back::InPlace)?
             }
             (Ok(_), true) => {
-                return Err(Error::other(format!("another file has its name now, so it stays at {}", to.display())));
+                return Err(Error::other(format!(
+                    "another file has its name now, so it stays at {}",
+                    to.display()
+                )));
             }
             (Err(_), true) => self.carry(to, from).map(|()| Back::Restored)?,
             (Ok(_), false) => Back::InPlace,
             // Its disk may not be there at the moment.
             (Err(_), false) if !folder_of(to).exists() && device(to) != self.disk => {
-                return Err(Error::other(format!("the disk with {} is not there", folder_of(to).display())));
+                return Err(Error::other(format!(
+                    "the disk with {} is not there",
+                    folder_of(to).display()
+                )));
             }
             (Err(_), false) => Back::Gone,
         };
@@ -139,9 +162,14 @@ impl Move {
         copied.inspect_err(|_| drop(std::fs::remove_file(&part)))?;
         // Some file systems cannot do this for a folder.
         drop(File::open(folder_of(to)).and_then(|folder| folder.sync_all()));
-        let is_same =
-            || self.has_bytes(from).then_some(()).ok_or_else(|| Error::other("it has changed while it was copied"));
-        is_same().and_then(|()| std::fs::remove_file(from)).inspect_err(|_| drop(std::fs::remove_file(to)))
+        let is_same = || {
+            self.has_bytes(from)
+                .then_some(())
+                .ok_or_else(|| Error::other("it has changed while it was copied"))
+        };
+        is_same()
+            .and_then(|()| std::fs::remove_file(from))
+            .inspect_err(|_| drop(std::fs::remove_file(to)))
     }
 
     fn copy(&self, from: &Path, to: &Path) -> Result<()> {
@@ -152,13 +180,17 @@ impl Move {
         // Memory cards have neither owners nor permissions.
         drop(new.set_permissions(before.permissions()));
         new.sync_all()?;
-        self.has_bytes(to).then_some(()).ok_or_else(|| Error::other("its copy has other bytes"))
+        self.has_bytes(to)
+            .then_some(())
+            .ok_or_else(|| Error::other("its copy has other bytes"))
     }
 }
 
 /// That of a file, or of the nearest folder above it that exists.
 pub(super) fn device(path: &Path) -> Option<u64> {
-    path.ancestors().find_map(|path| path.metadata().ok()).map(|found| found.dev())
+    path.ancestors()
+        .find_map(|path| path.metadata().ok())
+        .map(|found| found.dev())
 }
 
 fn folder_of(path: &Path) -> &Path {
@@ -167,7 +199,10 @@ fn folder_of(path: &Path) -> &Path {
 
 /// Where a copy is until it is complete. The name is short, whatever the file's is.
 fn unfinished(path: &Path) -> PathBuf {
-    path.with_file_name(format!(".omma-{}.part", &blake3::hash(path.as_os_str().as_encoded_bytes()).to_hex()[..16]))
+    path.with_file_name(format!(
+        ".omma-{}.part",
+        &blake3::hash(path.as_os_str().as_encoded_bytes()).to_hex()[..16]
+    ))
 }
 
 /// Fails if `to` exists.

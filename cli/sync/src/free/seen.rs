@@ -30,13 +30,22 @@ impl State {
     fn of(path: &Path) -> Result<Self> {
         let now = path.metadata()?;
         let times = [now.mtime(), now.mtime_nsec(), now.ctime(), now.ctime_nsec()];
-        Ok(Self { file: (now.dev(), now.ino()), names: now.nlink(), bytes: now.len(), times })
+        Ok(Self {
+            file: (now.dev(), now.ino()),
+            names: now.nlink(),
+            bytes: now.len(),
+            times,
+        })
     }
 }
 
 impl Seen {
     pub(super) fn now(path: &Path) -> Result<Self> {
-        Ok(Self { path: path.to_owned(), state: State::of(path)?, digest: digest_of(path)? })
+        Ok(Self {
+            path: path.to_owned(),
+            state: State::of(path)?,
+            digest: digest_of(path)?,
+        })
     }
 
     pub(super) fn is_unchanged(&self) -> bool {

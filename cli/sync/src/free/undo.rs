@@ -41,10 +41,16 @@ pub struct Undone {
 /// `None` if there is no run. `progress` counts files.
 pub async fn undo(omma: &Omma, collection: &Collection, progress: ProgressBar) -> Result<Option<Undone>, SyncError> {
     let journal = Journal::open(collection)?;
-    let Some(run) = journal.runs().pop() else { return Ok(None) };
+    let Some(run) = journal.runs().pop() else {
+        return Ok(None);
+    };
     let entries = run.entries()?;
     let (mut undone, inputs, given) = blocking("moving the files back", move || bring_back(&entries)).await?;
-    let ffmpeg = if inputs.containers.is_empty() { None } else { Ffmpeg::find(FILM_TIMEOUT).await };
+    let ffmpeg = if inputs.containers.is_empty() {
+        None
+    } else {
+        Ffmpeg::find(FILM_TIMEOUT).await
+    };
     progress.set_length(inputs.files.len() as u64);
     let files = [&inputs.files[..], &inputs.containers].concat();
     let tally = store(omma, collection, inputs, &given, ffmpeg.unwrap_or_default(), &progress).await?;
@@ -64,14 +70,20 @@ pub async fn undo(omma: &Omma, collection: &Collection, progress: ProgressBar) -
 fn record(collection: &Collection, files: &[PictureFile], stored: &[(String, IndexedFile)]) -> std::io::Result<()> {
     for (prefix, folder) in indexed_folders(collection) {
         let is_own = |file: &&PictureFile| {
-            let path = file.id.strip_prefix(&prefix).and_then(|name| folder.join(name).canonicalize().ok());
+            let path = file
+                .id
+                .strip_prefix(&prefix)
+                .and_then(|name| folder.join(name).canonicalize().ok());
             path.is_some_and(|path| path == file.path)
         };
         let own = HashSet::<_>::from_iter(files.iter().filter(is_own).map(|file| file.id.as_str()));
         let indexed = Vec::from_iter(stored.iter().filter(|(id, _)| own.contains(file_of(id))).cloned());
         if !indexed.is_empty() {
             let mut record = IndexRecord::open(collection, Some(&folder), &prefix);
-            record.take(&mut Tally { indexed, ..Tally::default() });
+            record.take(&mut Tally {
+                indexed,
+                ..Tally::default()
+            });
             record.write(Vec::new())?;
         }
     }
@@ -88,7 +100,10 @@ fn bring_back(entries: &[Entry]) -> (Undone, Inputs, AttributesById) {
                 Ok(Back::Restored) => undone.restored += 1,
                 Ok(Back::InPlace) => {}
                 Ok(Back::Gone) => undone.gone.push(path),
-                Err(error) => undone.failures.push(Failure { id: path, reason: error.to_string() }),
+                Err(error) => undone.failures.push(Failure {
+                    id: path,
+                    reason: error.to_string(),
+                }),
             }
         }
         let (Some(picture), mut image) = (entry.moves.first().filter(|one| one.is_in_place()), entry.image()) else {
@@ -96,7 +111,11 @@ fn bring_back(entries: &[Entry]) -> (Undone, Inputs, AttributesById) {
         };
         let (id, of_frame) = (file_of(&image.id).to_owned(), frame_attributes(&image.id));
         let listed = list_files(&[picture.source().to_owned()], &FileSelection::default()).all();
-        let files = if frame_of(&image.id).is_some() { &mut inputs.containers } else { &mut inputs.files };
+        let files = if frame_of(&image.id).is_some() {
+            &mut inputs.containers
+        } else {
+            &mut inputs.files
+        };
         files.extend(listed.into_iter().map(|file| PictureFile { id: id.clone(), ..file }));
         image.attributes.retain(|name, _| !of_frame.contains_key(name));
         given.insert(id, image.attributes);

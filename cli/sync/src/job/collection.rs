@@ -37,5 +37,9 @@ pub(super) async fn ensure_collection(
 /// need its picture again.
 pub(super) fn newest_incomplete_model(collection: &Collection) -> Option<FieldId> {
     let is_incomplete = |field: &FieldView| field.needs_pictures() && field.image_count() < collection.image_count();
-    Schema::from(collection).added().filter(is_incomplete).map(|field| field.id).max()
+    Schema::from(collection)
+        .added()
+        .filter(is_incomplete)
+        .map(|field| field.id)
+        .max()
 }

@@ -36,7 +36,8 @@ impl Job<'_> {
             return cleaned;
         }
         let is_unstored = folder_content.unstored(&self.record);
-        self.record.retain_replaced(|stamp| is_unstored(stamp) || folder_content.is_changing());
+        self.record
+            .retain_replaced(|stamp| is_unstored(stamp) || folder_content.is_changing());
         let was_current = self.record.is_current(&self.collection.digest);
         let was_looked_up = |id: &String| {
             let was_read = container_of(id).is_none_or(|file| tally.containers.contains_key(file));
@@ -49,8 +50,9 @@ impl Job<'_> {
             digest => digest.filter(|_| was_current || knows_all),
         };
         if let Err(error) = self.record.write(digest.unwrap_or_default()) {
-            self.observer
-                .note(&format!("cannot save the list of indexed files, so the next run will read them again: {error}"));
+            self.observer.note(&format!(
+                "cannot save the list of indexed files, so the next run will read them again: {error}"
+            ));
         }
         cleaned
     }
@@ -78,7 +80,11 @@ impl Job<'_> {
     /// Finds images whose files are gone, and deletes them if `--prune` says so.
     async fn clean(&mut self, folder_content: &mut FolderContent, tally: &mut Tally) -> Result<(), SyncError> {
         let has_missing = || self.record.indexed.keys().any(|id| folder_content.is_missing(id));
-        if self.args.prune.is_some_and(|prune| prune == Prune::All || has_missing()) {
+        if self
+            .args
+            .prune
+            .is_some_and(|prune| prune == Prune::All || has_missing())
+        {
             // The first list may be hours old, and misses a file that was moved while it was made.
             folder_content.add(&self.list().await?);
         }

@@ -36,7 +36,10 @@ pub(crate) async fn find_conflict(
         let ids = some.iter().map(|file| file.id.clone()).collect();
         let mut stored = by_id(omma.batch_get_images(collection, ids, &ReadOptions::default()).await?);
         stored.retain(|_, image| !waits_for_first_picture(image));
-        taken.extend(some.iter().filter_map(|file| Some((*file, stored.remove(&file.id)?.content_digest))));
+        taken.extend(
+            some.iter()
+                .filter_map(|file| Some((*file, stored.remove(&file.id)?.content_digest))),
+        );
     }
     for (file, digest) in spread(&taken, READ) {
         if let Ok(Some((picture, _))) = origin.read(file, Limits::default(), None).await
@@ -58,7 +61,11 @@ pub(crate) async fn tell_of_twin(
     observer: &dyn Observer,
 ) -> Result<(), SyncError> {
     let Source::Folder(_) = source else { return Ok(()) };
-    let (made, start, sample) = (collection.clone(), prefix.to_owned(), Vec::from_iter(spread(files, SAMPLE).cloned()));
+    let (made, start, sample) = (
+        collection.clone(),
+        prefix.to_owned(),
+        Vec::from_iter(spread(files, SAMPLE).cloned()),
+    );
     let look = move || {
         let has_copy = |folder: &Path, file: &PictureFile| {
             let other = folder.join(&file.name).metadata();

@@ -87,17 +87,32 @@ impl<'a> Job<'a> {
         let selection = Arc::new(select(args, &collection, &source, &*observer).await?);
         let listing = source.list(&origin, &selection).await?;
         // Archives have not been opened yet.
-        let has_archives = listing.containers.iter().any(|file| ContainerKind::of(file) == ContainerKind::Archive);
+        let has_archives = listing
+            .containers
+            .iter()
+            .any(|file| ContainerKind::of(file) == ContainerKind::Archive);
         for pattern in selection.exclude.unmatched().filter(|_| !has_archives) {
             observer.note(&format!("--exclude {pattern} matches nothing"));
         }
         if let Some([one, other]) = listing.same_id() {
             let why = "would have the same id: index them separately, each with its own --prefix";
-            return Err(SyncError::Usage(format!("{} and {} {why}", one.display(), other.display())));
+            return Err(SyncError::Usage(format!(
+                "{} and {} {why}",
+                one.display(),
+                other.display()
+            )));
         }
         if let Some(path) = args.attributes.clone() {
-            table = check_types(&omma, &collection, table, path, &listing.all(), args.replace_attributes, &*observer)
-                .await?;
+            table = check_types(
+                &omma,
+                &collection,
+                table,
+                path,
+                &listing.all(),
+                args.replace_attributes,
+                &*observer,
+            )
+            .await?;
         }
         let record = open_record(&collection, &source, &selection, &observer).await?;
         // A URL names the same picture everywhere.
@@ -137,7 +152,10 @@ impl<'a> Job<'a> {
             self.record = open_record(&collection, &self.source, &self.selection, &self.observer).await?;
             // An answer to the question was about the images of the old collection.
             self.may_replace = self.args.replace;
-            self.observer.note(&format!("{} is now the collection {}", self.args.within.collection, collection.name));
+            self.observer.note(&format!(
+                "{} is now the collection {}",
+                self.args.within.collection, collection.name
+            ));
         }
         let model = newest_incomplete_model(&collection);
         let has_changed = is_other || model > self.served_model;
@@ -161,17 +179,29 @@ impl<'a> Job<'a> {
                 "--prune=all deletes all images (with --prefix: those with this prefix) that are not in this folder",
             );
         }
-        tell_of_twin(&self.collection, &self.selection.prefix, &self.source, &listing.files, &*self.observer).await?;
+        tell_of_twin(
+            &self.collection,
+            &self.selection.prefix,
+            &self.source,
+            &listing.files,
+            &*self.observer,
+        )
+        .await?;
         if self.may_replace {
             return Ok(());
         }
         let name = &self.collection.name;
-        let Some(id) = find_conflict(&self.omma, name, &listing.files, &self.origin).await? else { return Ok(()) };
+        let Some(id) = find_conflict(&self.omma, name, &listing.files, &self.origin).await? else {
+            return Ok(());
+        };
         let why = format!("{name} has other pictures with the same ids, such as {id}: they may be from another folder");
         let (asked, observer, question) = (Instant::now(), self.observer.clone(), format!("{why}. Replace them?"));
         if !blocking("asking", move || observer.confirm(&question)).await? {
             let folder = self.source.folder();
-            let own = folder.as_deref().and_then(Path::file_name).map_or("another".into(), |own| own.to_string_lossy());
+            let own = folder
+                .as_deref()
+                .and_then(Path::file_name)
+                .map_or("another".into(), |own| own.to_string_lossy());
             return Err(SyncError::Failed(format!(
                 "{why}. Nothing was sent. Use \"--prefix {own}/\" to keep both, --replace to replace them, or \
                  --moved-from if this folder had another path"
@@ -194,7 +224,10 @@ impl<'a> Job<'a> {
     }
 
     pub(crate) fn report(&self, tally: &Tally) -> Result<(), SyncError> {
-        Ok(self.observer.event(Event::Indexed { collection: &self.collection.name, tally })?)
+        Ok(self.observer.event(Event::Indexed {
+            collection: &self.collection.name,
+            tally,
+        })?)
     }
 
     pub(crate) async fn list(&self) -> Result<Listing, SyncError> {
@@ -211,27 +244,45 @@ impl<'a> Job<'a> {
         stop: &Shutdown,
     ) -> (Tally, Result<(), SyncError>) {
         if let Err(error) = self.record.begin(&self.omma, &self.collection).await {
-            return (Tally { fatal_error: Some(error), ..Tally::default() }, Ok(()));
+            return (
+                Tally {
+                    fatal_error: Some(error),
+                    ..Tally::default()
+                },
+                Ok(()),
+            );
         }
         let has_all = self.source.is_whole()
             && listing.scope.is_empty()
             && (inputs.files.len(), inputs.containers.len()) == (listing.files.len(), listing.containers.len());
         let keeps_times = matches!(self.origin, Origin::Disk);
         let mut folder_content = FolderContent::of(&listing, &self.selection.prefix, &self.record, keeps_times);
-        let has_films = listing.containers.iter().any(|file| ContainerKind::of(file) == ContainerKind::Film);
-        let ffmpeg = if has_films { Ffmpeg::find(self.args.film_timeout).await } else { None };
+        let has_films = listing
+            .containers
+            .iter()
+            .any(|file| ContainerKind::of(file) == ContainerKind::Film);
+        let ffmpeg = if has_films {
+            Ffmpeg::find(self.args.film_timeout).await
+        } else {
+            None
+        };
         let (given, unmatched) = self.given(&listing);
         if ffmpeg.is_none() {
             let films = take_films(&mut inputs.containers);
             // The user has asked for these films, or for nothing else.
             match matches!(self.source, Source::Files(_)) || listing.files.is_empty() {
-                true => {
-                    listing.fail_films(films, "needs ffmpeg: install it and index again (--no-films leaves films out)")
-                }
+                true => listing.fail_films(
+                    films,
+                    "needs ffmpeg: install it and index again (--no-films leaves films out)",
+                ),
                 false => listing.leave_out_films(films, LeftOutReason::NoFfmpeg),
             }
         }
-        let former = FormerIds::of(&self.record, &folder_content, &[listing.all(), listing.unopened].concat());
+        let former = FormerIds::of(
+            &self.record,
+            &folder_content,
+            &[listing.all(), listing.unopened].concat(),
+        );
         let settings = Settings {
             given: &given,
             collection: &self.collection,
@@ -288,8 +339,9 @@ impl<'a> Job<'a> {
             }
             if matched.repeated.count > 0 {
                 let rows = matched.repeated.describe("row", "rows");
-                self.observer
-                    .note(&format!("pictures that have several rows with different values get the last one: {rows}"));
+                self.observer.note(&format!(
+                    "pictures that have several rows with different values get the last one: {rows}"
+                ));
             }
         }
         (matched.given, unmatched)

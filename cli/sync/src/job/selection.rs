@@ -25,13 +25,23 @@ pub(super) async fn select(
     }
     let mut prefix = args.prefix.clone().unwrap_or_default();
     if prefix.ends_with(char::is_alphanumeric) {
-        observer.note(&format!("ids begin like {prefix}IMG_0001.jpg; --prefix {prefix}/ makes it a folder"));
+        observer.note(&format!(
+            "ids begin like {prefix}IMG_0001.jpg; --prefix {prefix}/ makes it a folder"
+        ));
     }
-    let (made, part, start, is_free) = (collection.clone(), source.clone(), prefix.clone(), args.prefix.is_none());
+    let (made, part, start, is_free) = (
+        collection.clone(),
+        source.clone(),
+        prefix.clone(),
+        args.prefix.is_none(),
+    );
     let look = move || match base_folder(&made, &part, &start) {
         None if made.image_count() > 0 => {
             let former = former_prefix(&made, &part, &start);
-            let base = former.as_ref().filter(|_| is_free).and_then(|former| base_folder(&made, &part, former));
+            let base = former
+                .as_ref()
+                .filter(|_| is_free)
+                .and_then(|former| base_folder(&made, &part, former));
             (base, former)
         }
         base => (base, None),
@@ -45,19 +55,32 @@ pub(super) async fn select(
             prefix = former;
         }
         Some(former) => {
-            let before = if former.is_empty() { "no --prefix".into() } else { format!("--prefix {former}") };
+            let before = if former.is_empty() {
+                "no --prefix".into()
+            } else {
+                format!("--prefix {former}")
+            };
             let name = &collection.name;
-            observer
-                .note(&format!("earlier runs over this folder had {before}: {name} may have its pictures twice now"));
+            observer.note(&format!(
+                "earlier runs over this folder had {before}: {name} may have its pictures twice now"
+            ));
         }
         None => {}
     }
     if let Some(base) = &base {
-        observer.note(&format!("ids are paths in {}, which was indexed before", base.display()));
+        observer.note(&format!(
+            "ids are paths in {}, which was indexed before",
+            base.display()
+        ));
     }
     let folder = args.paths.first().map_or(Path::new(""), PathBuf::as_path);
     let exclude = Exclude::new(args.exclude.clone(), folder);
-    Ok(FileSelection { prefix, exclude, base, no_films: args.no_films })
+    Ok(FileSelection {
+        prefix,
+        exclude,
+        base,
+        no_films: args.no_films,
+    })
 }
 
 /// Gives what is known of the folder `from` to the source.
@@ -73,9 +96,15 @@ async fn move_records(
         ));
     };
     let (made, former) = (collection.clone(), from.to_owned());
-    let moved = blocking("moving the list of indexed files", move || take_over(&made, &former, &to)).await?;
+    let moved = blocking("moving the list of indexed files", move || {
+        take_over(&made, &former, &to)
+    })
+    .await?;
     if !moved.map_err(SyncError::io("move the list of indexed files"))? {
-        observer.note(&format!("this machine has no record of earlier runs over {}", from.display()));
+        observer.note(&format!(
+            "this machine has no record of earlier runs over {}",
+            from.display()
+        ));
     }
     Ok(())
 }

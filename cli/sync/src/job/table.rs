@@ -35,11 +35,16 @@ pub(super) async fn check_types(
     // Without an answer the table is read as it is. Sending the pictures will show what is wrong.
     let others = match collection.image_count() {
         0 => BTreeMap::new(),
-        _ => other_types(omma, name, &table, files, is_replacing).await.unwrap_or_default(),
+        _ => other_types(omma, name, &table, files, is_replacing)
+            .await
+            .unwrap_or_default(),
     };
     let why = |(attribute, value): (&str, &AttributeValue)| {
         let (id, _) = others.get(attribute).filter(|(_, old)| class(old) == Some("a text"))?;
-        let why = format!("as for {id} in {name}; call it {attribute}:{} to change that", type_name(value));
+        let why = format!(
+            "as for {id} in {name}; call it {attribute}:{} to change that",
+            type_name(value)
+        );
         Some((attribute.to_owned(), why))
     };
     let as_text: AsText = table.examples().into_iter().filter_map(why).collect();
@@ -50,7 +55,10 @@ pub(super) async fn check_types(
         let other = others.get(attribute).map(|(_, old)| (old, class(old), class(value)));
         if let Some((old, Some(before), Some(now))) = other.filter(|(_, before, now)| before != now) {
             let difference = &format!("{attribute} is {now} in {file}, but {before} in {name}");
-            observer.event(Event::MixedTypes { difference, example: old })?;
+            observer.event(Event::MixedTypes {
+                difference,
+                example: old,
+            })?;
         }
     }
     if let Some(understood) = &table.understood {
@@ -70,19 +78,32 @@ async fn other_types(
     let (mut others, mut given) = (BTreeMap::new(), None);
     for (attribute, value) in table.examples() {
         let differs = |old: &AttributeValue| class(old) != class(value);
-        let mut options =
-            ListOptions { filter: Some(filter::exists(attribute)), page_size: 1, ..ListOptions::default() };
-        let first = omma.list_images(collection, &options, "").await?.images.into_iter().next();
+        let mut options = ListOptions {
+            filter: Some(filter::exists(attribute)),
+            page_size: 1,
+            ..ListOptions::default()
+        };
+        let first = omma
+            .list_images(collection, &options, "")
+            .await?
+            .images
+            .into_iter()
+            .next();
         if !first.is_some_and(|image| image.attributes.get(attribute).is_some_and(differs)) {
             continue;
         }
         let given = given.get_or_insert_with(|| table.clone().for_files(files).given);
         let is_replaced = |id: &str| {
-            given.get(file_of(id)).is_some_and(|attributes| is_replacing || attributes.contains_key(attribute))
+            given
+                .get(file_of(id))
+                .is_some_and(|attributes| is_replacing || attributes.contains_key(attribute))
         };
         options.page_size = MAX_IDS as u32;
         let take = |mut image: Image| {
-            let old = image.attributes.remove(attribute).filter(|old| differs(old) && !is_replaced(&image.id));
+            let old = image
+                .attributes
+                .remove(attribute)
+                .filter(|old| differs(old) && !is_replaced(&image.id));
             let is_found = old.is_some();
             others.extend(old.map(|old| (attribute.to_owned(), (image.id, old))));
             !is_found

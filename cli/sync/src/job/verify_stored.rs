@@ -16,10 +16,20 @@ pub(crate) async fn has_all(omma: &Omma, collection: &str, record: &IndexRecord)
     let look_up = |ids: &[&String]| {
         let ids: Vec<String> = ids.iter().map(|id| (*id).clone()).collect();
         async move {
-            let stored = by_id(omma.batch_get_images(collection, ids.clone(), &ReadOptions::default()).await?);
-            Ok(ids.iter().all(|id| stored.get(id).is_some_and(|image| record.has_digest(id, &image.content_digest))))
+            let stored = by_id(
+                omma.batch_get_images(collection, ids.clone(), &ReadOptions::default())
+                    .await?,
+            );
+            Ok(ids.iter().all(|id| {
+                stored
+                    .get(id)
+                    .is_some_and(|image| record.has_digest(id, &image.content_digest))
+            }))
         }
     };
     let all: Vec<_> = ids.chunks(LOOKUP_IMAGES).map(look_up).collect();
-    stream::iter(all).buffer_unordered(LOOKUPS).try_all(std::future::ready).await
+    stream::iter(all)
+        .buffer_unordered(LOOKUPS)
+        .try_all(std::future::ready)
+        .await
 }

@@ -72,8 +72,17 @@ impl IndexRecord {
     /// Reads the record of `folder` in `collection`; an empty one without a folder. Blocks.
     pub(crate) fn open(collection: &Collection, folder: Option<&Path>, prefix: &str) -> Self {
         let file = folder.and_then(|folder| record_file(collection, folder, prefix));
-        let (folder, journal) = (folder.unwrap_or(Path::new("")).to_owned(), Journal::open(file.as_deref()));
-        let mut record = Self { file, folder, prefix: prefix.to_owned(), journal, ..Self::default() };
+        let (folder, journal) = (
+            folder.unwrap_or(Path::new("")).to_owned(),
+            Journal::open(file.as_deref()),
+        );
+        let mut record = Self {
+            file,
+            folder,
+            prefix: prefix.to_owned(),
+            journal,
+            ..Self::default()
+        };
         record.collection_digest = record.reload().unwrap_or_default();
         record
     }
@@ -85,7 +94,9 @@ impl IndexRecord {
         let on_disk = stamp_of(file).filter(|stamp| Some(*stamp) != self.on_disk)?;
         let mut theirs = parse(&std::fs::read_to_string(file).ok()?)?;
         theirs.indexed.retain(|id, _| !self.changed.contains(id));
-        theirs.indexed.extend(self.indexed.extract_if(|id, _| self.changed.contains(id)));
+        theirs
+            .indexed
+            .extend(self.indexed.extract_if(|id, _| self.changed.contains(id)));
         theirs.containers.extend(self.containers.drain());
         (self.indexed, self.containers, self.on_disk) = (theirs.indexed, theirs.containers, Some(on_disk));
         Some(theirs.collection_digest)
@@ -116,9 +127,14 @@ impl IndexRecord {
         for sent in self.journal.unanswered.clone().chunks(LOOKUP_IMAGES) {
             let ids: HashSet<String> = sent.iter().map(|(id, _)| id.clone()).collect();
             let ids = ids.into_iter().collect();
-            let stored = by_id(omma.batch_get_images(&collection.name, ids, &ReadOptions::default()).await?);
+            let stored = by_id(
+                omma.batch_get_images(&collection.name, ids, &ReadOptions::default())
+                    .await?,
+            );
             let is_stored = |(id, file): &&(String, IndexedFile)| {
-                stored.get(id).is_some_and(|image| image.content_digest == file.digest.as_bytes())
+                stored
+                    .get(id)
+                    .is_some_and(|image| image.content_digest == file.digest.as_bytes())
             };
             self.set(sent.iter().filter(is_stored).cloned());
             self.collection_digest.clear();
@@ -140,7 +156,9 @@ impl IndexRecord {
 
     /// Whether another folder of this machine had this picture under this id, or may have had it.
     pub(crate) async fn other_folder_has(&self, id: &str, digest: &[u8]) -> bool {
-        let (Some(own), Ok(digest)) = (&self.file, blake3::Hash::from_slice(digest)) else { return false };
+        let (Some(own), Ok(digest)) = (&self.file, blake3::Hash::from_slice(digest)) else {
+            return false;
+        };
         let read = || {
             let (own, prefix, observer) = (own.clone(), self.prefix.clone(), self.observer.clone());
             let warn = move |damaged: &PathBuf| {
@@ -163,12 +181,22 @@ impl IndexRecord {
         let mut frames = PartsByContainer::new();
         for (id, indexed) in &self.indexed {
             if let Some(film) = container_of(id).filter(|_| indexed.is_reliable())
-                && self.containers.get(film).is_some_and(|(stamp, _)| *stamp == indexed.stamp)
+                && self
+                    .containers
+                    .get(film)
+                    .is_some_and(|(stamp, _)| *stamp == indexed.stamp)
             {
-                frames.entry(film.to_owned()).or_default().push((id.clone(), indexed.digest));
+                frames
+                    .entry(film.to_owned())
+                    .or_default()
+                    .push((id.clone(), indexed.digest));
             }
         }
-        frames.retain(|film, frames| self.containers.get(film).is_some_and(|(_, count)| *count == frames.len() as u64));
+        frames.retain(|film, frames| {
+            self.containers
+                .get(film)
+                .is_some_and(|(_, count)| *count == frames.len() as u64)
+        });
         frames
     }
 
@@ -179,12 +207,19 @@ impl IndexRecord {
 
     /// Whether a container has not changed since it was recorded.
     pub(crate) fn has_container(&self, film: &PictureFile) -> bool {
-        film.stamp.modified != 0 && self.containers.get(&film.id).is_some_and(|(stamp, _)| *stamp == film.stamp)
+        film.stamp.modified != 0
+            && self
+                .containers
+                .get(&film.id)
+                .is_some_and(|(stamp, _)| *stamp == film.stamp)
     }
 
     /// Size and time of a picture or film when it was indexed.
     pub(crate) fn stamp(&self, id: &str) -> Option<Stamp> {
-        self.indexed.get(id).map(|file| file.stamp).or_else(|| self.containers.get(id).map(|(stamp, _)| *stamp))
+        self.indexed
+            .get(id)
+            .map(|file| file.stamp)
+            .or_else(|| self.containers.get(id).map(|(stamp, _)| *stamp))
     }
 
     /// Digest of a file, if the file has not changed since it was recorded.
@@ -195,7 +230,9 @@ impl IndexRecord {
 
     /// Whether this folder once had this picture under this id.
     pub(crate) fn has_digest(&self, id: &str, digest: &[u8]) -> bool {
-        self.indexed.get(id).is_some_and(|indexed| indexed.digest.as_bytes() == digest)
+        self.indexed
+            .get(id)
+            .is_some_and(|indexed| indexed.digest.as_bytes() == digest)
     }
 
     /// Whether an image has expired, as far as is known.
@@ -218,7 +255,11 @@ impl IndexRecord {
     /// The numbers of files, of leftovers, and of those to read again. A run that stores nothing changes no more than these.
     pub(crate) fn counts(&self) -> [usize; 3] {
         let count = |is_so: fn(&&IndexedFile) -> bool| self.indexed.values().filter(is_so).count();
-        [self.indexed.len(), count(|file| file.is_leftover), count(|file| file.is_recent)]
+        [
+            self.indexed.len(),
+            count(|file| file.is_leftover),
+            count(|file| file.is_recent),
+        ]
     }
 
     /// Makes the next run read a file, whatever its stamp says.
@@ -231,8 +272,13 @@ impl IndexRecord {
         self.forget(tally.old_parts.iter().chain(&tally.conflicts));
         let now = nanos(SystemTime::now());
         self.set(tally.indexed.drain(..).map(|(id, file)| (id, file.seen(now))));
-        self.journal.unanswered.extend(tally.unanswered.drain().map(|(id, file)| (id, file.seen(now))));
-        let decoded = tally.containers.iter().filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.parts))));
+        self.journal
+            .unanswered
+            .extend(tally.unanswered.drain().map(|(id, file)| (id, file.seen(now))));
+        let decoded = tally
+            .containers
+            .iter()
+            .filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.parts))));
         self.containers.extend(decoded);
         for failure in &tally.failures {
             self.read_again(&failure.id);
@@ -248,7 +294,11 @@ impl IndexRecord {
         self.containers = former.containers;
         self.journal.unanswered.append(&mut former.journal.unanswered);
         self.write(Vec::new())?;
-        former.file.iter().chain(&former.journal.file).try_for_each(|file| replace(file, ""))
+        former
+            .file
+            .iter()
+            .chain(&former.journal.file)
+            .try_for_each(|file| replace(file, ""))
     }
 
     /// Forgets the attributes of replaced images, except those for whose files' stamps `is_needed` holds.
@@ -278,7 +328,9 @@ impl IndexRecord {
     /// files, else empty.
     pub(crate) fn write(&mut self, collection_digest: Vec<u8>) -> std::io::Result<()> {
         self.collection_digest = collection_digest;
-        let (Some(file), Some(journal)) = (self.file.clone(), self.journal.file.clone()) else { return Ok(()) };
+        let (Some(file), Some(journal)) = (self.file.clone(), self.journal.file.clone()) else {
+            return Ok(());
+        };
         let _turn = lock_beside(&file)?;
         if self.reload().is_some() {
             self.collection_digest.clear();
@@ -313,7 +365,10 @@ pub(crate) fn has_checksum(text: &str) -> bool {
 
 fn film_line(line: &str) -> Option<(String, (Stamp, u64))> {
     let mut parts = line.strip_prefix(FILM)?.splitn(4, ' ');
-    let stamp = Stamp { bytes: parts.next()?.parse().ok()?, modified: parts.next()?.parse().ok()? };
+    let stamp = Stamp {
+        bytes: parts.next()?.parse().ok()?,
+        modified: parts.next()?.parse().ok()?,
+    };
     let frames = parts.next()?.parse().ok()?;
     Some((parts.next()?.to_owned(), (stamp, frames)))
 }

@@ -27,7 +27,13 @@ pub(crate) struct IndexedFile {
 
 impl IndexedFile {
     pub(crate) fn new(stamp: Stamp, digest: blake3::Hash) -> Self {
-        Self { stamp, digest, is_recent: false, is_expired: false, is_leftover: false }
+        Self {
+            stamp,
+            digest,
+            is_recent: false,
+            is_expired: false,
+            is_leftover: false,
+        }
     }
 
     /// Whether a file with the same stamp need not be read.
@@ -43,10 +49,24 @@ impl IndexedFile {
 
     /// The line of an image: `SIZE TIME DIGEST ID`, with marks behind the size, the time and the digest.
     pub(crate) fn print(&self, id: &str) -> String {
-        let Self { stamp, digest, is_recent, is_expired, is_leftover } = self;
+        let Self {
+            stamp,
+            digest,
+            is_recent,
+            is_expired,
+            is_leftover,
+        } = self;
         let leftover = if *is_leftover { LEFTOVER } else { "" };
-        let (recent, expired) = (if *is_recent { RECENT } else { "" }, if *is_expired { EXPIRED } else { "" });
-        format!("{}{leftover} {}{recent} {}{expired} {id}\n", stamp.bytes, stamp.modified, digest.to_hex())
+        let (recent, expired) = (
+            if *is_recent { RECENT } else { "" },
+            if *is_expired { EXPIRED } else { "" },
+        );
+        format!(
+            "{}{leftover} {}{recent} {}{expired} {id}\n",
+            stamp.bytes,
+            stamp.modified,
+            digest.to_hex()
+        )
     }
 
     /// The id of an image and what is known of its file; `None` if the line says something else.
@@ -54,10 +74,25 @@ impl IndexedFile {
         let mut words = line.splitn(4, ' ');
         let (bytes, modified, digest) = (words.next()?, words.next()?, words.next()?);
         let (is_recent, is_expired) = (modified.ends_with(RECENT), digest.ends_with(EXPIRED));
-        let (is_leftover, bytes) = (bytes.ends_with(LEFTOVER), bytes.trim_end_matches(LEFTOVER).parse().ok()?);
-        let stamp = Stamp { bytes, modified: modified.trim_end_matches(RECENT).parse().ok()? };
+        let (is_leftover, bytes) = (
+            bytes.ends_with(LEFTOVER),
+            bytes.trim_end_matches(LEFTOVER).parse().ok()?,
+        );
+        let stamp = Stamp {
+            bytes,
+            modified: modified.trim_end_matches(RECENT).parse().ok()?,
+        };
         let digest = blake3::Hash::from_hex(digest.trim_end_matches(EXPIRED)).ok()?;
-        Some((words.next()?.to_owned(), Self { stamp, digest, is_recent, is_expired, is_leftover }))
+        Some((
+            words.next()?.to_owned(),
+            Self {
+                stamp,
+                digest,
+                is_recent,
+                is_expired,
+                is_leftover,
+            },
+        ))
     }
 }
 
@@ -69,12 +104,26 @@ mod tests {
     fn lines_are_read_back() {
         let (stamp, digest) = (Stamp { bytes: 5, modified: 7 }, blake3::hash(b"1"));
         let plain = IndexedFile::new(stamp, digest);
-        let marked = IndexedFile { is_recent: true, is_expired: true, is_leftover: true, ..plain.clone() };
+        let marked = IndexedFile {
+            is_recent: true,
+            is_expired: true,
+            is_leftover: true,
+            ..plain.clone()
+        };
         for file in [plain, marked] {
             let line = file.print("a b.jpg");
-            assert_eq!(IndexedFile::parse(line.trim_end()), Some(("a b.jpg".into(), file)), "{line}");
+            assert_eq!(
+                IndexedFile::parse(line.trim_end()),
+                Some(("a b.jpg".into(), file)),
+                "{line}"
+            );
         }
-        for damaged in ["5 x", "5 7 12 a", &format!("5 7 {digest}@1 a"), &format!("x 7 {digest} a")] {
+        for damaged in [
+            "5 x",
+            "5 7 12 a",
+            &format!("5 7 {digest}@1 a"),
+            &format!("x 7 {digest} a"),
+        ] {
             assert_eq!(IndexedFile::parse(damaged), None, "{damaged}");
         }
     }

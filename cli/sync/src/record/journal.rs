@@ -34,11 +34,19 @@ impl Journal {
     pub(crate) fn open(record: Option<&Path>) -> Self {
         let file = record.map(|record| record.with_extension("sent"));
         // A run that was killed may have left half a character.
-        let bytes = file.as_ref().and_then(|file| std::fs::read(file).ok()).unwrap_or_default();
+        let bytes = file
+            .as_ref()
+            .and_then(|file| std::fs::read(file).ok())
+            .unwrap_or_default();
         let text = String::from_utf8_lossy(&bytes);
-        let journal =
-            Self { file, unanswered: text.lines().filter_map(IndexedFile::parse).collect(), ..Self::default() };
-        text.lines().filter_map(parse_replaced).for_each(|replaced| journal.remember(replaced));
+        let journal = Self {
+            file,
+            unanswered: text.lines().filter_map(IndexedFile::parse).collect(),
+            ..Self::default()
+        };
+        text.lines()
+            .filter_map(parse_replaced)
+            .for_each(|replaced| journal.remember(replaced));
         journal
     }
 
@@ -60,7 +68,11 @@ impl Journal {
     }
 
     fn remember(&self, replaced: Replaced) {
-        self.replaced.lock().entry(replaced.1.content_digest.clone()).or_default().push(replaced);
+        self.replaced
+            .lock()
+            .entry(replaced.1.content_digest.clone())
+            .or_default()
+            .push(replaced);
     }
 
     /// The replaced images that had this picture, the latest last.
@@ -70,7 +82,9 @@ impl Journal {
 
     /// Forgets replaced images, except those for whose stamps `is_needed` holds.
     pub(crate) fn retain_replaced(&mut self, is_needed: impl Fn(Stamp) -> bool) {
-        self.replaced.get_mut().retain(|_, images| images.iter().any(|(stamp, _)| is_needed(*stamp)));
+        self.replaced
+            .get_mut()
+            .retain(|_, images| images.iter().any(|(stamp, _)| is_needed(*stamp)));
     }
 
     /// What the next run must know; empty if there is nothing.
@@ -81,15 +95,27 @@ impl Journal {
 
 fn print<'a>(sent: &[(String, IndexedFile)], replaced: impl Iterator<Item = &'a Replaced>) -> String {
     let line = |(Stamp { bytes, modified }, image): &Replaced| {
-        format!("{REPLACED}{bytes} {modified} {}\n", STANDARD.encode(image.encode_to_vec()))
+        format!(
+            "{REPLACED}{bytes} {modified} {}\n",
+            STANDARD.encode(image.encode_to_vec())
+        )
     };
-    replaced.map(line).chain(sent.iter().map(|(id, indexed)| indexed.print(id))).collect()
+    replaced
+        .map(line)
+        .chain(sent.iter().map(|(id, indexed)| indexed.print(id)))
+        .collect()
 }
 
 fn parse_replaced(line: &str) -> Option<Replaced> {
     let mut words = line.strip_prefix(REPLACED)?.split(' ');
-    let stamp = Stamp { bytes: words.next()?.parse().ok()?, modified: words.next()?.parse().ok()? };
-    Some((stamp, Image::decode(STANDARD.decode(words.next()?).ok()?.as_slice()).ok()?))
+    let stamp = Stamp {
+        bytes: words.next()?.parse().ok()?,
+        modified: words.next()?.parse().ok()?,
+    };
+    Some((
+        stamp,
+        Image::decode(STANDARD.decode(words.next()?).ok()?.as_slice()).ok()?,
+    ))
 }
 
 #[cfg(test)]
@@ -104,14 +130,27 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let record = folder.path().join("record");
         std::fs::write(record.with_extension("sent"), b"5 7 half a line \xC3").unwrap();
-        let (stamp, [old, new]) = (Stamp { bytes: 5, modified: 7 }, [b"1", b"2"].map(|bytes| blake3::hash(bytes)));
+        let (stamp, [old, new]) = (
+            Stamp { bytes: 5, modified: 7 },
+            [b"1", b"2"].map(|bytes| blake3::hash(bytes)),
+        );
         let number = |n| Attributes::from([("n".to_owned(), integer(n))]);
         let image = |id: &str, n| {
             let content_digest = old.as_bytes().to_vec();
-            (stamp, Image { id: id.into(), content_digest, attributes: number(n), ..Image::default() })
+            (
+                stamp,
+                Image {
+                    id: id.into(),
+                    content_digest,
+                    attributes: number(n),
+                    ..Image::default()
+                },
+            )
         };
         let sent = [("a b.jpg".to_owned(), IndexedFile::new(stamp, new))];
-        Journal::open(Some(&record)).note(&sent, vec![image("a b.jpg", 1), image("copy.jpg", 2)]).await;
+        Journal::open(Some(&record))
+            .note(&sent, vec![image("a b.jpg", 1), image("copy.jpg", 2)])
+            .await;
 
         let mut journal = Journal::open(Some(&record));
         assert_eq!(journal.unanswered, sent);

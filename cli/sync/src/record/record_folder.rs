@@ -18,8 +18,15 @@ use crate::sources::stamp::Stamp;
 /// created again has another one, and so has one of another cluster.
 pub(crate) fn records_folder(collection: &Collection) -> Option<PathBuf> {
     let created = collection.create_time.unwrap_or_default();
-    let made = format!("{}\n{}\n{}.{}", collection.name, collection.uid, created.seconds, created.nanos);
-    Some(omma_common::cache::folder()?.join("indexed").join(file_name(made.as_bytes())))
+    let made = format!(
+        "{}\n{}\n{}.{}",
+        collection.name, collection.uid, created.seconds, created.nanos
+    );
+    Some(
+        omma_common::cache::folder()?
+            .join("indexed")
+            .join(file_name(made.as_bytes())),
+    )
 }
 
 /// File of a record; `None` without a cache folder.
@@ -34,14 +41,25 @@ fn file_name(key: &[u8]) -> String {
 
 /// The records and journals in a folder. The lock and temporary files begin with a dot.
 fn files(folder: Option<&Path>) -> Vec<PathBuf> {
-    let entries = folder.and_then(|folder| std::fs::read_dir(folder).ok()).into_iter().flatten().flatten();
-    entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.')).map(|entry| entry.path()).collect()
+    let entries = folder
+        .and_then(|folder| std::fs::read_dir(folder).ok())
+        .into_iter()
+        .flatten()
+        .flatten();
+    entries
+        .filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'))
+        .map(|entry| entry.path())
+        .collect()
 }
 
 /// Replaces a file atomically, so that a concurrent run never reads half of it. Deletes it if `text` is empty.
 pub(crate) fn replace(file: &Path, text: &str) -> std::io::Result<()> {
     if text.is_empty() {
-        return if file.exists() { std::fs::remove_file(file) } else { Ok(()) };
+        return if file.exists() {
+            std::fs::remove_file(file)
+        } else {
+            Ok(())
+        };
     }
     let mut temporary = tempfile::NamedTempFile::new_in(file.parent().unwrap_or(Path::new(".")))?;
     temporary.write_all(text.as_bytes())?;
@@ -63,19 +81,29 @@ pub(crate) fn stamp_of(file: &Path) -> Option<Stamp> {
 }
 
 fn lines(file: &Path) -> impl Iterator<Item = String> + use<> {
-    let lines = File::open(file).into_iter().flat_map(|file| BufReader::new(file).split(b'\n'));
-    lines.map_while(Result::ok).map(|line| String::from_utf8_lossy(&line).into_owned())
+    let lines = File::open(file)
+        .into_iter()
+        .flat_map(|file| BufReader::new(file).split(b'\n'));
+    lines
+        .map_while(Result::ok)
+        .map(|line| String::from_utf8_lossy(&line).into_owned())
 }
 
 /// The prefix and the folder that a record names.
 fn heading(record: &Path) -> Option<(String, PathBuf)> {
     let mut lines = lines(record).skip(2);
-    Some((lines.next()?.strip_prefix(PREFIX)?.to_owned(), lines.next()?.strip_prefix(FOLDER)?.into()))
+    Some((
+        lines.next()?.strip_prefix(PREFIX)?.to_owned(),
+        lines.next()?.strip_prefix(FOLDER)?.into(),
+    ))
 }
 
 /// The folders that this machine has indexed into a collection, each after the prefix of its ids. Blocks.
 pub(crate) fn indexed_folders(collection: &Collection) -> Vec<(String, PathBuf)> {
-    files(records_folder(collection).as_deref()).iter().filter_map(|file| heading(file)).collect()
+    files(records_folder(collection).as_deref())
+        .iter()
+        .filter_map(|file| heading(file))
+        .collect()
 }
 
 /// Ids that begin with `prefix`, with their digests, in all records of a collection except `own`. Fails with the path of
@@ -93,8 +121,14 @@ pub(crate) fn images_of_others(own: &Path, prefix: &str) -> Result<HashSet<(Stri
     if let Some(damaged) = others.iter().find(is_damaged) {
         return Err(damaged.clone());
     }
-    let images = others.iter().flat_map(|file| lines(file)).filter_map(|line| IndexedFile::parse(&line));
-    Ok(images.filter(|(id, _)| id.starts_with(prefix)).map(|(id, file)| (id, file.digest)).collect())
+    let images = others
+        .iter()
+        .flat_map(|file| lines(file))
+        .filter_map(|line| IndexedFile::parse(&line));
+    Ok(images
+        .filter(|(id, _)| id.starts_with(prefix))
+        .map(|(id, file)| (id, file.digest))
+        .collect())
 }
 
 /// The indexed folder that contains `source`, so that its pictures keep the ids that they have there. `None` if the
@@ -117,28 +151,48 @@ pub(crate) fn base_folder(collection: &Collection, source: &Source, prefix: &str
 /// The prefix of the ids in earlier runs over `source`, or over a folder around it, if none was with `prefix`. Blocks.
 pub(crate) fn former_prefix(collection: &Collection, source: &Source, prefix: &str) -> Option<String> {
     // Single URLs do not belong together.
-    let folder = source.common_folder().or_else(|| source.folder().filter(|_| source.is_whole()))?;
+    let folder = source
+        .common_folder()
+        .or_else(|| source.folder().filter(|_| source.is_whole()))?;
     let own = record_file(collection, &folder, prefix).filter(|own| !own.exists())?;
     let former = |record: PathBuf| {
         let (former, indexed) = heading(&record).filter(|(former, _)| former != prefix)?;
         let (is_same, depth) = match folder.starts_with(&indexed) {
             true if indexed == folder => (true, indexed.components().count()),
-            true => (base_folder(collection, source, &former)? == indexed, indexed.components().count()),
+            true => (
+                base_folder(collection, source, &former)? == indexed,
+                indexed.components().count(),
+            ),
             false if indexed.exists() => return None,
-            false => (looks_moved_to(&IndexRecord::open(collection, Some(&indexed), &former), &former, &folder), 0),
+            false => (
+                looks_moved_to(
+                    &IndexRecord::open(collection, Some(&indexed), &former),
+                    &former,
+                    &folder,
+                ),
+                0,
+            ),
         };
         let time = record.metadata().and_then(|metadata| metadata.modified()).ok();
         is_same.then_some((depth, time, former))
     };
     // The nearest folder, and its last run.
-    files(own.parent()).into_iter().filter_map(former).max().map(|(_, _, former)| former)
+    files(own.parent())
+        .into_iter()
+        .filter_map(former)
+        .max()
+        .map(|(_, _, former)| former)
 }
 
 /// Whether at least half of the files of a record are in `folder`, unchanged. This only chooses the prefix: a copy of
 /// some files looks the same, and must not get the right to delete the others.
 fn looks_moved_to(record: &IndexRecord, prefix: &str, folder: &Path) -> bool {
     let stamp = |id: &str| stamp_of(&folder.join(id.strip_prefix(prefix)?));
-    let same = record.indexed.iter().filter(|(id, file)| stamp(id) == Some(file.stamp)).count();
+    let same = record
+        .indexed
+        .iter()
+        .filter(|(id, file)| stamp(id) == Some(file.stamp))
+        .count();
     same > 0 && same * 2 >= record.indexed.keys().filter(|id| container_of(id).is_none()).count()
 }
 

@@ -10,12 +10,17 @@ const LOOKUP_IMAGES: usize = 32;
 
 /// Gives `images` their `carry_over`.
 pub(super) async fn fetch(omma: &Omma, collection: &str, mut images: Vec<&mut Image>) -> Result<(), ClientError> {
-    let options = ReadOptions { include_carry_over: true, ..ReadOptions::default() };
+    let options = ReadOptions {
+        include_carry_over: true,
+        ..ReadOptions::default()
+    };
     for some in images.chunks_mut(LOOKUP_IMAGES) {
         let ids = some.iter().map(|image| image.id.clone()).collect();
         let whole = by_id(omma.batch_get_images(collection, ids, &options).await?);
         for image in some {
-            let same = whole.get(&image.id).filter(|whole| whole.content_digest == image.content_digest);
+            let same = whole
+                .get(&image.id)
+                .filter(|whole| whole.content_digest == image.content_digest);
             image.carry_over = same.map(|whole| whole.carry_over.clone()).unwrap_or_default();
         }
     }

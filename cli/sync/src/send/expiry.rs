@@ -26,7 +26,11 @@ impl Feed<'_> {
         if record.expiry_attribute.is_empty() || stored.contains_key(id) {
             return false;
         }
-        let given = self.settings.given.get(file_of(id)).and_then(|given| given.get(&record.expiry_attribute));
+        let given = self
+            .settings
+            .given
+            .get(file_of(id))
+            .and_then(|given| given.get(&record.expiry_attribute));
         if let Some(Kind::TimestampValue(time)) = given.and_then(|value| value.kind.as_ref()) {
             return SystemTime::try_from(*time).is_ok_and(|time| time <= SystemTime::now());
         }

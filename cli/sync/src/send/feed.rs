@@ -70,11 +70,22 @@ pub(super) struct HashedFile {
 impl HashedFile {
     fn unread(file: PictureFile, digest: blake3::Hash) -> Self {
         let [own, of_container, of_file] = [const { Attributes::new() }; 3];
-        Self { file, digest, bytes: None, own, of_container, of_file }
+        Self {
+            file,
+            digest,
+            bytes: None,
+            own,
+            of_container,
+            of_file,
+        }
     }
 
     pub(super) fn of(file: PictureFile, picture: Picture) -> Self {
-        Self { bytes: Some(picture.bytes), of_file: picture.of_file, ..Self::unread(file, picture.digest) }
+        Self {
+            bytes: Some(picture.bytes),
+            of_file: picture.of_file,
+            ..Self::unread(file, picture.digest)
+        }
     }
 
     pub(super) fn indexed(&self) -> IndexedFile {
@@ -113,7 +124,11 @@ impl Feed<'_> {
         sender: &mpsc::Sender<NewImage>,
     ) -> Result<bool, ClientError> {
         let mut looking = pin!(pictures);
-        let stall = if matches!(self.settings.origin, Origin::Web(_)) { STALL } else { Duration::MAX };
+        let stall = if matches!(self.settings.origin, Origin::Web(_)) {
+            STALL
+        } else {
+            Duration::MAX
+        };
         let (mut batch, mut batch_bytes, mut pending) = (Vec::new(), 0, VecDeque::new());
         loop {
             let next = tokio::time::timeout(stall, looking.next()).await;
@@ -128,7 +143,9 @@ impl Feed<'_> {
                 pending.push_back(self.look_up(std::mem::take(&mut batch)));
             }
             while pending.len() > LOOKUPS
-                || pending.front().is_some_and(|first: &PendingLookup| flush || first.stored.is_finished())
+                || pending
+                    .front()
+                    .is_some_and(|first: &PendingLookup| flush || first.stored.is_finished())
             {
                 let Some(first) = pending.pop_front() else { break };
                 if !self.send_new(first, sender).await? {
@@ -151,23 +168,41 @@ impl Feed<'_> {
         }
         let find = |new: &HashedFile| self.settings.former.find(self.settings.record, &new.digest, &new.file);
         let former: Vec<_> = batch.iter().map(find).collect();
-        let old_ids: Vec<String> = former.iter().flatten().collect::<BTreeSet<_>>().into_iter().cloned().collect();
-        let digests: HashMap<_, _> = batch.iter().map(|hashed| (hashed.file.id.clone(), hashed.digest)).collect();
+        let old_ids: Vec<String> = former
+            .iter()
+            .flatten()
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .cloned()
+            .collect();
+        let digests: HashMap<_, _> = batch
+            .iter()
+            .map(|hashed| (hashed.file.id.clone(), hashed.digest))
+            .collect();
         let asking = async move {
             let mut stored = omma.batch_get_images(&collection, ids, &ReadOptions::default()).await?;
             for ids in old_ids.chunks(LOOKUP_IMAGES) {
-                stored.extend(omma.batch_get_images(&collection, ids.to_vec(), &ReadOptions::default()).await?);
+                stored.extend(
+                    omma.batch_get_images(&collection, ids.to_vec(), &ReadOptions::default())
+                        .await?,
+                );
             }
             // Only an image whose file has gone or changed can pass something on.
             let stays = |image: &Image| {
-                digests.get(&image.id).is_some_and(|digest| image.content_digest == digest.as_bytes())
+                digests
+                    .get(&image.id)
+                    .is_some_and(|digest| image.content_digest == digest.as_bytes())
                     && !old_ids.contains(&image.id)
             };
             let passing = stored.iter_mut().filter(|image| !stays(image)).collect();
             carry_over::fetch(&omma, &collection, passing).await?;
             Ok(stored)
         };
-        PendingLookup { batch, former, stored: tokio::spawn(asking) }
+        PendingLookup {
+            batch,
+            former,
+            stored: tokio::spawn(asking),
+        }
     }
 
     /// Whether this run may replace or delete the stored image that has this id and digest.
@@ -189,14 +224,23 @@ impl Feed<'_> {
         let has_any = replace || !hashed.own.is_empty() || self.settings.given.contains_key(file_of(id));
         let attributes = has_any.then(|| self.with_given(hashed, inherited.unwrap_or_default()));
         let is_known = |image: &Image| is_known_to(&image.file_attributes, &hashed.of_file);
-        decide(hashed.digest.as_bytes(), image, attributes.as_ref(), replace)
-            .or_else(|| image.filter(|image| !is_known(image)).map(|image| image.attributes.clone()))
+        decide(hashed.digest.as_bytes(), image, attributes.as_ref(), replace).or_else(|| {
+            image
+                .filter(|image| !is_known(image))
+                .map(|image| image.attributes.clone())
+        })
     }
 
     /// Adds a picture's own attributes, and those that the user gives it.
     pub(super) fn with_given(&self, hashed: &HashedFile, mut attributes: Attributes) -> Attributes {
         attributes.extend(hashed.own.clone());
-        attributes.extend(self.settings.given.get(file_of(&hashed.file.id)).cloned().unwrap_or_default());
+        attributes.extend(
+            self.settings
+                .given
+                .get(file_of(&hashed.file.id))
+                .cloned()
+                .unwrap_or_default(),
+        );
         attributes
     }
 
@@ -211,7 +255,13 @@ impl Feed<'_> {
         if self.has_expired(id, &hashed.digest, former, stored).await {
             let mut tally = self.tally.lock();
             tally.expired.add(id);
-            tally.indexed.push((id.clone(), IndexedFile { is_expired: true, ..hashed.indexed() }));
+            tally.indexed.push((
+                id.clone(),
+                IndexedFile {
+                    is_expired: true,
+                    ..hashed.indexed()
+                },
+            ));
             return Ok(None);
         }
         let other = image.filter(|image| image.content_digest != hashed.digest.as_bytes());
@@ -224,14 +274,21 @@ impl Feed<'_> {
         let attributes = match self.inherited(hashed, former, stored).await? {
             Ok(inherited) => self.decide(hashed, inherited, image),
             Err(doubt) => {
-                self.tally.lock().failures.push(Failure { id: id.clone(), reason: doubt.to_string() });
+                self.tally.lock().failures.push(Failure {
+                    id: id.clone(),
+                    reason: doubt.to_string(),
+                });
                 return Ok(None);
             }
         };
         let mut tally = self.tally.lock();
         if attributes.is_some() {
-            tally.same_picture.extend(image.filter(|_| other.is_none()).map(|_| id.clone()));
-            tally.needed.extend(image.filter(|image| image.needs_picture).map(|_| id.clone()));
+            tally
+                .same_picture
+                .extend(image.filter(|_| other.is_none()).map(|_| id.clone()));
+            tally
+                .needed
+                .extend(image.filter(|image| image.needs_picture).map(|_| id.clone()));
         } else if self.settings.reencode {
             tally.to_reencode.insert(id.clone());
             return Ok(image.map(|image| image.attributes.clone()));
@@ -257,14 +314,23 @@ impl Feed<'_> {
                 self.progress.inc(1);
                 continue;
             };
-            let old = stored.get(id).filter(|old| old.content_digest != hashed.digest.as_bytes());
+            let old = stored
+                .get(id)
+                .filter(|old| old.content_digest != hashed.digest.as_bytes());
             replaced.extend(record.stamp(id).zip(old.cloned()));
             noted.push((id.clone(), hashed.indexed()));
             // Another client may write to the image before the picture is stored.
             let if_match = stored.get(id).map(|image| image.etag.clone()).unwrap_or_default();
             let (if_absent, reencode) = (!stored.contains_key(id), self.settings.reencode);
             let carry_over = self.carry_over(&hashed, &former, &stored);
-            let image = NewImage { attributes, carry_over, if_match, if_absent, reencode, ..NewImage::default() };
+            let image = NewImage {
+                attributes,
+                carry_over,
+                if_match,
+                if_absent,
+                reencode,
+                ..NewImage::default()
+            };
             wanted.push((hashed, image));
         }
         if !wanted.is_empty() {
@@ -273,8 +339,18 @@ impl Feed<'_> {
         let wanted = self.update_in_place(wanted, &stored).await?;
         let read = |(hashed, image): (HashedFile, NewImage)| async move {
             let file_attributes = hashed.of_file.clone();
-            let whole = if hashed.bytes.is_some() { hashed } else { self.read(hashed.file, None).await? };
-            Some((whole, NewImage { file_attributes, ..image }))
+            let whole = if hashed.bytes.is_some() {
+                hashed
+            } else {
+                self.read(hashed.file, None).await?
+            };
+            Some((
+                whole,
+                NewImage {
+                    file_attributes,
+                    ..image
+                },
+            ))
         };
         let mut reading = futures::stream::iter(wanted).map(read).buffered(READERS);
         while let Some(read) = reading.next().await {
@@ -289,13 +365,21 @@ impl Feed<'_> {
 
     /// Sends `image` with the file's id and picture. Returns `false` if the receiver is gone.
     async fn send(&self, hashed: HashedFile, image: NewImage, sender: &mpsc::Sender<NewImage>) -> bool {
-        self.tally.lock().unanswered.insert(hashed.file.id.clone(), hashed.indexed());
+        self.tally
+            .lock()
+            .unanswered
+            .insert(hashed.file.id.clone(), hashed.indexed());
         let picture = hashed.bytes.unwrap_or_default();
         let bytes = picture.len() as u64;
         let (mut file_attributes, lowered) = (self.kept(hashed.of_file), image.file_attributes.clone());
         add(&mut file_attributes, image.file_attributes);
         file_attributes.extend(lowered.into_iter().filter(|(_, value)| *value == boolean(false)));
-        let image = NewImage { id: hashed.file.id, content: Some(Content::Picture(picture)), file_attributes, ..image };
+        let image = NewImage {
+            id: hashed.file.id,
+            content: Some(Content::Picture(picture)),
+            file_attributes,
+            ..image
+        };
         let sent = sender.send(image).await.is_ok();
         self.tally.lock().bytes_sent += if sent { bytes } else { 0 };
         sent
@@ -304,11 +388,17 @@ impl Feed<'_> {
     /// Gets the digest of a file from an earlier run, or reads the file. `None` if there is nothing more to do, which
     /// the tally records.
     async fn hash(&self, file: PictureFile) -> Option<HashedFile> {
-        let Settings { record, given, trust, .. } = self.settings;
+        let Settings {
+            record, given, trust, ..
+        } = self.settings;
         match (record.digest(&file), trust) {
             (_, RecordTrust::Nothing) => self.read(file, None).await,
             (None, _) => {
-                let before = record.indexed.get(&file.id).filter(|before| before.is_reliable()).cloned();
+                let before = record
+                    .indexed
+                    .get(&file.id)
+                    .filter(|before| before.is_reliable())
+                    .cloned();
                 self.read(file, before).await
             }
             (Some(_), RecordTrust::Stored) if !given.contains_key(&file.id) && file.sidecars.is_empty() => {
@@ -327,7 +417,11 @@ impl Feed<'_> {
 
     /// Reads a file. `before`: what an earlier run has read; a web server tells whether it has changed.
     async fn read(&self, mut file: PictureFile, before: Option<IndexedFile>) -> Option<HashedFile> {
-        let read = self.settings.origin.read(&file, self.limits, before.as_ref().map(|before| before.stamp)).await;
+        let read = self
+            .settings
+            .origin
+            .read(&file, self.limits, before.as_ref().map(|before| before.stamp))
+            .await;
         let mut tally = self.tally.lock();
         match (read, before) {
             (Ok(Some((picture, stamp))), _) => {
@@ -335,7 +429,9 @@ impl Feed<'_> {
                     tally.scaled.insert(file.id.clone());
                 }
                 file.stamp = stamp;
-                tally.page_counts.extend(may_have_pages(&file.name).then(|| (file.id.clone(), picture.pages)));
+                tally
+                    .page_counts
+                    .extend(may_have_pages(&file.name).then(|| (file.id.clone(), picture.pages)));
                 // The pages of a URL would have to be fetched again.
                 if picture.pages > Some(1) && matches!(self.settings.origin, Origin::Web(_)) {
                     tally.left_out.add(LeftOutReason::FurtherPages, &file.id);

@@ -41,17 +41,33 @@ struct Open {
 
 impl Open {
     fn failed(file: PictureFile, reason: String) -> Self {
-        Self { file, container: Err(reason), parts: HashSet::new(), has_failures: false, attributes: Attributes::new() }
+        Self {
+            file,
+            container: Err(reason),
+            parts: HashSet::new(),
+            has_failures: false,
+            attributes: Attributes::new(),
+        }
     }
 }
 
 impl Feed<'_> {
     /// The parts of all containers, one container after the other. `None` stands for a part that cannot be sent.
     pub(super) fn parts(&self, files: Vec<PictureFile>) -> impl Stream<Item = Result<Option<HashedFile>, ClientError>> {
-        let mut recorded = if files.is_empty() { Default::default() } else { self.settings.record.parts() };
+        let mut recorded = if files.is_empty() {
+            Default::default()
+        } else {
+            self.settings.record.parts()
+        };
         let opened = stream::iter(files).then(move |file| {
             let parts = recorded.remove(&file.id).unwrap_or_default();
-            async move { if self.is_settled(&file, &parts).await? { Ok(None) } else { self.open(file).await } }
+            async move {
+                if self.is_settled(&file, &parts).await? {
+                    Ok(None)
+                } else {
+                    self.open(file).await
+                }
+            }
         });
         opened.flat_map(|opened| match opened {
             Ok(None) => stream::empty().boxed_local(),
@@ -71,7 +87,14 @@ impl Feed<'_> {
             expired.iter().for_each(|(id, _)| tally.expired.add(id));
             tally.unchanged += stored.len() as u64;
             tally.unlisted += count;
-            tally.containers.insert(file.id.clone(), ContainerOutcome { kind, parts: count, decoded: None });
+            tally.containers.insert(
+                file.id.clone(),
+                ContainerOutcome {
+                    kind,
+                    parts: count,
+                    decoded: None,
+                },
+            );
             return Ok(true);
         }
         if kind != ContainerKind::Pages {
@@ -80,11 +103,20 @@ impl Feed<'_> {
         let known = self.tally.lock().page_counts.get(&file.id).copied();
         let read = async || Some(self.settings.origin.read(file, self.limits, None).await.ok()??.0.pages);
         // If it cannot be read, its first page has said so.
-        let Some(pages) = (if known.is_some() { known } else { read().await }).flatten() else { return Ok(true) };
+        let Some(pages) = (if known.is_some() { known } else { read().await }).flatten() else {
+            return Ok(true);
+        };
         let mut tally = self.tally.lock();
         let is_single = pages == 1 && !record.indexed.contains_key(&id_of_page(&file.id, 2));
         if is_single {
-            tally.containers.insert(file.id.clone(), ContainerOutcome { kind, parts: 0, decoded: Some(file.stamp) });
+            tally.containers.insert(
+                file.id.clone(),
+                ContainerOutcome {
+                    kind,
+                    parts: 0,
+                    decoded: Some(file.stamp),
+                },
+            );
         }
         Ok(is_single || tally.conflicts.contains(&file.id))
     }
@@ -92,7 +124,10 @@ impl Feed<'_> {
     /// Starts to read a container; `None` if the collection has the parts of another one under its id.
     async fn open(&self, file: PictureFile) -> Result<Option<Open>, ClientError> {
         if id_of_page(&file.id, MAX_PAGES).len() > MAX_ID_BYTES {
-            return Ok(Some(Open::failed(file, "has too long a path for the ids of its further pages".to_owned())));
+            return Ok(Some(Open::failed(
+                file,
+                "has too long a path for the ids of its further pages".to_owned(),
+            )));
         }
         let copy = match self.settings.origin.copy(&file).await {
             Ok(copy) => copy,
@@ -105,7 +140,12 @@ impl Feed<'_> {
         let attributes = if is_new { Attributes::new() } else { shared(&stored) };
         // In a second pass, the parts are those of the first.
         if self.again.is_none() {
-            for Image { id, content_digest: digest, .. } in stored {
+            for Image {
+                id,
+                content_digest: digest,
+                ..
+            } in stored
+            {
                 if !self.may_replace(&id, &digest).await {
                     foreign.insert(id, digest);
                 }
@@ -132,7 +172,10 @@ impl Feed<'_> {
 
     /// The parts that the collection has under the id of a container.
     async fn stored_parts(&self, container: &str) -> Result<Vec<Image>, ClientError> {
-        let options = ListOptions { id_prefix: format!("{container}#"), ..ListOptions::default() };
+        let options = ListOptions {
+            id_prefix: format!("{container}#"),
+            ..ListOptions::default()
+        };
         let mut parts = Vec::new();
         let take = |image: Image| {
             if container_of(&image.id) == Some(container) {
@@ -159,7 +202,10 @@ impl Feed<'_> {
         while let Some(item) = container.next().await? {
             if let Item::Part(part) = item
                 && let Some(digest) = parts.remove(&part.id)
-                && !self.picture(&part).await.is_ok_and(|picture| digest == picture.digest.as_bytes())
+                && !self
+                    .picture(&part)
+                    .await
+                    .is_ok_and(|picture| digest == picture.digest.as_bytes())
             {
                 return Ok(false);
             }
@@ -177,14 +223,22 @@ impl Feed<'_> {
         }
         for parts in parts.chunks(LOOKUP_IMAGES) {
             let ids = parts.iter().map(|(id, _)| id.clone()).collect();
-            let stored = by_id(self.omma.batch_get_images(self.collection, ids, &ReadOptions::default()).await?);
+            let stored = by_id(
+                self.omma
+                    .batch_get_images(self.collection, ids, &ReadOptions::default())
+                    .await?,
+            );
             for (id, digest) in parts {
                 let mut attributes = frame_attributes(id);
                 attributes.extend(given.cloned().unwrap_or_default());
                 let is_same = decide(digest.as_bytes(), stored.get(id), Some(&attributes), self.replaces(id)).is_none();
                 // Only a part that the record knows as expired is counted as such.
                 let is_marked = self.settings.record.has_expired(id);
-                if !(if is_marked { self.has_expired(id, digest, &[], &stored).await } else { is_same }) {
+                if !(if is_marked {
+                    self.has_expired(id, digest, &[], &stored).await
+                } else {
+                    is_same
+                }) {
                     return Ok(false);
                 }
             }
@@ -205,14 +259,24 @@ impl Feed<'_> {
                 let deleted = self.delete_old_parts(&open).await;
                 let mut tally = self.tally.lock();
                 // If old parts are left, the next run reads it again.
-                let (kind, decoded) =
-                    (ContainerKind::of(&open.file), matches!(deleted, Ok(true)).then_some(open.file.stamp));
-                tally
-                    .containers
-                    .insert(open.file.id.clone(), ContainerOutcome { kind, parts: open.parts.len() as u64, decoded });
+                let (kind, decoded) = (
+                    ContainerKind::of(&open.file),
+                    matches!(deleted, Ok(true)).then_some(open.file.stamp),
+                );
+                tally.containers.insert(
+                    open.file.id.clone(),
+                    ContainerOutcome {
+                        kind,
+                        parts: open.parts.len() as u64,
+                        decoded,
+                    },
+                );
                 if let Err(error) = deleted {
                     let reason = format!("pictures of its earlier version cannot be deleted: {error}");
-                    tally.failures.push(Failure { id: open.file.id, reason });
+                    tally.failures.push(Failure {
+                        id: open.file.id,
+                        reason,
+                    });
                 }
             }
             Err(reason) => {
@@ -220,7 +284,10 @@ impl Feed<'_> {
                 tally.unlisted += 1;
                 match reason.contains(NO_PICTURES) {
                     true => tally.left_out.add(LeftOutReason::NoPicture, &open.file.id),
-                    false => tally.failures.push(Failure { id: open.file.id, reason }),
+                    false => tally.failures.push(Failure {
+                        id: open.file.id,
+                        reason,
+                    }),
                 }
             }
         }
@@ -242,19 +309,25 @@ impl Feed<'_> {
         }
         // Members are like the files of a folder.
         if kind == ContainerKind::Archive && !self.settings.prune {
-            old.iter().for_each(|image| self.tally.lock().gone_members.add(&image.id));
+            old.iter()
+                .for_each(|image| self.tally.lock().gone_members.add(&image.id));
             return Ok(old.is_empty());
         }
         // The earlier version may have another name now, and will need their attributes.
         let (record, images) = (self.settings.record, old.iter().cloned());
-        let replaced: Vec<_> = images.filter_map(|image| Some((record.stamp(&image.id)?, image))).collect();
+        let replaced: Vec<_> = images
+            .filter_map(|image| Some((record.stamp(&image.id)?, image)))
+            .collect();
         if !replaced.is_empty() {
             record.journal.note(&[], replaced).await;
         }
         for old in old.chunks(MAX_IDS) {
             let etags = old.iter().map(|image| (image.id.clone(), image.etag.clone())).collect();
             self.omma.delete_unchanged(self.collection, etags).await?;
-            self.tally.lock().old_parts.extend(old.iter().map(|image| image.id.clone()));
+            self.tally
+                .lock()
+                .old_parts
+                .extend(old.iter().map(|image| image.id.clone()));
         }
         Ok(true)
     }
@@ -276,7 +349,13 @@ impl Feed<'_> {
         };
         // One that cannot be read is still there, so that its image must stay.
         let is_first = open.parts.insert(id.clone());
-        let part = part.and_then(|part| if is_first { Ok(part) } else { Err("is in the archive twice".to_owned()) });
+        let part = part.and_then(|part| {
+            if is_first {
+                Ok(part)
+            } else {
+                Err("is in the archive twice".to_owned())
+            }
+        });
         match self.again {
             Some(again) if !again.contains(&id) => return None,
             Some(_) => {}
@@ -293,9 +372,22 @@ impl Feed<'_> {
                     self.tally.lock().left_out.add(LeftOutReason::FurtherPages, &id);
                 }
                 let own = self.kept(own);
-                let mut hashed = HashedFile::of(PictureFile { id, ..open.file.clone() }, picture);
+                let mut hashed = HashedFile::of(
+                    PictureFile {
+                        id,
+                        ..open.file.clone()
+                    },
+                    picture,
+                );
                 hashed.of_file.extend(of_file);
-                Some(self.with_surroundings(HashedFile { own, of_container: open.attributes.clone(), ..hashed }).await)
+                Some(
+                    self.with_surroundings(HashedFile {
+                        own,
+                        of_container: open.attributes.clone(),
+                        ..hashed
+                    })
+                    .await,
+                )
             }
             (Err(reason), _) if reason == NO_PICTURE => {
                 self.tally.lock().left_out.add(LeftOutReason::NoPicture, &id);
@@ -313,8 +405,9 @@ impl Feed<'_> {
     /// What would be left out of a folder is left out of an archive, too.
     fn unless_excluded(&self, container: &PictureFile, item: Item) -> Item {
         let (Item::Part(Part { id, .. }) | Item::Failed(Failure { id, .. }) | Item::LeftOut(_, id)) = &item;
-        let member =
-            id.get(container.id.len() + 1..).filter(|_| ContainerKind::of(container) == ContainerKind::Archive);
+        let member = id
+            .get(container.id.len() + 1..)
+            .filter(|_| ContainerKind::of(container) == ContainerKind::Archive);
         match member.and_then(|member| self.settings.exclude.reason_within(Path::new(member))) {
             Some((_, why)) => Item::LeftOut(why, id.clone()),
             None => item,

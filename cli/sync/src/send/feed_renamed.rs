@@ -30,7 +30,9 @@ impl Feed<'_> {
         stored: &HashMap<String, Image>,
     ) -> Result<Result<Option<Attributes>, AmbiguousRename>, ClientError> {
         let id = &hashed.file.id;
-        let is_stored = stored.get(id).is_some_and(|image| image.content_digest == hashed.digest.as_bytes());
+        let is_stored = stored
+            .get(id)
+            .is_some_and(|image| image.content_digest == hashed.digest.as_bytes());
         if self.replaces(id) || (is_stored && !self.settings.record.is_leftover(id)) {
             return Ok(Ok(None));
         }
@@ -49,10 +51,16 @@ impl Feed<'_> {
         former: &[String],
         stored: &HashMap<String, Image>,
     ) -> Vec<u8> {
-        if stored.get(&hashed.file.id).is_some_and(|image| image.content_digest == hashed.digest.as_bytes()) {
+        if stored
+            .get(&hashed.file.id)
+            .is_some_and(|image| image.content_digest == hashed.digest.as_bytes())
+        {
             return Vec::new();
         }
-        let all = self.predecessors(hashed, former, stored).into_iter().map(|image| image.carry_over);
+        let all = self
+            .predecessors(hashed, former, stored)
+            .into_iter()
+            .map(|image| image.carry_over);
         // Of copies that are equally likely, that with the most to lose.
         all.max_by_key(Vec::len).unwrap_or_default()
     }
@@ -65,7 +73,9 @@ impl Feed<'_> {
         let images = images.filter(|(_, image)| image.content_digest == hashed.digest.as_bytes());
         let all = replaced.iter().map(|(stamp, image)| (*stamp, image)).chain(images);
         let latest: BTreeMap<_, _> = all.map(|(stamp, image)| (&image.id, (stamp, image))).collect();
-        let copies = most_alike(record, &hashed.file, latest.into_values(), |(stamp, image)| (&image.id, *stamp));
+        let copies = most_alike(record, &hashed.file, latest.into_values(), |(stamp, image)| {
+            (&image.id, *stamp)
+        });
         copies.into_iter().map(|(_, image)| image.clone()).collect()
     }
 
@@ -79,7 +89,9 @@ impl Feed<'_> {
         let copies = self.predecessors(hashed, former, stored);
         // A copy without attributes has nothing to lose.
         let mut images = copies.iter().filter(|image| !image.attributes.is_empty());
-        let Some(first) = images.next() else { return Ok((!copies.is_empty()).then(Attributes::new)) };
+        let Some(first) = images.next() else {
+            return Ok((!copies.is_empty()).then(Attributes::new));
+        };
         let result = |image: &Image| self.with_given(hashed, image.attributes.clone());
         match images.find(|other| result(other) != result(first)) {
             Some(other) => Err(AmbiguousRename(first.id.clone(), other.id.clone())),
@@ -91,7 +103,9 @@ impl Feed<'_> {
     /// of it.
     async fn has_moved(&self, hashed: &HashedFile, stored: &HashMap<String, Image>) -> Result<bool, ClientError> {
         let (id, former) = (&hashed.file.id, self.settings.former);
-        let Some(before) = stored.get(id).map(|image| &image.content_digest) else { return Ok(false) };
+        let Some(before) = stored.get(id).map(|image| &image.content_digest) else {
+            return Ok(false);
+        };
         let suspects = former.suspects(id);
         if former.has_moved(id) && suspects.is_none() {
             return Ok(true);

@@ -12,8 +12,9 @@ use crate::sources::{name_date, sidecars};
 
 /// Takes back the flags of a `stored` image that no longer hold.
 pub(super) fn lower_flags(hashed: &mut HashedFile, stored: Option<&Image>) {
-    for flag in
-        [MISSING, LINK].into_iter().filter(|flag| stored.is_some_and(|image| image.file_attributes.contains_key(*flag)))
+    for flag in [MISSING, LINK]
+        .into_iter()
+        .filter(|flag| stored.is_some_and(|image| image.file_attributes.contains_key(*flag)))
     {
         hashed.of_file.entry(flag.to_owned()).or_insert(boolean(false));
     }
@@ -25,19 +26,37 @@ impl Feed<'_> {
         let (file, paths) = (&hashed.file, hashed.file.sidecars.clone());
         let beside = match paths.is_empty() {
             true => Attributes::new(),
-            false => tokio::task::spawn_blocking(move || sidecars::read(&paths)).await.unwrap_or_default(),
+            false => tokio::task::spawn_blocking(move || sidecars::read(&paths))
+                .await
+                .unwrap_or_default(),
         };
         let is_member = is_archive(&file.name);
         let path = Some(file.id.as_str()).filter(|_| !matches!(self.settings.origin, Origin::Web(_)));
         let name = path.and_then(|path| path.rsplit(if is_member { &['/', '#'][..] } else { &['/'] }).next());
         let mut of_file = sidecars::merged([hashed.of_file, name_date::guess(name.unwrap_or_default()), beside]);
         let known = [
-            ("folder", path.and_then(|path| path.rsplit_once('/')).map(|(folder, _)| string(folder))),
-            (IDENTITY, file.identity.filter(|_| !is_member).map(|identity| integer(identity as i64))),
+            (
+                "folder",
+                path.and_then(|path| path.rsplit_once('/'))
+                    .map(|(folder, _)| string(folder)),
+            ),
+            (
+                IDENTITY,
+                file.identity
+                    .filter(|_| !is_member)
+                    .map(|identity| integer(identity as i64)),
+            ),
             (LINK, file.is_link.then(|| boolean(true))),
         ];
-        of_file.extend(known.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
-        HashedFile { of_file: self.kept(of_file), ..hashed }
+        of_file.extend(
+            known
+                .into_iter()
+                .filter_map(|(name, value)| Some((name.to_owned(), value?))),
+        );
+        HashedFile {
+            of_file: self.kept(of_file),
+            ..hashed
+        }
     }
 
     /// Without the place, unless the collection keeps places.

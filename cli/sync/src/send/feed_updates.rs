@@ -42,7 +42,10 @@ impl Feed<'_> {
         let mut tally = self.tally.lock();
         for (hashed, put) in same {
             let is_final = |error: &ClientError| error.reason() == Some(Reason::ImageChanged);
-            match outcomes.next().filter(|result| result.as_ref().err().is_none_or(is_final)) {
+            match outcomes
+                .next()
+                .filter(|result| result.as_ref().err().is_none_or(is_final))
+            {
                 Some(result) => {
                     tally.unanswered.insert(hashed.file.id.clone(), hashed.indexed());
                     tally.answered(hashed.file.id, result)?;

@@ -98,20 +98,42 @@ pub(crate) async fn index(
     let (known, mut files): (Vec<_>, Vec<_>) = inputs.files.into_iter().partition(is_known);
     files.extend(known);
     // A first page is the file's own picture, and the others are its parts.
-    let paged = files.iter().filter(|file| may_have_pages(&file.name) && !matches!(settings.origin, Origin::Web(_)));
-    let inputs = Inputs { containers: paged.cloned().chain(inputs.containers).collect(), files };
+    let paged = files
+        .iter()
+        .filter(|file| may_have_pages(&file.name) && !matches!(settings.origin, Origin::Web(_)));
+    let inputs = Inputs {
+        containers: paged.cloned().chain(inputs.containers).collect(),
+        files,
+    };
     let tally = Mutex::new(Tally::default());
     let work = async {
-        let first =
-            feed::Feed { omma, collection, settings, limits: Limits::default(), again: None, tally: &tally, progress };
+        let first = feed::Feed {
+            omma,
+            collection,
+            settings,
+            limits: Limits::default(),
+            again: None,
+            tally: &tally,
+            progress,
+        };
         pass(&first, inputs.clone()).await?;
-        let (Inputs { mut files, mut containers }, mut limits) = (inputs, Limits::default());
+        let (
+            Inputs {
+                mut files,
+                mut containers,
+            },
+            mut limits,
+        ) = (inputs, Limits::default());
         // Pictures are scaled down if the server has lower limits than usual, and changed images are looked up again.
         let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
         for _ in 0..REPEATS {
             let errors: Vec<_> = tally.lock().to_repeat.iter().map(|(_, error)| error.clone()).collect();
             let is_changed = |error: &ClientError| error.reason() == Some(Reason::ImageChanged);
-            let lower = if errors.iter().all(is_changed) { limits } else { Limits::from_errors(errors.iter()) };
+            let lower = if errors.iter().all(is_changed) {
+                limits
+            } else {
+                Limits::from_errors(errors.iter())
+            };
             if errors.iter().any(is_changed) {
                 // Writers that have met must not meet again.
                 tokio::time::sleep(backoff.next_wait()).await;
@@ -123,8 +145,19 @@ pub(crate) async fn index(
             let of_files: HashSet<&str> = again.iter().map(|id| file_of(id)).collect();
             files.retain(|file| again.contains(&file.id));
             containers.retain(|file| of_files.contains(file.id.as_str()));
-            let feed = feed::Feed { again: Some(&again), limits, ..first };
-            pass(&feed, Inputs { files: files.clone(), containers: containers.clone() }).await?;
+            let feed = feed::Feed {
+                again: Some(&again),
+                limits,
+                ..first
+            };
+            pass(
+                &feed,
+                Inputs {
+                    files: files.clone(),
+                    containers: containers.clone(),
+                },
+            )
+            .await?;
         }
         Ok(())
     };
@@ -134,7 +167,10 @@ pub(crate) async fn index(
     };
     let mut tally = tally.into_inner();
     let refused = std::mem::take(&mut tally.to_repeat);
-    tally.failures.extend(refused.into_iter().map(|(id, error)| Failure { id, reason: error.to_string() }));
+    tally.failures.extend(refused.into_iter().map(|(id, error)| Failure {
+        id,
+        reason: error.to_string(),
+    }));
     (tally.took, tally.interrupted) = (started.elapsed(), ended.is_none());
     tally.fatal_error = ended.and_then(Result::err);
     tally
@@ -149,8 +185,22 @@ pub async fn store_pictures(
     given: &AttributesById,
     progress: &ProgressBar,
 ) -> Result<Tally, ClientError> {
-    let collection = Collection { name: collection.to_owned(), ..Collection::default() };
-    store(omma, &collection, Inputs { files, containers: Vec::new() }, given, Ffmpeg::default(), progress).await
+    let collection = Collection {
+        name: collection.to_owned(),
+        ..Collection::default()
+    };
+    store(
+        omma,
+        &collection,
+        Inputs {
+            files,
+            containers: Vec::new(),
+        },
+        given,
+        Ffmpeg::default(),
+        progress,
+    )
+    .await
 }
 
 /// As [`store_pictures`], also of films.
@@ -178,7 +228,15 @@ pub(crate) async fn store(
         former: &FormerIds::default(),
         ffmpeg,
     };
-    let mut tally = index(omma, &collection.name, inputs, &settings, progress, std::future::pending()).await;
+    let mut tally = index(
+        omma,
+        &collection.name,
+        inputs,
+        &settings,
+        progress,
+        std::future::pending(),
+    )
+    .await;
     tally.fatal_error.take().map_or(Ok(tally), Err)
 }
 
@@ -188,11 +246,22 @@ async fn pass(feed: &feed::Feed<'_>, inputs: Inputs) -> Result<(), ClientError> 
         return Ok(());
     }
     let (sender, receiver) = mpsc::channel(QUEUE);
-    let options = IngestOptions { answer_timeout: SERVER_TIMEOUT, retry_when_full: false, ..IngestOptions::default() };
-    let mut outcomes = feed.omma.ingest(feed.collection, ReceiverStream::new(receiver), options);
+    let options = IngestOptions {
+        answer_timeout: SERVER_TIMEOUT,
+        retry_when_full: false,
+        ..IngestOptions::default()
+    };
+    let mut outcomes = feed
+        .omma
+        .ingest(feed.collection, ReceiverStream::new(receiver), options);
     let collecting = async {
         while let Some(outcome) = outcomes.next().await {
-            let Ingested { id, result, dropped_fields, .. } = outcome?;
+            let Ingested {
+                id,
+                result,
+                dropped_fields,
+                ..
+            } = outcome?;
             for field in dropped_fields {
                 feed.tally.lock().dropped_fields.entry(field).or_default().add(&id);
             }

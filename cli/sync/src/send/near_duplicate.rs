@@ -23,7 +23,10 @@ pub(super) async fn is_near_duplicate(
     picture: Bytes,
 ) -> Result<bool, ClientError> {
     let vector = surest_model(&omma.get_collection(collection).await?).map(|name| (name, 1.0));
-    let query = Query { without_regions: true, ..query::using(query::picture(picture, HITS), vector) };
+    let query = Query {
+        without_regions: true,
+        ..query::using(query::picture(picture, HITS), vector)
+    };
     match omma.search(collection, query, &SearchOptions::default()).await {
         Ok(answer) => Ok(answer.hits.iter().any(|hit| hit.id == id && is_version(hit))),
         Err(error) if is_unavailable(&error) => Err(error),
@@ -35,7 +38,9 @@ pub(super) async fn is_near_duplicate(
 /// The field of the model that has seen most images; of several, the default. The default may have no model, or may not
 /// have seen the old version yet.
 fn surest_model(collection: &Collection) -> Option<String> {
-    let with_models = Schema::from(collection).added().filter(|field| field.is_vector() && field.has_model());
+    let with_models = Schema::from(collection)
+        .added()
+        .filter(|field| field.is_vector() && field.has_model());
     with_models
         .max_by_key(|field| (field.image_count(), field.name == collection.default_field))
         .map(|field| field.name.clone())
@@ -53,24 +58,42 @@ mod tests {
 
     #[test]
     fn versions_are_compared_by_a_model_that_has_seen_them() {
-        let fields = [("own", "supplied", 9), ("a", "model", 9), ("b", "model", 9), ("slow", "model", 8)].map(
-            |(name, source, n)| Field {
-                name: name.into(),
-                source: source.into(),
-                kind: FieldKind::Vector.into(),
-                image_count: Some(n),
-                ..Field::default()
-            },
-        );
+        let fields = [
+            ("own", "supplied", 9),
+            ("a", "model", 9),
+            ("b", "model", 9),
+            ("slow", "model", 8),
+        ]
+        .map(|(name, source, n)| Field {
+            name: name.into(),
+            source: source.into(),
+            kind: FieldKind::Vector.into(),
+            image_count: Some(n),
+            ..Field::default()
+        });
         for (default, surest) in [("a", "a"), ("own", "b"), ("slow", "b")] {
             let (fields, default_field) = (fields.to_vec(), default.into());
-            assert_eq!(surest_model(&Collection { fields, default_field, ..Collection::default() }).unwrap(), surest);
+            assert_eq!(
+                surest_model(&Collection {
+                    fields,
+                    default_field,
+                    ..Collection::default()
+                })
+                .unwrap(),
+                surest
+            );
         }
     }
 
     #[test]
     fn a_version_needs_a_high_score_and_any_relevance_must_agree() {
-        let is_version = |score, relevance| is_version(&Hit { score, relevance, ..Hit::default() });
+        let is_version = |score, relevance| {
+            is_version(&Hit {
+                score,
+                relevance,
+                ..Hit::default()
+            })
+        };
         assert!(is_version(0.92, Some(0.97)) && !is_version(0.87, Some(0.94)) && !is_version(0.8, Some(0.98)));
         assert!(is_version(0.87, None) && !is_version(0.8, None));
     }

@@ -18,7 +18,11 @@ pub(super) fn decide(
     attributes.extend(given.cloned().unwrap_or_default());
     let is_same =
         |known: &Image| known.content_digest == digest && known.attributes == attributes && !known.needs_picture;
-    if stored.is_some_and(is_same) { None } else { Some(attributes) }
+    if stored.is_some_and(is_same) {
+        None
+    } else {
+        Some(attributes)
+    }
 }
 
 #[cfg(test)]
@@ -27,15 +31,28 @@ mod tests {
     use omma_client::attributes::integer;
 
     fn of(pairs: &[(&str, i64)]) -> Attributes {
-        pairs.iter().map(|(name, n)| ((*name).to_owned(), integer(*n))).collect()
+        pairs
+            .iter()
+            .map(|(name, n)| ((*name).to_owned(), integer(*n)))
+            .collect()
     }
 
     #[test]
     fn only_the_same_bytes_and_attributes_are_left_out() {
-        let image = Image { content_digest: b"1".to_vec(), attributes: of(&[("n", 1)]), ..Image::default() };
-        let embedding = Image { content_digest: vec![], ..image.clone() };
+        let image = Image {
+            content_digest: b"1".to_vec(),
+            attributes: of(&[("n", 1)]),
+            ..Image::default()
+        };
+        let embedding = Image {
+            content_digest: vec![],
+            ..image.clone()
+        };
         assert_eq!(decide(b"1", Some(&image), None, false), None);
-        let needed = Image { needs_picture: true, ..image.clone() };
+        let needed = Image {
+            needs_picture: true,
+            ..image.clone()
+        };
         assert_eq!(decide(b"1", Some(&needed), None, true), Some(of(&[("n", 1)])));
         assert_eq!(decide(b"2", Some(&image), None, false), Some(of(&[("n", 1)])));
         assert_eq!(decide(b"2", Some(&embedding), None, true), Some(of(&[("n", 1)])));
@@ -45,7 +62,11 @@ mod tests {
 
     #[test]
     fn a_second_table_adds_unless_it_is_to_replace() {
-        let image = Image { content_digest: b"1".to_vec(), attributes: of(&[("a", 1), ("b", 1)]), ..Image::default() };
+        let image = Image {
+            content_digest: b"1".to_vec(),
+            attributes: of(&[("a", 1), ("b", 1)]),
+            ..Image::default()
+        };
         let (same, other) = (of(&[("a", 1)]), of(&[("b", 2), ("c", 2)]));
         assert_eq!(decide(b"1", Some(&image), Some(&same), false), None);
         assert_eq!(decide(b"1", Some(&image), Some(&same), true), Some(same));

@@ -51,8 +51,16 @@ pub(super) fn read(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<()
     let mut sample = Sample::new(&file.id, found, emit);
     let read = visit(path, budget, &mut |name, content| sample.add(name, content));
     // A library's message may quote the file.
-    let told = |error: io::Error| error.to_string().chars().filter(|c| !c.is_control()).take(200).collect::<String>();
-    read.and_then(|()| sample.finish()).map_err(|error| format!("cannot be read as an archive: {}", told(error)))
+    let told = |error: io::Error| {
+        error
+            .to_string()
+            .chars()
+            .filter(|c| !c.is_control())
+            .take(200)
+            .collect::<String>()
+    };
+    read.and_then(|()| sample.finish())
+        .map_err(|error| format!("cannot be read as an archive: {}", told(error)))
 }
 
 fn visit(path: &Path, budget: u64, each: Visit<'_>) -> io::Result<()> {
@@ -121,7 +129,11 @@ impl Budget {
     }
 
     fn check(&self) -> io::Result<()> {
-        if self.0.get() == 0 { Err(io::Error::other(BOMB)) } else { Ok(()) }
+        if self.0.get() == 0 {
+            Err(io::Error::other(BOMB))
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -143,7 +155,11 @@ impl<R: Read> Read for Exact<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let read = self.0.read(into)?;
         self.1 = self.1.saturating_sub(read as u64);
-        if read == 0 && self.1 > 0 && !into.is_empty() { Err(io::Error::other("it is cut off")) } else { Ok(read) }
+        if read == 0 && self.1 > 0 && !into.is_empty() {
+            Err(io::Error::other("it is cut off"))
+        } else {
+            Ok(read)
+        }
     }
 }
 

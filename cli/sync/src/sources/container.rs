@@ -84,20 +84,33 @@ pub(crate) struct Frames {
 
 impl Frames {
     async fn next(&mut self) -> Result<Option<Item>, String> {
-        let Some(frame) = self.film.next().await? else { return Ok(None) };
+        let Some(frame) = self.film.next().await? else {
+            return Ok(None);
+        };
         if self.count == 0 {
             let (path, file) = (self.path.clone(), &self.file);
-            let digest =
-                tokio::task::spawn_blocking(move || digest_of(&path)).await.map_err(|error| error.to_string())?;
-            let (format, bytes) = (string(extension(&file.name).to_uppercase()), integer(file.stamp.bytes as i64));
+            let digest = tokio::task::spawn_blocking(move || digest_of(&path))
+                .await
+                .map_err(|error| error.to_string())?;
+            let (format, bytes) = (
+                string(extension(&file.name).to_uppercase()),
+                integer(file.stamp.bytes as i64),
+            );
             self.of_file = from_json(&self.film.facts());
-            self.of_file.extend([("format".to_owned(), format), ("bytes".to_owned(), bytes)]);
-            self.of_file.extend([file_digest(digest.map_err(|error| format!("cannot be read: {error}"))?)]);
+            self.of_file
+                .extend([("format".to_owned(), format), ("bytes".to_owned(), bytes)]);
+            self.of_file
+                .extend([file_digest(digest.map_err(|error| format!("cannot be read: {error}"))?)]);
         }
         self.count += 1;
         let (id, mut of_file) = (id_of_frame(&self.file.id, frame.second), self.of_file.clone());
         of_file.insert("page".to_owned(), integer(self.count));
-        Ok(Some(Item::Part(Part { own: frame_attributes(&id), id, bytes: frame.jpeg, of_file })))
+        Ok(Some(Item::Part(Part {
+            own: frame_attributes(&id),
+            id,
+            bytes: frame.jpeg,
+            of_file,
+        })))
     }
 }
 
@@ -107,14 +120,22 @@ impl Container {
         let read = match ContainerKind::of(file) {
             ContainerKind::Film => {
                 let (film, file, path) = (ffmpeg.open(path)?, file.clone(), path.to_owned());
-                return Ok(Self::Film(Box::new(Frames { film, file, path, of_file: Attributes::new(), count: 0 })));
+                return Ok(Self::Film(Box::new(Frames {
+                    film,
+                    file,
+                    path,
+                    of_file: Attributes::new(),
+                    count: 0,
+                })));
             }
             ContainerKind::Archive => archive::read,
             ContainerKind::Pages => read_pages,
         };
         let ((sender, receiver), file, path) = (mpsc::channel(1), file.clone(), path.to_owned());
         tokio::task::spawn_blocking(move || {
-            let ended = read(&file, &path, &mut |item| sender.blocking_send(Ok(Some(item))).map_err(|e| e.to_string()));
+            let ended = read(&file, &path, &mut |item| {
+                sender.blocking_send(Ok(Some(item))).map_err(|e| e.to_string())
+            });
             let _ = sender.blocking_send(ended.map(|()| None));
         });
         Ok(Self::Other(receiver))
@@ -124,7 +145,10 @@ impl Container {
     pub(crate) async fn next(&mut self) -> Result<Option<Item>, String> {
         match self {
             // Without the mark, the missing parts would count as deleted.
-            Self::Other(items) => items.recv().await.unwrap_or_else(|| Err("cannot be read to its end".to_owned())),
+            Self::Other(items) => items
+                .recv()
+                .await
+                .unwrap_or_else(|| Err("cannot be read to its end".to_owned())),
             Self::Film(frames) => frames.next().await,
         }
     }
@@ -142,12 +166,20 @@ fn read_pages(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), Str
     let (pages, mut failures) = (renderer.inspect(&bytes, limits).1.ok_or("cannot be read any more")?, 0);
     let digest = file_digest(blake3::hash(&bytes));
     for page in 1..pages.min(MAX_PAGES) {
-        let (id, read) = (id_of_page(&file.id, page + 1), renderer.render(&bytes, true, page, limits));
+        let (id, read) = (
+            id_of_page(&file.id, page + 1),
+            renderer.render(&bytes, true, page, limits),
+        );
         failures = if read.is_ok() { 0 } else { failures + 1 };
         emit(match read {
             Ok(read) => {
                 let of_file = from_json(&read.facts).into_iter().chain([digest.clone()]).collect();
-                Item::Part(Part { id, bytes: read.jpeg.into(), of_file, ..Part::default() })
+                Item::Part(Part {
+                    id,
+                    bytes: read.jpeg.into(),
+                    of_file,
+                    ..Part::default()
+                })
             }
             Err(_) if failures > MAX_FAILURES => {
                 return Err(format!("is not read from page {} of {pages} on", page + 1));
@@ -155,5 +187,9 @@ fn read_pages(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), Str
             Err(reason) => Item::Failed(Failure { id, reason }),
         })?;
     }
-    if pages > MAX_PAGES { Err(format!("has more than {MAX_PAGES} pages; the others are left out")) } else { Ok(()) }
+    if pages > MAX_PAGES {
+        Err(format!("has more than {MAX_PAGES} pages; the others are left out"))
+    } else {
+        Ok(())
+    }
 }

@@ -68,20 +68,25 @@ impl LeftOutReason {
     fn texts(self) -> (&'static str, &'static str) {
         match self {
             Self::NoPicture => ("file that is not a picture", "files that are not pictures"),
-            Self::ServiceFolder => {
-                ("folder of a NAS, sync or system program", "folders of NAS, sync and system programs")
-            }
+            Self::ServiceFolder => (
+                "folder of a NAS, sync or system program",
+                "folders of NAS, sync and system programs",
+            ),
             Self::Hidden => ("hidden file or folder", "hidden files and folders"),
-            Self::Excluded => ("file or folder that --exclude names", "files and folders that --exclude names"),
+            Self::Excluded => (
+                "file or folder that --exclude names",
+                "files and folders that --exclude names",
+            ),
             Self::LinkedFolder => (
                 "linked folder that was read already, or that contains this one",
                 "linked folders that were read already, or that contain this one",
             ),
             Self::BrokenLink => ("broken link", "broken links"),
             Self::LivePhoto => ("film of a live photo", "films of live photos"),
-            Self::InArchive => {
-                ("film or archive inside an archive (unpack it)", "films and archives inside archives (unpack them)")
-            }
+            Self::InArchive => (
+                "film or archive inside an archive (unpack it)",
+                "films and archives inside archives (unpack them)",
+            ),
             Self::OtherArchive => (
                 "archive that is neither ZIP nor tar with gzip (unpack it)",
                 "archives that are neither ZIP nor tar with gzip (unpack them)",
@@ -176,21 +181,33 @@ pub(crate) fn parse_pattern(text: &str) -> Result<Pattern, String> {
 
 /// Ignores case. '*' does not match '/', but "**" does.
 fn matches(pattern: &Pattern, text: &str) -> bool {
-    let options =
-        MatchOptions { case_sensitive: false, require_literal_separator: true, require_literal_leading_dot: false };
+    let options = MatchOptions {
+        case_sensitive: false,
+        require_literal_separator: true,
+        require_literal_leading_dot: false,
+    };
     pattern.matches_with(text, options)
 }
 
 impl Exclude {
     /// `folder`: the indexed folder as the command line names it. Patterns may begin with it.
     pub(crate) fn new(patterns: Vec<Pattern>, folder: &Path) -> Self {
-        let patterns = patterns.into_iter().map(|pattern| (pattern, AtomicBool::new(false))).collect();
-        Self { patterns, folder: folder.strip_prefix("./").unwrap_or(folder).to_owned() }
+        let patterns = patterns
+            .into_iter()
+            .map(|pattern| (pattern, AtomicBool::new(false)))
+            .collect();
+        Self {
+            patterns,
+            folder: folder.strip_prefix("./").unwrap_or(folder).to_owned(),
+        }
     }
 
     /// Patterns that have matched nothing yet.
     pub(crate) fn unmatched(&self) -> impl Iterator<Item = &str> {
-        let unmatched = self.patterns.iter().filter(|(_, matched)| !matched.load(Ordering::Relaxed));
+        let unmatched = self
+            .patterns
+            .iter()
+            .filter(|(_, matched)| !matched.load(Ordering::Relaxed));
         unmatched.map(|(pattern, _)| pattern.as_str())
     }
 
@@ -222,7 +239,10 @@ impl Exclude {
         let is_service = || {
             SERVICE_FOLDERS.iter().any(|text| match text.split_once('/') {
                 Some((folder, inside)) => {
-                    let around = Path::new(path.as_ref()).parent().and_then(Path::file_name).unwrap_or_default();
+                    let around = Path::new(path.as_ref())
+                        .parent()
+                        .and_then(Path::file_name)
+                        .unwrap_or_default();
                     name == inside && fits(folder, &around.to_string_lossy())
                 }
                 None => fits(text, &name),
@@ -251,8 +271,18 @@ mod tests {
 
     #[test]
     fn folders_of_other_programs_and_what_is_excluded() {
-        let patterns = ["*.CR2", "old/*/small", "./drafts/", "/disk/photos/private", "photos/typed/", "2025"];
-        let exclude = Exclude::new(patterns.map(|text| parse_pattern(text).unwrap()).to_vec(), Path::new("./photos"));
+        let patterns = [
+            "*.CR2",
+            "old/*/small",
+            "./drafts/",
+            "/disk/photos/private",
+            "photos/typed/",
+            "2025",
+        ];
+        let exclude = Exclude::new(
+            patterns.map(|text| parse_pattern(text).unwrap()).to_vec(),
+            Path::new("./photos"),
+        );
         let root = Path::new("/disk/photos");
         for (relative, is_folder, why) in [
             ("a.jpg", false, None),
@@ -271,7 +301,11 @@ mod tests {
             ("private", true, Some(LeftOutReason::Excluded)),
             ("typed", true, Some(LeftOutReason::Excluded)),
         ] {
-            assert_eq!(exclude.reason(Path::new(relative), &root.join(relative), is_folder), why, "{relative}");
+            assert_eq!(
+                exclude.reason(Path::new(relative), &root.join(relative), is_folder),
+                why,
+                "{relative}"
+            );
         }
         assert_eq!(exclude.unmatched().collect::<Vec<_>>(), ["2025"]);
         assert!(parse_pattern("a[").is_err());
@@ -289,6 +323,9 @@ mod tests {
         }
         let lines: Vec<_> = left_out.lines().collect();
         let service = "left out: 1 folder of a NAS, sync or system program: @eaDir";
-        assert_eq!(lines, ["left out: 2 files that are not pictures, such as a.txt", service]);
+        assert_eq!(
+            lines,
+            ["left out: 2 files that are not pictures, such as a.txt", service]
+        );
     }
 }

@@ -21,7 +21,10 @@ pub(crate) fn is_film_of_one(film: &PictureFile) -> bool {
     // Google Takeout has the second form.
     ["mov", "mp4"].contains(&extension.as_str())
         && film.stamp.bytes < MOST_BYTES
-        && seconds(&film.path).ok().flatten().map_or(extension == "mov", |seconds| seconds <= LONGEST)
+        && seconds(&film.path)
+            .ok()
+            .flatten()
+            .map_or(extension == "mov", |seconds| seconds <= LONGEST)
 }
 
 /// Reads the length of a film. The file consists of parts, each with its size and its kind.
@@ -68,12 +71,23 @@ mod tests {
         let path = folder.path().join("a.MOV");
         let is_live = |bytes: &[u8]| {
             std::fs::write(&path, bytes).unwrap();
-            is_film_of_one(&PictureFile { path: path.clone(), name: "a.MOV".into(), ..PictureFile::default() })
+            is_film_of_one(&PictureFile {
+                path: path.clone(),
+                name: "a.MOV".into(),
+                ..PictureFile::default()
+            })
         };
         let film = |seconds: u32| {
             let header = [&[0; 12][..], &600u32.to_be_bytes(), &(seconds * 600).to_be_bytes()].concat();
-            [b"\0\0\0\x0Cftypqt  \0\0\0\x01mdat\0\0\0\0\0\0\0\x12xx\0\0\0\x6Cmoov\0\0\0\x64mvhd", &header[..]].concat()
+            [
+                b"\0\0\0\x0Cftypqt  \0\0\0\x01mdat\0\0\0\0\0\0\0\x12xx\0\0\0\x6Cmoov\0\0\0\x64mvhd",
+                &header[..],
+            ]
+            .concat()
         };
-        assert_eq!([is_live(&film(3)), is_live(&film(600)), is_live(b"film")], [true, false, true]);
+        assert_eq!(
+            [is_live(&film(3)), is_live(&film(600)), is_live(b"film")],
+            [true, false, true]
+        );
     }
 }

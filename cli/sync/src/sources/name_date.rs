@@ -19,13 +19,19 @@ pub(crate) fn guess(name: &str) -> Attributes {
         .filter_map(|at| time(&name[at..]).or_else(|| day_first(&name[at..])));
     let facts =
         times.map(|time| Facts::from_iter([(TAKEN.to_owned(), time.into()), (SOURCE.to_owned(), GUESSED.into())]));
-    facts.map(|facts| from_json(&facts)).find(|found| !found.is_empty()).unwrap_or_default()
+    facts
+        .map(|facts| from_json(&facts))
+        .find(|found| !found.is_empty())
+        .unwrap_or_default()
 }
 
 /// In the form of RFC 3339, if `text` begins with a date.
 fn time(mut text: &str) -> Option<String> {
     let year = number(&mut text, 4)?;
-    let sign = text.get(..1).filter(|sign| ["-", "_", "."].contains(sign)).unwrap_or_default();
+    let sign = text
+        .get(..1)
+        .filter(|sign| ["-", "_", "."].contains(sign))
+        .unwrap_or_default();
     let mut next = || {
         text = text.strip_prefix(sign)?;
         number(&mut text, 2)
@@ -40,12 +46,16 @@ fn time(mut text: &str) -> Option<String> {
 
 /// "14.07.2019". With other signs, the month may come first.
 fn day_first(text: &str) -> Option<String> {
-    let &[day, month, year] = &Vec::from_iter(text.get(..10)?.split('.'))[..] else { return None };
+    let &[day, month, year] = &Vec::from_iter(text.get(..10)?.split('.'))[..] else {
+        return None;
+    };
     time(&format!("{year}-{month}-{day}{}", &text[10..]))
 }
 
 fn clock(text: &str) -> Option<[u32; 3]> {
-    let mut text = [" at ", " um ", " à ", "_", "-", " ", "T", ""].iter().find_map(|sign| text.strip_prefix(sign))?;
+    let mut text = [" at ", " um ", " à ", "_", "-", " ", "T", ""]
+        .iter()
+        .find_map(|sign| text.strip_prefix(sign))?;
     let digits = if text.get(1..2) == Some(".") { 1 } else { 2 };
     let hour = number(&mut text, digits)?;
     let [minute, second] = [(); 2].map(|()| {
@@ -62,8 +72,9 @@ fn clock(text: &str) -> Option<[u32; 3]> {
 
 /// Takes so many digits off the front.
 fn number(text: &mut &str, digits: usize) -> Option<u32> {
-    let (number, rest) =
-        text.split_at_checked(digits).filter(|(number, _)| number.bytes().all(|b| b.is_ascii_digit()))?;
+    let (number, rest) = text
+        .split_at_checked(digits)
+        .filter(|(number, _)| number.bytes().all(|b| b.is_ascii_digit()))?;
     *text = rest;
     number.parse().ok()
 }
@@ -83,7 +94,11 @@ mod tests {
             ("14.07.2019 Party.jpg", "00:00:00"),
             ("été 2019.07.14.jpg", "00:00:00"),
         ] {
-            assert_eq!(serde_json::json!(guess(name)[TAKEN])["time"], format!("2019-07-14T{expected}Z"), "{name}");
+            assert_eq!(
+                serde_json::json!(guess(name)[TAKEN])["time"],
+                format!("2019-07-14T{expected}Z"),
+                "{name}"
+            );
         }
         for name in [
             "19780615.jpg",

@@ -31,7 +31,10 @@ impl Origin {
         let (bytes, stamp) = match self {
             Self::Disk => {
                 let (path, stamp) = (file.path.clone(), file.stamp);
-                return Ok(Some((decode(move || picture::read(&path, stamp, &limits)).await?, stamp)));
+                return Ok(Some((
+                    decode(move || picture::read(&path, stamp, &limits)).await?,
+                    stamp,
+                )));
             }
             Self::Bucket(store) => {
                 // Without the name, so that a report can count failures of the same kind.
@@ -50,7 +53,10 @@ impl Origin {
                 Err(error) => return Err(PictureError::Failed(error.to_string())),
             },
         };
-        Ok(Some((decode(move || picture::from_bytes(bytes, &limits)).await?, stamp)))
+        Ok(Some((
+            decode(move || picture::from_bytes(bytes, &limits)).await?,
+            stamp,
+        )))
     }
 
     /// Copies a container of a bucket to the folder for temporary files: the end of many is needed first.
@@ -58,7 +64,9 @@ impl Origin {
     pub(crate) async fn copy(&self, film: &PictureFile) -> Result<Option<TempPath>, String> {
         let Self::Bucket(store) = self else { return Ok(None) };
         let unwritten = |e: std::io::Error| format!("cannot be copied to {}: {e}", std::env::temp_dir().display());
-        let (file, path) = NamedTempFile::with_prefix("omma-film-").map_err(unwritten)?.into_parts();
+        let (file, path) = NamedTempFile::with_prefix("omma-film-")
+            .map_err(unwritten)?
+            .into_parts();
         let (mut file, name) = (tokio::fs::File::from_std(file), film.name.to_string_lossy());
         let mut chunks = pin!(store.chunks(&name, film.stamp.bytes));
         while let Some(chunk) = chunks.try_next().await.map_err(|error| error.to_string())? {

@@ -35,7 +35,10 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { bytes: DEFAULT_MAX_PICTURE_BYTES, pixels: DEFAULT_MAX_PICTURE_PIXELS }
+        Self {
+            bytes: DEFAULT_MAX_PICTURE_BYTES,
+            pixels: DEFAULT_MAX_PICTURE_PIXELS,
+        }
     }
 }
 
@@ -52,9 +55,18 @@ impl Limits {
         refusals.fold(Self::default(), |limits, error| {
             let limit = error.metadata("limit").and_then(|limit| limit.parse::<u64>().ok());
             match (error.metadata("limit_name"), limit) {
-                (Some("max-picture-bytes"), Some(n)) => Self { bytes: limits.bytes.min(n as usize), ..limits },
-                (Some("max-picture-pixels"), Some(n)) => Self { pixels: limits.pixels.min(n), ..limits },
-                _ => Self { pixels: limits.pixels.min(AREA), ..limits },
+                (Some("max-picture-bytes"), Some(n)) => Self {
+                    bytes: limits.bytes.min(n as usize),
+                    ..limits
+                },
+                (Some("max-picture-pixels"), Some(n)) => Self {
+                    pixels: limits.pixels.min(n),
+                    ..limits
+                },
+                _ => Self {
+                    pixels: limits.pixels.min(AREA),
+                    ..limits
+                },
             }
         })
     }
@@ -93,13 +105,17 @@ pub(crate) fn read(path: &Path, listed: Stamp, limits: &Limits) -> Result<Pictur
     };
     let check = || match Stamp::from(&std::fs::metadata(path).map_err(unread)?) == listed {
         true => Ok(()),
-        false => Err(PictureError::Unavailable("is still being written: index it again when it is complete".into())),
+        false => Err(PictureError::Unavailable(
+            "is still being written: index it again when it is complete".into(),
+        )),
     };
     check()?;
     let size = listed.bytes;
     if size > MOST_BYTES {
         let (size, most) = (size >> 20, MOST_BYTES >> 20);
-        return Err(PictureError::Failed(format!("is {size} MiB large; at most {most} are allowed")));
+        return Err(PictureError::Failed(format!(
+            "is {size} MiB large; at most {most} are allowed"
+        )));
     }
     let _alone = (size > limits.bytes as u64).then(|| LARGE.lock());
     let bytes = Bytes::from(std::fs::read(path).map_err(unread)?);
@@ -121,7 +137,13 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<Picture, Pictu
         return Err(PictureError::NoPicture);
     }
     if !is_too_large {
-        return Ok(Picture { digest: blake3::hash(&bytes), bytes, scaled: false, of_file: Attributes::new(), pages });
+        return Ok(Picture {
+            digest: blake3::hash(&bytes),
+            bytes,
+            scaled: false,
+            of_file: Attributes::new(),
+            pages,
+        });
     }
     let _alone = LARGE.lock();
     // A process of its own, with which the memory goes.
@@ -130,7 +152,13 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<Picture, Pictu
         .map_err(|why| PictureError::Failed(format!("is too large to be sent, and cannot be made smaller: {why}")))?;
     let (digest, mut of_file) = (blake3::hash(&small.jpeg), from_json(&small.facts));
     of_file.extend([file_digest(blake3::hash(&bytes))]);
-    Ok(Picture { digest, bytes: small.jpeg.into(), scaled: true, of_file, pages })
+    Ok(Picture {
+        digest,
+        bytes: small.jpeg.into(),
+        scaled: true,
+        of_file,
+        pages,
+    })
 }
 
 /// The attribute that says of which file a smaller copy or a part was made.
@@ -159,13 +187,27 @@ mod tests {
     fn large_pictures_are_scaled_down_and_rotated() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a.png");
-        RgbImage::from_fn(400, 300, |x, _| Rgb([if x < 200 { 250 } else { 5 }, 100, 30])).save(&path).unwrap();
-        let limits = Limits { bytes: 1 << 20, pixels: 400 * 300 };
+        RgbImage::from_fn(400, 300, |x, _| Rgb([if x < 200 { 250 } else { 5 }, 100, 30]))
+            .save(&path)
+            .unwrap();
+        let limits = Limits {
+            bytes: 1 << 20,
+            pixels: 400 * 300,
+        };
         let whole = read(&path, &limits).unwrap();
         assert!(!whole.scaled && whole.bytes == std::fs::read(&path).unwrap());
 
-        let small = read(&path, &Limits { pixels: 30_000, ..limits }).unwrap();
-        let decoded = image::load_from_memory_with_format(&small.bytes, ImageFormat::Jpeg).unwrap().into_rgb8();
+        let small = read(
+            &path,
+            &Limits {
+                pixels: 30_000,
+                ..limits
+            },
+        )
+        .unwrap();
+        let decoded = image::load_from_memory_with_format(&small.bytes, ImageFormat::Jpeg)
+            .unwrap()
+            .into_rgb8();
         assert_eq!((decoded.dimensions(), small.scaled), ((200, 150), true));
         assert_eq!(small.of_file["width"], omma_client::attributes::integer(400));
         assert!(decoded.get_pixel(20, 20)[0] > 230 && decoded.get_pixel(180, 100)[0] < 25);
@@ -175,20 +217,39 @@ mod tests {
         std::fs::write(&path, b"8BPS\0\x01").unwrap();
         assert_eq!(read(&path, &limits).unwrap_err(), PictureError::Unreadable("Photoshop"));
         std::fs::write(&path, b"").unwrap();
-        assert_eq!(read(&path, &limits).unwrap_err(), PictureError::Failed("is empty".into()));
+        assert_eq!(
+            read(&path, &limits).unwrap_err(),
+            PictureError::Failed("is empty".into())
+        );
         std::fs::write(&path, b"no picture").unwrap();
         assert!(!read(&path, &limits).unwrap().scaled, "the server says what is wrong");
         let refused = read(&path, &Limits { bytes: 5, ..limits }).unwrap_err();
-        assert!(matches!(&refused, PictureError::Failed(why) if why.contains("cannot be made smaller")), "{refused:?}");
+        assert!(
+            matches!(&refused, PictureError::Failed(why) if why.contains("cannot be made smaller")),
+            "{refused:?}"
+        );
     }
 
     #[test]
     fn limits_are_learnt_from_refusals() {
         let error = |name, limit| {
-            ClientError::from(ApiError::new(Reason::PictureTooLarge, "x").with_limit(name, limit).to_status())
+            ClientError::from(
+                ApiError::new(Reason::PictureTooLarge, "x")
+                    .with_limit(name, limit)
+                    .to_status(),
+            )
         };
         let refusals = [error("max-picture-pixels", 70_000), error("max-picture-bytes", 1000)];
-        assert_eq!(Limits::from_errors(refusals.iter()), Limits { bytes: 1000, pixels: 70_000 });
-        assert_eq!(Limits::from_errors([error("max-decode-seconds", 10)].iter()).pixels, AREA);
+        assert_eq!(
+            Limits::from_errors(refusals.iter()),
+            Limits {
+                bytes: 1000,
+                pixels: 70_000
+            }
+        );
+        assert_eq!(
+            Limits::from_errors([error("max-decode-seconds", 10)].iter()).pixels,
+            AREA
+        );
     }
 }

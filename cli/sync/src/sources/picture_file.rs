@@ -46,7 +46,11 @@ pub(crate) struct FileSelection {
 impl FileSelection {
     /// Path of a folder within the base; empty without one.
     fn within_base(&self, real: &Path) -> PathBuf {
-        self.base.as_ref().and_then(|base| real.strip_prefix(base).ok()).unwrap_or(Path::new("")).to_owned()
+        self.base
+            .as_ref()
+            .and_then(|base| real.strip_prefix(base).ok())
+            .unwrap_or(Path::new(""))
+            .to_owned()
     }
 }
 
@@ -89,11 +93,18 @@ impl Listing {
     /// the same name. Its frames would all be like the photo.
     pub(crate) fn finish(mut self) -> Self {
         let name = |file: &PictureFile| file.name.with_extension("");
-        let photos: HashSet<_> = self.files.iter().filter(|_| !self.containers.is_empty()).map(name).collect();
-        let live =
-            self.containers.extract_if(.., |film| photos.contains(&name(film)) && live_photo::is_film_of_one(film));
+        let photos: HashSet<_> = self
+            .files
+            .iter()
+            .filter(|_| !self.containers.is_empty())
+            .map(name)
+            .collect();
+        let live = self.containers.extract_if(.., |film| {
+            photos.contains(&name(film)) && live_photo::is_film_of_one(film)
+        });
         for film in live {
-            self.left_out.add(LeftOutReason::LivePhoto, &film.name.to_string_lossy());
+            self.left_out
+                .add(LeftOutReason::LivePhoto, &film.name.to_string_lossy());
             self.others.push(film.id);
         }
         self.files.sort_by(|a, b| a.id.cmp(&b.id));
@@ -116,31 +127,46 @@ impl Listing {
             Kind::Film | Kind::Archive => self.containers.push(file),
             Kind::Unreadable(format) => self.unreadable.push(Unreadable { id: file.id, format }),
             Kind::Other if kind::is_other_archive(&file.name) => {
-                self.left_out.add(LeftOutReason::OtherArchive, &file.name.to_string_lossy());
+                self.left_out
+                    .add(LeftOutReason::OtherArchive, &file.name.to_string_lossy());
             }
-            Kind::Other => self.left_out.add(LeftOutReason::NoPicture, &file.name.to_string_lossy()),
+            Kind::Other => self
+                .left_out
+                .add(LeftOutReason::NoPicture, &file.name.to_string_lossy()),
         }
     }
 
     fn find_sidecars(&mut self, exists: impl Fn(&Path) -> bool) {
         for file in self.files.iter_mut().chain(&mut self.containers) {
-            file.sidecars = sidecars::candidates(&file.path).into_iter().filter(|path| exists(path)).collect();
+            file.sidecars = sidecars::candidates(&file.path)
+                .into_iter()
+                .filter(|path| exists(path))
+                .collect();
         }
     }
 
     pub(crate) fn leave_out_films(&mut self, films: Vec<PictureFile>, why: LeftOutReason) {
-        films.iter().for_each(|film| self.left_out.add(why, &film.name.to_string_lossy()));
+        films
+            .iter()
+            .for_each(|film| self.left_out.add(why, &film.name.to_string_lossy()));
     }
 
     pub(crate) fn fail_films(&mut self, films: Vec<PictureFile>, reason: &str) {
-        let failed = |film: PictureFile| Failure { id: film.id, reason: reason.to_owned() };
+        let failed = |film: PictureFile| Failure {
+            id: film.id,
+            reason: reason.to_owned(),
+        };
         self.failures.extend(films.into_iter().map(failed));
     }
 
     /// Two files that would have the same id, if there are any.
     pub(crate) fn same_id(&self) -> Option<[&Path; 2]> {
         let mut files = HashMap::with_capacity(self.files.len());
-        self.files.iter().find_map(|file| files.insert(&file.id, &file.path).map(|other| [other.as_path(), &file.path]))
+        self.files.iter().find_map(|file| {
+            files
+                .insert(&file.id, &file.path)
+                .map(|other| [other.as_path(), &file.path])
+        })
     }
 
     /// All files and films, as one list.
@@ -149,13 +175,18 @@ impl Listing {
     }
 
     pub(crate) fn inputs(&self) -> Inputs {
-        Inputs { files: self.files.clone(), containers: self.containers.clone() }
+        Inputs {
+            files: self.files.clone(),
+            containers: self.containers.clone(),
+        }
     }
 }
 
 /// Takes the films out of `containers`.
 pub(crate) fn take_films(containers: &mut Vec<PictureFile>) -> Vec<PictureFile> {
-    containers.extract_if(.., |file| !kind::is_archive(&file.name)).collect()
+    containers
+        .extract_if(.., |file| !kind::is_archive(&file.name))
+        .collect()
 }
 
 /// The pictures of a folder and its subfolders, ordered by id. Leaves out what cannot be read. Blocks.
@@ -194,10 +225,16 @@ pub(crate) fn list_files(files: &[PathBuf], selection: &FileSelection) -> Listin
     for path in files {
         let name = PathBuf::from(path.file_name().unwrap_or_default());
         walk.above = selection.within_base(&real_parent(path));
-        match path.canonicalize().and_then(|real| real.metadata().map(|metadata| (real, metadata))) {
+        match path
+            .canonicalize()
+            .and_then(|real| real.metadata().map(|metadata| (real, metadata)))
+        {
             Ok((real, _)) if kind::of_file(&name, &real).is_ok_and(|kind| kind == Kind::Other) => {
                 let reason = "is not a picture of a known format".to_owned();
-                walk.listing.failures.push(Failure { id: path.display().to_string(), reason });
+                walk.listing.failures.push(Failure {
+                    id: path.display().to_string(),
+                    reason,
+                });
             }
             Ok((real, metadata)) => walk.file(&name, &real, &metadata, path.is_symlink()),
             Err(error) => walk.failed(path.display().to_string(), &name, &error),
@@ -209,7 +246,10 @@ pub(crate) fn list_files(files: &[PathBuf], selection: &FileSelection) -> Listin
 
 pub(crate) fn real_parent(file: &Path) -> PathBuf {
     // The parent of a bare file name is empty.
-    let parent = file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let parent = file
+        .parent()
+        .filter(|parent| !parent.as_os_str().is_empty())
+        .unwrap_or(Path::new("."));
     parent.canonicalize().unwrap_or_else(|_| parent.to_owned())
 }
 
@@ -275,17 +315,28 @@ impl<'a> FolderWalk<'a> {
 
     /// Leaves out a folder that is read under another name. Its files are still there under this one.
     fn seen_before(&mut self, relative: &Path) {
-        self.listing.left_out.add(LeftOutReason::LinkedFolder, &relative.to_string_lossy());
+        self.listing
+            .left_out
+            .add(LeftOutReason::LinkedFolder, &relative.to_string_lossy());
         self.listing.others.push(self.id(relative));
     }
 
     /// See [`Listing::empty_folders`]. Other files do not count: a mount point may have a `.DS_Store`, a note, or an
     /// empty `folder.jpg`.
     fn empty_folders(&self) -> Vec<String> {
-        let files = self.listing.files.iter().chain(&self.listing.containers).filter(|file| file.stamp.bytes > 0);
+        let files = self
+            .listing
+            .files
+            .iter()
+            .chain(&self.listing.containers)
+            .filter(|file| file.stamp.bytes > 0);
         let filled: HashSet<&Path> = files.flat_map(|file| file.name.ancestors().skip(1)).collect();
         let is_empty = |folder: &&PathBuf| !folder.as_os_str().is_empty() && !filled.contains(folder.as_path());
-        self.folders.iter().filter(is_empty).map(|folder| format!("{}/", self.id(folder))).collect()
+        self.folders
+            .iter()
+            .filter(is_empty)
+            .map(|folder| format!("{}/", self.id(folder)))
+            .collect()
     }
 
     /// Returns whether the entry is a folder to read.
@@ -326,7 +377,9 @@ impl<'a> FolderWalk<'a> {
             Ok((metadata, real)) if metadata.is_file() => self.file(relative, &real, &metadata, true),
             Ok(_) => self.listing.others.push(self.id(relative)),
             Err(_) => {
-                self.listing.left_out.add(LeftOutReason::BrokenLink, &relative.to_string_lossy());
+                self.listing
+                    .left_out
+                    .add(LeftOutReason::BrokenLink, &relative.to_string_lossy());
                 self.unsure(relative);
             }
         }
@@ -335,22 +388,36 @@ impl<'a> FolderWalk<'a> {
 
     fn file(&mut self, relative: &Path, path: &Path, metadata: &Metadata, is_link: bool) {
         let (stamp, identity) = (metadata.into(), Some(identity(metadata)));
-        let file =
-            PictureFile { path: path.into(), name: relative.into(), stamp, identity, is_link, ..Default::default() };
+        let file = PictureFile {
+            path: path.into(),
+            name: relative.into(),
+            stamp,
+            identity,
+            is_link,
+            ..Default::default()
+        };
         if sidecars::may_be_one(relative) {
             self.sidecars.insert(path.to_owned());
         }
         match kind::of_file(relative, path) {
-            Ok(kind) => self.listing.add(kind, &self.selection.prefix, &self.above.join(relative), file),
+            Ok(kind) => self
+                .listing
+                .add(kind, &self.selection.prefix, &self.above.join(relative), file),
             Err(error) => {
                 self.failed(self.id(relative), relative, &error);
-                self.listing.unopened.push(PictureFile { id: self.id(relative), ..file });
+                self.listing.unopened.push(PictureFile {
+                    id: self.id(relative),
+                    ..file
+                });
             }
         }
     }
 
     fn failed(&mut self, id: String, relative: &Path, error: &(dyn std::error::Error + 'static)) {
-        self.listing.failures.push(Failure { id, reason: format!("cannot be read: {}", innermost(error)) });
+        self.listing.failures.push(Failure {
+            id,
+            reason: format!("cannot be read: {}", innermost(error)),
+        });
         self.unsure(relative);
     }
 

@@ -48,28 +48,45 @@ pub(crate) fn candidates(picture: &Path) -> Vec<PathBuf> {
     let (stem, extension) = name.split_at(name.rfind('.').unwrap_or(name.len()));
     // The sidecar of "a(1).jpg" is "a.jpg(1).json", and an edited picture shares that of its original.
     let (original, number) = stem.split_at(stem.rfind('(').filter(|_| stem.ends_with(')')).unwrap_or(stem.len()));
-    let original = EDITED.iter().find_map(|suffix| original.strip_suffix(suffix)).unwrap_or(original);
+    let original = EDITED
+        .iter()
+        .find_map(|suffix| original.strip_suffix(suffix))
+        .unwrap_or(original);
     let mut originals = vec![(original, number), (stem, "")];
     originals.dedup();
     let takeout = originals.iter().flat_map(|(original, number)| {
         // A picture that was uploaded without an extension has got one, and its sidecar has not.
         [("", ""), ("", SUPPLEMENT), (extension, ""), (extension, SUPPLEMENT)].map(|(extension, suffix)| {
-            let start: String = format!("{original}{extension}{suffix}").chars().take(TAKEOUT_CHARACTERS).collect();
+            let start: String = format!("{original}{extension}{suffix}")
+                .chars()
+                .take(TAKEOUT_CHARACTERS)
+                .collect();
             format!("{start}{number}.json")
         })
     });
     // These are exact also if the name is no UTF-8.
     let whole = ["XMP", "xmp"].map(|end| picture.with_added_extension(end));
-    let xmp = ["XMP", "xmp"].map(|end| picture.with_extension(end)).into_iter().chain(whole);
+    let xmp = ["XMP", "xmp"]
+        .map(|end| picture.with_extension(end))
+        .into_iter()
+        .chain(whole);
     let json = picture.to_str().is_none().then(|| picture.with_added_extension("json"));
-    takeout.map(|name| picture.with_file_name(name)).chain(json).chain(xmp).collect()
+    takeout
+        .map(|name| picture.with_file_name(name))
+        .chain(json)
+        .chain(xmp)
+        .collect()
 }
 
 /// What the sidecars say. One that cannot be read says nothing. Blocks.
 pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
     let read = |path: &PathBuf| {
         let mut bytes = Vec::new();
-        std::fs::File::open(path).ok()?.take(MAX_BYTES).read_to_end(&mut bytes).ok()?;
+        std::fs::File::open(path)
+            .ok()?
+            .take(MAX_BYTES)
+            .read_to_end(&mut bytes)
+            .ok()?;
         parse(path, &bytes)
     };
     merged(paths.iter().filter_map(read))
@@ -101,9 +118,19 @@ pub(super) fn parse(name: &Path, bytes: &[u8]) -> Option<Attributes> {
 
 fn takeout(json: &Value) -> Option<Facts> {
     let seconds = &json.get("photoTakenTime")?["timestamp"];
-    let seconds = seconds.as_i64().or_else(|| seconds.as_str()?.parse().ok()).filter(|seconds| *seconds != 0);
-    let caption = json["description"].as_str().map(str::trim).filter(|text| !text.is_empty());
-    let facts = [(TAKEN, seconds.into()), (SOURCE, UTC.into()), ("caption", caption.into())];
+    let seconds = seconds
+        .as_i64()
+        .or_else(|| seconds.as_str()?.parse().ok())
+        .filter(|seconds| *seconds != 0);
+    let caption = json["description"]
+        .as_str()
+        .map(str::trim)
+        .filter(|text| !text.is_empty());
+    let facts = [
+        (TAKEN, seconds.into()),
+        (SOURCE, UTC.into()),
+        ("caption", caption.into()),
+    ];
     let mut facts = Facts::from_iter(facts.map(|(name, value): (&str, Value)| (name.to_owned(), value)));
     for name in ["geoDataExif", "geoData"] {
         facts.extend(place(json[name]["latitude"].as_f64(), json[name]["longitude"].as_f64()));
@@ -134,10 +161,16 @@ mod tests {
             ("a-edited.jpg", "a.jpg.json"),
             ("a-bearbeitet(1).jpg", "a.jpg(1).json"),
             ("a.jpg", "a.supplemental-metadata.json"),
-            ("PXL_20240501_123000123.PORTRAIT.jpg", "PXL_20240501_123000123.PORTRAIT.jpg.supplement.json"),
+            (
+                "PXL_20240501_123000123.PORTRAIT.jpg",
+                "PXL_20240501_123000123.PORTRAIT.jpg.supplement.json",
+            ),
         ] {
             let folder = Path::new("x");
-            assert!(candidates(&folder.join(picture)).contains(&folder.join(sidecar)), "{picture}");
+            assert!(
+                candidates(&folder.join(picture)).contains(&folder.join(sidecar)),
+                "{picture}"
+            );
         }
         assert!(!candidates(Path::new("a(1).jpg")).contains(&"a.jpg.json".into()));
     }
@@ -151,7 +184,13 @@ mod tests {
         let with_place = format!(r#"{taken}, "geoDataExif": {{"latitude": 48.1, "longitude": 11}}}}"#);
         assert_eq!(
             names(&with_place).unwrap(),
-            ["has_place", "place.latitude", "place.longitude", "taken", "taken_source"]
+            [
+                "has_place",
+                "place.latitude",
+                "place.longitude",
+                "taken",
+                "taken_source"
+            ]
         );
         assert_eq!([names(r#"{"caption": "a"}"#), names("[")], [None, None]);
     }

@@ -33,20 +33,33 @@ impl Source {
             let text = std::fs::read_to_string(list).map_err(SyncError::reading(list))?;
             let urls = parse_urls(&text).map_err(|why| SyncError::Usage(format!("{}: {why}", list.display())))?;
             // All lists that come through a pipe have one name, so it does not tell whose images are whose.
-            let file = list.canonicalize().ok().filter(|file| file.is_file() && !file.starts_with("/dev/fd"));
+            let file = list
+                .canonicalize()
+                .ok()
+                .filter(|file| file.is_file() && !file.starts_with("/dev/fd"));
             return Ok(Self::Urls(urls, file));
         }
-        let urls: Vec<String> = paths.iter().filter(|path| is_url(path)).map(|p| p.display().to_string()).collect();
+        let urls: Vec<String> = paths
+            .iter()
+            .filter(|path| is_url(path))
+            .map(|p| p.display().to_string())
+            .collect();
         match paths {
             // A link may be switched to another folder while this one is watched.
-            [folder] if folder.is_dir() => folder.canonicalize().map(Self::Folder).map_err(SyncError::reading(folder)),
+            [folder] if folder.is_dir() => folder
+                .canonicalize()
+                .map(Self::Folder)
+                .map_err(SyncError::reading(folder)),
             [url] if is_bucket(url) => BackupLocation::parse(url).map(Self::Bucket).map_err(SyncError::Usage),
             _ if !urls.is_empty() && urls.len() == paths.len() => Ok(Self::Urls(unique(urls), None)),
             paths => match paths.iter().find(|path| !path.is_file()) {
                 None => Ok(Self::Files(paths.to_vec())),
                 Some(folder) if folder.is_dir() || is_bucket(folder) || is_url(folder) => {
                     let why = "index one folder or bucket at a time, or only files, or only URLs";
-                    Err(SyncError::Usage(format!("{}: {why}; --prefix keeps their ids apart", folder.display())))
+                    Err(SyncError::Usage(format!(
+                        "{}: {why}; --prefix keeps their ids apart",
+                        folder.display()
+                    )))
                 }
                 Some(path) if path.to_string_lossy().contains("://") => {
                     let why = "only s3://, https:// and http:// are supported";
@@ -97,7 +110,11 @@ impl Source {
         match self {
             Self::Folder(_) => self.folder(),
             Self::Files(files) => files.iter().map(|file| real_parent(file)).reduce(|common, folder| {
-                common.ancestors().find(|above| folder.starts_with(above)).unwrap_or(Path::new("/")).to_owned()
+                common
+                    .ancestors()
+                    .find(|above| folder.starts_with(above))
+                    .unwrap_or(Path::new("/"))
+                    .to_owned()
             }),
             Self::Bucket(_) | Self::Urls(..) => None,
         }
@@ -120,9 +137,18 @@ impl Source {
                 let file = |url: &String| {
                     let name = without_password(url);
                     let id = id_of_url(&selection.prefix, &name);
-                    PictureFile { id, path: url.into(), name: name.into(), ..PictureFile::default() }
+                    PictureFile {
+                        id,
+                        path: url.into(),
+                        name: name.into(),
+                        ..PictureFile::default()
+                    }
                 };
-                Listing { files: urls.iter().map(file).collect(), ..Listing::default() }.finish()
+                Listing {
+                    files: urls.iter().map(file).collect(),
+                    ..Listing::default()
+                }
+                .finish()
             }
             (source, _) => {
                 let (source, selection) = (source.clone(), selection.clone());
@@ -145,7 +171,10 @@ impl Source {
 /// Adds an object of a bucket. Only its name says what it is: a request for each object would take long.
 fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, object: &ObjectInfo) {
     let (text, name) = (&object.name, Path::new(&object.name));
-    let stamp = Stamp { bytes: object.bytes, modified: object.modified };
+    let stamp = Stamp {
+        bytes: object.bytes,
+        modified: object.modified,
+    };
     if let Some((path, why)) = selection.exclude.reason_within(name) {
         return listing.left_out.add(why, &path.to_string_lossy());
     }
@@ -174,7 +203,8 @@ fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, ob
 }
 
 fn is_url(path: &Path) -> bool {
-    path.to_str().is_some_and(|text| text.starts_with("http://") || text.starts_with("https://"))
+    path.to_str()
+        .is_some_and(|text| text.starts_with("http://") || text.starts_with("https://"))
 }
 
 /// One URL in each line. Empty lines, and those that begin with '#', are ignored.
@@ -183,7 +213,10 @@ fn parse_urls(text: &str) -> Result<Vec<String>, String> {
     let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
     let url = |(at, line): (usize, &str)| match is_url(Path::new(line)) {
         true => Ok(line.to_owned()),
-        false => Err(format!("line {}: {line:?} is not a URL that begins with http:// or https://", at + 1)),
+        false => Err(format!(
+            "line {}: {line:?} is not a URL that begins with http:// or https://",
+            at + 1
+        )),
     };
     lines.map(url).collect::<Result<Vec<_>, _>>().map(unique)
 }
@@ -210,12 +243,19 @@ mod tests {
         let root = folder.path().canonicalize().unwrap();
         assert_eq!(of(std::slice::from_ref(&root)).unwrap(), Source::Folder(root.clone()));
         let files = of(&[a.clone(), b.clone()]).unwrap();
-        assert_eq!((&files, files.folder()), (&Source::Files(vec![a.clone(), b]), root.canonicalize().ok()));
+        assert_eq!(
+            (&files, files.folder()),
+            (&Source::Files(vec![a.clone(), b]), root.canonicalize().ok())
+        );
         std::fs::create_dir(root.join("sub")).unwrap();
         let other = root.join("sub/c.jpg");
         std::fs::write(&other, "x").unwrap();
         let two = of(&[a.clone(), other]).unwrap();
-        assert_eq!((two.folder(), two.common_folder()), (None, root.canonicalize().ok()), "they are of two folders");
+        assert_eq!(
+            (two.folder(), two.common_folder()),
+            (None, root.canonicalize().ok()),
+            "they are of two folders"
+        );
         assert!(of(&[a.clone(), root.clone()]).is_err_and(|e| e.to_string().contains("one folder")));
         assert!(of(&[a, "https://a/b.jpg".into()]).is_err_and(|e| e.to_string().contains("only URLs")));
         assert!(of(&[root.join("none")]).is_err_and(|e| e.to_string().contains("no such file")));
@@ -231,23 +271,54 @@ mod tests {
         let source = of(&urls.map(PathBuf::from)).unwrap();
         assert_eq!(source, Source::Urls(vec![urls[0].into(), urls[1].into()], None));
         assert!(!source.is_whole());
-        assert_eq!(parse_urls("\u{feff}# mine\r\n\r\n https://a/b.jpg\r\n").unwrap(), ["https://a/b.jpg"]);
+        assert_eq!(
+            parse_urls("\u{feff}# mine\r\n\r\n https://a/b.jpg\r\n").unwrap(),
+            ["https://a/b.jpg"]
+        );
         assert!(parse_urls("https://a\nb.jpg").unwrap_err().contains("line 2"));
     }
 
     #[test]
     fn objects_are_chosen_by_name() {
         let exclude = Exclude::new(vec![parse_pattern("drafts").unwrap()], Path::new("s3://abc"));
-        let (mut listing, selection) =
-            (Listing::default(), FileSelection { prefix: "p/".into(), exclude, ..FileSelection::default() });
-        for (name, bytes) in
-            [("a/b.jpg", 5), ("a", 0), ("0123", 5), ("a/drafts/c.jpg", 5), ("n.txt", 5), ("f.mp4", 5), ("x.psd", 5)]
-        {
-            add_object(&mut listing, &selection, "s3://abc", &ObjectInfo { name: name.into(), bytes, modified: 1 });
+        let (mut listing, selection) = (
+            Listing::default(),
+            FileSelection {
+                prefix: "p/".into(),
+                exclude,
+                ..FileSelection::default()
+            },
+        );
+        for (name, bytes) in [
+            ("a/b.jpg", 5),
+            ("a", 0),
+            ("0123", 5),
+            ("a/drafts/c.jpg", 5),
+            ("n.txt", 5),
+            ("f.mp4", 5),
+            ("x.psd", 5),
+        ] {
+            add_object(
+                &mut listing,
+                &selection,
+                "s3://abc",
+                &ObjectInfo {
+                    name: name.into(),
+                    bytes,
+                    modified: 1,
+                },
+            );
         }
-        let files: Vec<_> = listing.files.iter().map(|file| (file.id.as_str(), file.path.to_str().unwrap())).collect();
+        let files: Vec<_> = listing
+            .files
+            .iter()
+            .map(|file| (file.id.as_str(), file.path.to_str().unwrap()))
+            .collect();
         assert_eq!(files, [("p/a/b.jpg", "s3://abc/a/b.jpg"), ("p/0123", "s3://abc/0123")]);
         let counts = [LeftOutReason::Excluded, LeftOutReason::NoPicture].map(|why| listing.left_out.count(why));
-        assert_eq!((counts, listing.containers.len(), listing.unreadable.len()), ([1, 1], 1, 1));
+        assert_eq!(
+            (counts, listing.containers.len(), listing.unreadable.len()),
+            ([1, 1], 1, 1)
+        );
     }
 }

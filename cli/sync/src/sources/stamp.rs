@@ -17,7 +17,10 @@ pub struct Stamp {
 
 impl From<&Metadata> for Stamp {
     fn from(metadata: &Metadata) -> Self {
-        Self { bytes: metadata.len(), modified: metadata.modified().map_or(0, nanos) }
+        Self {
+            bytes: metadata.len(),
+            modified: metadata.modified().map_or(0, nanos),
+        }
     }
 }
 
@@ -34,5 +37,7 @@ pub(crate) fn identity(metadata: &Metadata) -> u64 {
 
 /// Of all its bytes. Blocks.
 pub(crate) fn digest_of(path: &Path) -> Result<blake3::Hash> {
-    Ok(blake3::Hasher::new().update_reader(std::fs::File::open(path)?)?.finalize())
+    Ok(blake3::Hasher::new()
+        .update_reader(std::fs::File::open(path)?)?
+        .finalize())
 }

@@ -58,9 +58,16 @@ impl From<RequestError> for FetchError {
 impl WebClient {
     pub(crate) fn new() -> Result<Self, SyncError> {
         // The user has chosen plaintext with the URL.
-        let client = HttpClient::new(Settings { plaintext: Plaintext::Anywhere, ..Settings::default() });
+        let client = HttpClient::new(Settings {
+            plaintext: Plaintext::Anywhere,
+            ..Settings::default()
+        });
         client
-            .map(|http| Self { http, time_limit: WHOLE, grace: GRACE })
+            .map(|http| Self {
+                http,
+                time_limit: WHOLE,
+                grace: GRACE,
+            })
             .map_err(|error| SyncError::Failed(error.to_string()))
     }
 
@@ -110,12 +117,20 @@ impl WebClient {
                 // A task goes on while the caller waits for the cluster, so that time does not count against the server.
                 let mut task = JoinSet::from_iter([picture(answer, self.grace)]);
                 let read = task.join_next().await.and_then(Result::ok);
-                read.unwrap_or_else(|| Err(FetchError::Lasting("its download crashed".into()))).map(Some)
+                read.unwrap_or_else(|| Err(FetchError::Lasting("its download crashed".into())))
+                    .map(Some)
             }
             status => {
                 let is_retryable = status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
-                let error = if is_retryable { FetchError::Passing } else { FetchError::Lasting };
-                Err(error(format!("the server answered {status}{}", self.http.route(answer.url()))))
+                let error = if is_retryable {
+                    FetchError::Passing
+                } else {
+                    FetchError::Lasting
+                };
+                Err(error(format!(
+                    "the server answered {status}{}",
+                    self.http.route(answer.url())
+                )))
             }
         }
     }
@@ -134,7 +149,10 @@ async fn body(answer: &mut Response, grace: Duration) -> Result<Bytes, FetchErro
         }
         body.extend_from_slice(&chunk);
         if begun.elapsed() > grace + Duration::from_secs((body.len() / LEAST_RATE) as u64) {
-            return Err(FetchError::Lasting(format!("the server sent less than {} KiB/s", LEAST_RATE >> 10)));
+            return Err(FetchError::Lasting(format!(
+                "the server sent less than {} KiB/s",
+                LEAST_RATE >> 10
+            )));
         }
     }
     Ok(body.freeze())
@@ -146,7 +164,9 @@ async fn picture(mut answer: Response, grace: Duration) -> Result<(Bytes, Stamp)
     if of_bytes(&bytes) == Kind::Other {
         // Answers that were decompressed have lost this header.
         if let Some(coding) = text(&answer, header::CONTENT_ENCODING).filter(|coding| *coding != "identity") {
-            return Err(FetchError::Lasting(format!("has the Content-Encoding {coding:?}, which is not supported")));
+            return Err(FetchError::Lasting(format!(
+                "has the Content-Encoding {coding:?}, which is not supported"
+            )));
         }
         let is_page = bytes.trim_ascii_start().starts_with(b"<");
         // Servers go by the name, too.
@@ -158,7 +178,10 @@ async fn picture(mut answer: Response, grace: Duration) -> Result<(Bytes, Stamp)
         return Err(FetchError::Lasting(format!("is not a picture, but {kind}")));
     }
     let modified = text(&answer, header::LAST_MODIFIED).and_then(|text| httpdate::parse_http_date(text).ok());
-    let stamp = Stamp { bytes: bytes.len() as u64, modified: modified.map_or(0, nanos) };
+    let stamp = Stamp {
+        bytes: bytes.len() as u64,
+        modified: modified.map_or(0, nanos),
+    };
     Ok((bytes, stamp))
 }
 

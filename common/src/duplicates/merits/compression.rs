@@ -47,7 +47,10 @@ impl Compression {
             is_first: earlier.is_none(),
             bytes: file.integer("bytes").unwrap_or(0),
             quality,
-            ruled_out: file.integer("evidence.ruled_out").and_then(|quality| quality.try_into().ok()).unwrap_or(0),
+            ruled_out: file
+                .integer("evidence.ruled_out")
+                .and_then(|quality| quality.try_into().ok())
+                .unwrap_or(0),
             is_jpeg: file.text("format") == Some("JPEG"),
             is_heic: file.text("format") == Some("HEIC"),
             pixels: file.integer("evidence.pixels"),
@@ -67,7 +70,8 @@ impl Compression {
 
     /// Whether it is good enough to stay for a `smaller` copy.
     pub(super) fn can_stand_for(&self, smaller: &Self) -> bool {
-        self.first_quality.is_none_or(|own| own >= smaller.first_quality.unwrap_or(DECENT).min(DECENT))
+        self.first_quality
+            .is_none_or(|own| own >= smaller.first_quality.unwrap_or(DECENT).min(DECENT))
     }
 
     /// `are_of_camera`: whether this file and the other have a camera's data.
@@ -88,8 +92,11 @@ impl Compression {
             let is_converted =
                 are_of_camera[1] && !self.is_of_camera && (!self.is_jpeg || other.is_of_camera || theirs >= OF_CAMERAS);
             // A trace that was not found proves nothing in a plain or burnt-out picture.
-            let is_better =
-                if self.is_first { theirs <= self.ruled_out } else { own_first > theirs.saturating_add(NEAR) };
+            let is_better = if self.is_first {
+                theirs <= self.ruled_out
+            } else {
+                own_first > theirs.saturating_add(NEAR)
+            };
             (is_better && !is_converted).then_some(KeepReason::LessCompressed)
         } else {
             (self.is_jpeg && self.has_become(other)).then_some(KeepReason::NotSavedAgain)
@@ -98,7 +105,10 @@ impl Compression {
 
     /// Whether `other` has its coded luma, and softer colours.
     fn has_become(&self, other: &Self) -> bool {
-        let changed = self.parities.zip(other.parities).map(|(own, theirs)| (own ^ theirs).count_ones());
+        let changed = self
+            .parities
+            .zip(other.parities)
+            .map(|(own, theirs)| (own ^ theirs).count_ones());
         changed.is_some_and(|changed| changed <= CHANGED_PARITIES)
             && (other.chroma as f64) < (1.0 - BLURRED) * self.chroma as f64
     }

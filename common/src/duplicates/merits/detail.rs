@@ -21,7 +21,9 @@ pub(super) struct Detail {
 
 impl Detail {
     pub(super) fn of(file: File<'_>) -> Self {
-        let spectrum = file.text("evidence.spectrum").and_then(|hex| u128::from_str_radix(hex, 16).ok());
+        let spectrum = file
+            .text("evidence.spectrum")
+            .and_then(|hex| u128::from_str_radix(hex, 16).ok());
         Self {
             is_native: file.integer("evidence.native").map(|flag| flag == 1),
             spectrum: spectrum.map(u128::to_be_bytes),
@@ -31,17 +33,24 @@ impl Detail {
     /// Whether it has clearly less fine detail than a picture of its size.
     pub(super) fn is_softer_than(&self, other: &Self) -> bool {
         let fine = |levels: [u8; 16]| levels[5..12].iter().map(|halves| f32::from(*halves) / 2.0).sum::<f32>() / 7.0;
-        self.spectrum.zip(other.spectrum).is_some_and(|(own, theirs)| fine(own) + SOFTER < fine(theirs))
+        self.spectrum
+            .zip(other.spectrum)
+            .is_some_and(|(own, theirs)| fine(own) + SOFTER < fine(theirs))
     }
 
     /// `scale`: how many times as wide as the `smaller` picture this one is. `None` if the evidence is even.
     pub(super) fn is_real_beside(&self, smaller: &Self, scale: f32) -> Option<bool> {
-        let measured = self.spectrum.zip(smaller.spectrum).map(|(large, small)| by_spectra(large, small, scale));
+        let measured = self
+            .spectrum
+            .zip(smaller.spectrum)
+            .map(|(large, small)| by_spectra(large, small, scale));
         match (self.is_native, smaller.is_native) {
             // Some programs note the new size, so only a clear measurement counts against this.
             (Some(true), Some(true)) => measured.unwrap_or(Some(true)),
             (Some(true), _) => Some(true),
-            (_, Some(true)) => measured.unwrap_or(Some(false)).filter(|is_real| !is_real || self.is_native.is_none()),
+            (_, Some(true)) => measured
+                .unwrap_or(Some(false))
+                .filter(|is_real| !is_real || self.is_native.is_none()),
             _ => measured?,
         }
     }
@@ -56,9 +65,14 @@ fn by_spectra(large: [u8; 16], small: [u8; 16], scale: f32) -> Option<bool> {
     };
     let mean = |cycles: [f32; 3], of: &dyn Fn(f32) -> f32| cycles.into_iter().map(of).sum::<f32>() / 3.0;
     // Whichever was made of the other has lost some of the finest detail that both can show.
-    let shared =
-        mean([12.0, 14.0, 16.0], &|cycles| at(cycles / scale) + 10.0 * scale.log10() - small[cycles as usize - 1]);
+    let shared = mean([12.0, 14.0, 16.0], &|cycles| {
+        at(cycles / scale) + 10.0 * scale.log10() - small[cycles as usize - 1]
+    });
     let beyond = mean([17.6, 19.2, 20.8], &|cycles| at(cycles / scale)) - mean([13.0, 14.5, 16.0], &at);
     let score = shared + BEYOND * beyond;
-    if score >= SCORES.0 { Some(true) } else { (score <= SCORES.1).then_some(false) }
+    if score >= SCORES.0 {
+        Some(true)
+    } else {
+        (score <= SCORES.1).then_some(false)
+    }
 }

@@ -5,8 +5,13 @@ use attributes::{boolean, float, integer, string, timestamp};
 fn a_mistake_in_a_long_filter_is_shown_with_its_surroundings() {
     let text = format!("a = '{}' and ? {}", "é".repeat(70_000), "x".repeat(1000));
     let message = parse(&text).unwrap_err().to_string();
-    let [problem, shown, mark] = message.lines().collect::<Vec<_>>()[..] else { panic!("{message}") };
-    assert!(problem.starts_with("at character 70012: ") && message.len() < 1000, "{message}");
+    let [problem, shown, mark] = message.lines().collect::<Vec<_>>()[..] else {
+        panic!("{message}")
+    };
+    assert!(
+        problem.starts_with("at character 70012: ") && message.len() < 1000,
+        "{message}"
+    );
     assert_eq!(shown.chars().nth(mark.len() - 1), Some('?'), "{message}");
 }
 
@@ -23,18 +28,36 @@ fn everything_in_the_grammar_is_understood() {
         ("a > 2024-05-01", at_least("a", time("2024-05-02"))),
         ("a < 2024-05-01", less_than("a", time("2024-05-01"))),
         ("a <= 2024-02-29", less_than("a", time("2024-03-01"))),
-        ("a = 2024-05-01", within("a".into(), time("2024-05-01"), time("2024-05-02"))),
-        ("a <= 9999-12-31", less_than("a", time("9999-12-31T23:59:59.999999999Z"))),
+        (
+            "a = 2024-05-01",
+            within("a".into(), time("2024-05-01"), time("2024-05-02")),
+        ),
+        (
+            "a <= 9999-12-31",
+            less_than("a", time("9999-12-31T23:59:59.999999999Z")),
+        ),
         ("a > '2024-05-01'", at_least("a", time("2024-05-02"))),
         ("a between '1' and \"2.5\"", between("a", integer(1), float(2.5))),
         ("a = '1'", equals("a", string("1"))),
-        ("a between 2024-01-01 and 2024-12-31", within("a".into(), time("2024-01-01"), time("2025-01-01"))),
+        (
+            "a between 2024-01-01 and 2024-12-31",
+            within("a".into(), time("2024-01-01"), time("2025-01-01")),
+        ),
         (
             "a in (2024-05-01, 3)",
-            any_of([within("a".into(), time("2024-05-01"), time("2024-05-02")), equals("a", integer(3))]),
+            any_of([
+                within("a".into(), time("2024-05-01"), time("2024-05-02")),
+                equals("a", integer(3)),
+            ]),
         ),
-        ("a >= 2024-05-01T10:00:00+02:00", at_least("a", time("2024-05-01T08:00:00Z"))),
-        ("a BETWEEN 1 AND 2 and b = true", all_of([between("a", integer(1), integer(2)), equals("b", boolean(true))])),
+        (
+            "a >= 2024-05-01T10:00:00+02:00",
+            at_least("a", time("2024-05-01T08:00:00Z")),
+        ),
+        (
+            "a BETWEEN 1 AND 2 and b = true",
+            all_of([between("a", integer(1), integer(2)), equals("b", boolean(true))]),
+        ),
         ("a in ('x', \"y\")", is_in("a", [string("x"), string("y")])),
         ("a not in (1)", not(is_in("a", [integer(1)]))),
         ("not exists(sold)", not(exists("sold"))),
@@ -46,7 +69,10 @@ fn everything_in_the_grammar_is_understood() {
             "a = 1 or b = 2 and not (c = 3 or d = 4)",
             any_of([
                 equals("a", integer(1)),
-                all_of([equals("b", integer(2)), not(any_of([equals("c", integer(3)), equals("d", integer(4))]))]),
+                all_of([
+                    equals("b", integer(2)),
+                    not(any_of([equals("c", integer(3)), equals("d", integer(4))])),
+                ]),
             ]),
         ),
     ] {
@@ -68,10 +94,18 @@ fn errors_point_at_the_place() {
         ("a in (1 2)", 8, "expected \",\" or \")\""),
         ("a between 1 or 2", 12, "expected \"and\""),
         ("a < 12:30", 4, "neither a number nor a time"),
-        ("taken >= '01.01.2024'", 9, "\"01.01.2024\" is neither a number nor a time: write 3, -2.5, 1e9, 2024-05-01"),
+        (
+            "taken >= '01.01.2024'",
+            9,
+            "\"01.01.2024\" is neither a number nor a time: write 3, -2.5, 1e9, 2024-05-01",
+        ),
         ("a between 1 and '2 or 3'", 16, "\"2 or 3\" is neither"),
         ("a > true", 4, "\"true\" is neither"),
-        ("a between 1 and 2024-05-01", 16, "a number and a time cannot be compared"),
+        (
+            "a between 1 and 2024-05-01",
+            16,
+            "a number and a time cannot be compared",
+        ),
         ("a = 1 && b = 2", 6, "unexpected '&'"),
         ("not", 3, "the name of an attribute"),
         ("and = 1", 0, "the name of an attribute"),
@@ -90,6 +124,16 @@ fn a_place_is_within_a_distance_of_a_point() {
     let near = |meters| crate::filter::within("place", meters, (48.14, -11.0));
     assert_eq!(parse("place within 5 km of (48.14, -11)").unwrap(), near(5000.0));
     assert_eq!(parse("not place WITHIN 0.5 m OF (48.14,-11)").unwrap(), not(near(0.5)));
-    assert!(parse("place within 5 of (1, 2)").unwrap_err().to_string().contains("expected km, m or mi"));
-    assert!(parse("place within 5 km of ('a', 2)").unwrap_err().to_string().contains("expected a number"));
+    assert!(
+        parse("place within 5 of (1, 2)")
+            .unwrap_err()
+            .to_string()
+            .contains("expected km, m or mi")
+    );
+    assert!(
+        parse("place within 5 km of ('a', 2)")
+            .unwrap_err()
+            .to_string()
+            .contains("expected a number")
+    );
 }

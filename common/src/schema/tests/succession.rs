@@ -22,7 +22,11 @@ fn schema() -> StoredSchema {
 /// Values of some fields. There are few different ones, so that two images often share some.
 fn values(of: &'static [&'static str]) -> impl Strategy<Value = Values> {
     let ids = Vec::from_iter(schema().fields.into_keys());
-    prop::collection::btree_map(prop::sample::select(ids), prop::sample::select(of).prop_map(Bytes::from), 0..24)
+    prop::collection::btree_map(
+        prop::sample::select(ids),
+        prop::sample::select(of).prop_map(Bytes::from),
+        0..24,
+    )
 }
 
 /// Those of a stored image: it has a projection only together with its input.
@@ -38,12 +42,30 @@ fn stored_values() -> impl Strategy<Value = Values> {
 }
 
 fn next(digest: &'static str, old: &Values, write: &PutRecord) -> Successor {
-    let record = StoredRecord { id: "a".into(), content_digest: digest.into(), create_micros: 7 };
-    successor(&schema(), Some(Predecessor { record: &record, values: old }), write).unwrap()
+    let record = StoredRecord {
+        id: "a".into(),
+        content_digest: digest.into(),
+        create_micros: 7,
+    };
+    successor(
+        &schema(),
+        Some(Predecessor {
+            record: &record,
+            values: old,
+        }),
+        write,
+    )
+    .unwrap()
 }
 
 fn write(mode: PutMode, digest: &'static str, values: Values) -> PutRecord {
-    PutRecord { id: "a".into(), mode: mode.into(), content_digest: digest.into(), values, ..PutRecord::default() }
+    PutRecord {
+        id: "a".into(),
+        mode: mode.into(),
+        content_digest: digest.into(),
+        values,
+        ..PutRecord::default()
+    }
 }
 
 /// The old digest, the mode and the digest of a write that changes [`MODEL`], and the fate of the image.
@@ -113,11 +135,21 @@ proptest! {
 
 #[test]
 fn only_an_update_needs_an_image() {
-    let values = Values::from([(MODEL, "a".into()), (MODEL + 1, Bytes::new()), (99, "of no field".into())]);
+    let values = Values::from([
+        (MODEL, "a".into()),
+        (MODEL + 1, Bytes::new()),
+        (99, "of no field".into()),
+    ]);
     let created = |mode| successor(&schema(), None, &write(mode, "p", values.clone()));
-    let expected =
-        Successor { values: [(MODEL, "a".into())].into(), is_same_document: false, effect: PutEffect::Created };
-    assert_eq!([created(PutMode::Unspecified), created(PutMode::Update)], [Some(expected), None]);
+    let expected = Successor {
+        values: [(MODEL, "a".into())].into(),
+        is_same_document: false,
+        effect: PutEffect::Created,
+    };
+    assert_eq!(
+        [created(PutMode::Unspecified), created(PutMode::Update)],
+        [Some(expected), None]
+    );
 }
 
 #[test]

@@ -29,16 +29,24 @@ impl Part {
 /// The cluster of each place in the unit square. They are numbered from the largest.
 pub(super) fn of(places: &[Point]) -> Vec<usize> {
     let mut cells = BTreeMap::<_, Vec<usize>>::new();
-    places
-        .iter()
-        .enumerate()
-        .for_each(|(at, place)| cells.entry(place.map(|side| (side * CELLS) as u8)).or_default().push(at));
+    places.iter().enumerate().for_each(|(at, place)| {
+        cells
+            .entry(place.map(|side| (side * CELLS) as u8))
+            .or_default()
+            .push(at)
+    });
     let mut clusters = Vec::from_iter(cells.into_values().map(|members| Part::of(members, places)));
     while clusters.len() > (places.len() / 2).isqrt().clamp(1, MAX_CLUSTERS) {
         let pairs = (0..clusters.len()).flat_map(|b| (0..b).map(move |a| (a, b)));
         let costs = pairs.map(|(a, b)| (clusters[a].cost(&clusters[b]), a, b));
-        let Some((_, a, b)) = costs.min_by(|x, y| x.0.total_cmp(&y.0)) else { break };
-        let members = [clusters.swap_remove(b).members, std::mem::take(&mut clusters[a].members)].concat();
+        let Some((_, a, b)) = costs.min_by(|x, y| x.0.total_cmp(&y.0)) else {
+            break;
+        };
+        let members = [
+            clusters.swap_remove(b).members,
+            std::mem::take(&mut clusters[a].members),
+        ]
+        .concat();
         clusters[a] = Part::of(members, places);
     }
     clusters.sort_by_key(|cluster| std::cmp::Reverse(cluster.members.len()));

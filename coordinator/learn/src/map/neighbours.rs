@@ -13,10 +13,18 @@ pub(super) fn nearest(embeddings: &[Vec<f32>], projected: &Matrix, count: usize)
     let squares = Vec::from_iter(projected.column_iter().map(|one| one.norm_squared()));
     let (mut all, mut others) = (Vec::with_capacity(embeddings.len()), Vec::new());
     for first in (0..embeddings.len()).step_by(BLOCK) {
-        let block = projected.columns(first, BLOCK.min(embeddings.len() - first)).into_owned();
+        let block = projected
+            .columns(first, BLOCK.min(embeddings.len() - first))
+            .into_owned();
         for (own, scores) in (first..).zip(products(projected, &block).column_iter()) {
             others.clear();
-            others.extend(scores.iter().zip(&squares).map(|(score, square)| square - 2.0 * score).enumerate());
+            others.extend(
+                scores
+                    .iter()
+                    .zip(&squares)
+                    .map(|(score, square)| square - 2.0 * score)
+                    .enumerate(),
+            );
             others.swap_remove(own);
             if others.len() > CANDIDATES * count {
                 others.select_nth_unstable_by(CANDIDATES * count, |a, b| a.1.total_cmp(&b.1));

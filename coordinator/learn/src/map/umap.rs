@@ -22,7 +22,10 @@ const MAX_STEP: f32 = 4.0;
 /// Moves `places`, which begin in the unit square. `near` has the neighbours of each with their distances, the nearest first.
 pub(super) fn optimise(places: &mut [Point], near: &[Vec<(usize, f32)>], rng: &mut SmallRng) {
     // Points at the same place would never part.
-    places.iter_mut().flatten().for_each(|side| *side = *side * SIDE + rng.random_range(-1e-3..1e-3));
+    places
+        .iter_mut()
+        .flatten()
+        .for_each(|side| *side = *side * SIDE + rng.random_range(-1e-3..1e-3));
     let edges = edges(near);
     for epoch in 0..EPOCHS {
         let rate = 1.0 - epoch as f32 / EPOCHS as f32;
@@ -30,7 +33,11 @@ pub(super) fn optimise(places: &mut [Point], near: &[Vec<(usize, f32)>], rng: &m
         for &(own, other, _) in edges.iter().filter(|(.., weight)| is_due(*weight)) {
             let squares = squared_distance(places[own], places[other]).max(1e-12);
             let power = squares.powf(B);
-            let step = step(places[own], places[other], -2.0 * A * B * power / squares / (1.0 + A * power));
+            let step = step(
+                places[own],
+                places[other],
+                -2.0 * A * B * power / squares / (1.0 + A * power),
+            );
             shift(&mut places[own], step, rate);
             shift(&mut places[other], step, -rate);
             for _ in 0..NEGATIVES {
@@ -57,20 +64,35 @@ fn edges(near: &[Vec<(usize, f32)>]) -> Vec<(usize, usize, f32)> {
     for (own, others) in near.iter().enumerate() {
         for ((other, _), weight) in others.iter().zip(memberships(others)) {
             for pair in [(own, *other), (*other, own)] {
-                all.entry(pair).and_modify(|known| *known += weight - *known * weight).or_insert(weight);
+                all.entry(pair)
+                    .and_modify(|known| *known += weight - *known * weight)
+                    .or_insert(weight);
             }
         }
     }
-    all.into_iter().map(|((own, other), weight)| (own, other, weight)).collect()
+    all.into_iter()
+        .map(|((own, other), weight)| (own, other, weight))
+        .collect()
 }
 
 /// 1 for the nearest neighbour and less for the others, so that all add up to the logarithm of their number.
 fn memberships(near: &[(usize, f32)]) -> Vec<f32> {
-    let nearest = near.iter().map(|(_, distance)| *distance).find(|distance| *distance > 0.0).unwrap_or(0.0);
-    let weights = |width: f32| near.iter().map(move |(_, distance)| (-(distance - nearest).max(0.0) / width).exp());
+    let nearest = near
+        .iter()
+        .map(|(_, distance)| *distance)
+        .find(|distance| *distance > 0.0)
+        .unwrap_or(0.0);
+    let weights = |width: f32| {
+        near.iter()
+            .map(move |(_, distance)| (-(distance - nearest).max(0.0) / width).exp())
+    };
     let halve = |(low, high): (f32, f32), _| {
         let middle = (low * high).sqrt();
-        if weights(middle).sum::<f32>() < (near.len() as f32 + 1.0).log2() { (middle, high) } else { (low, middle) }
+        if weights(middle).sum::<f32>() < (near.len() as f32 + 1.0).log2() {
+            (middle, high)
+        } else {
+            (low, middle)
+        }
     };
     weights((0..20).fold((1e-5, 10.0), halve).1).collect()
 }

@@ -27,7 +27,10 @@ fn now() -> u64 {
 
 impl Issuer {
     fn new(kid: &'static str) -> Self {
-        Self { pair: KeyPair::generate().unwrap(), kid }
+        Self {
+            pair: KeyPair::generate().unwrap(),
+            kid,
+        }
     }
 
     fn jwk(&self) -> Value {
@@ -38,7 +41,9 @@ impl Issuer {
     fn sign(&self, claims: &Value) -> String {
         let (random, kind) = (SystemRandom::new(), &ring_signature::ECDSA_P256_SHA256_FIXED_SIGNING);
         let key = EcdsaKeyPair::from_pkcs8(kind, self.pair.serialized_der(), &random).unwrap();
-        token("ES256", self.kid, claims, |message| key.sign(&random, message).unwrap().as_ref().to_vec())
+        token("ES256", self.kid, claims, |message| {
+            key.sign(&random, message).unwrap().as_ref().to_vec()
+        })
     }
 }
 
@@ -53,7 +58,11 @@ fn token(alg: &str, kid: &str, claims: &Value, sign: impl FnOnce(&[u8]) -> Vec<u
 fn config(keys: &Value, name: &str) -> JwtConfig {
     let jwks = std::env::temp_dir().join(format!("omma-jwks-{}-{name}", std::process::id()));
     std::fs::write(&jwks, keys.to_string()).unwrap();
-    JwtConfig { issuer: "https://id.example".into(), audience: "omma".into(), jwks }
+    JwtConfig {
+        issuer: "https://id.example".into(),
+        audience: "omma".into(),
+        jwks,
+    }
 }
 
 fn claims() -> Value {
@@ -119,13 +128,41 @@ fn each_algorithm_is_verified() {
     };
     type Sign<'a> = Box<dyn Fn(&[u8]) -> Vec<u8> + 'a>;
     let all: [(&str, &str, Sign<'_>); 8] = [
-        ("RS256", "rsa", Box::new(|message| rsa_sign(&ring_signature::RSA_PKCS1_SHA256, message))),
-        ("RS384", "rsa", Box::new(|message| rsa_sign(&ring_signature::RSA_PKCS1_SHA384, message))),
-        ("RS512", "rsa", Box::new(|message| rsa_sign(&ring_signature::RSA_PKCS1_SHA512, message))),
-        ("PS256", "rsa", Box::new(|message| rsa_sign(&ring_signature::RSA_PSS_SHA256, message))),
-        ("PS384", "rsa", Box::new(|message| rsa_sign(&ring_signature::RSA_PSS_SHA384, message))),
-        ("PS512", "rsa", Box::new(|message| rsa_sign(&ring_signature::RSA_PSS_SHA512, message))),
-        ("ES384", "ec", Box::new(|message| ec.sign(&random, message).unwrap().as_ref().to_vec())),
+        (
+            "RS256",
+            "rsa",
+            Box::new(|message| rsa_sign(&ring_signature::RSA_PKCS1_SHA256, message)),
+        ),
+        (
+            "RS384",
+            "rsa",
+            Box::new(|message| rsa_sign(&ring_signature::RSA_PKCS1_SHA384, message)),
+        ),
+        (
+            "RS512",
+            "rsa",
+            Box::new(|message| rsa_sign(&ring_signature::RSA_PKCS1_SHA512, message)),
+        ),
+        (
+            "PS256",
+            "rsa",
+            Box::new(|message| rsa_sign(&ring_signature::RSA_PSS_SHA256, message)),
+        ),
+        (
+            "PS384",
+            "rsa",
+            Box::new(|message| rsa_sign(&ring_signature::RSA_PSS_SHA384, message)),
+        ),
+        (
+            "PS512",
+            "rsa",
+            Box::new(|message| rsa_sign(&ring_signature::RSA_PSS_SHA512, message)),
+        ),
+        (
+            "ES384",
+            "ec",
+            Box::new(|message| ec.sign(&random, message).unwrap().as_ref().to_vec()),
+        ),
         ("EdDSA", "ed", Box::new(|message| ed.sign(message).as_ref().to_vec())),
     ];
     for (alg, kid, sign) in all {
@@ -178,17 +215,35 @@ fn a_token_may_be_good_for_ever() {
 #[test]
 fn only_signatures_of_the_issuers_keys_are_believed() {
     let (issuer, stranger) = (Issuer::new("k1"), Issuer::new("k1"));
-    let tokens = config(&json!({ "keys": [issuer.jwk(), Issuer::new("k2").jwk()] }), "keys").load().unwrap();
+    let tokens = config(&json!({ "keys": [issuer.jwk(), Issuer::new("k2").jwk()] }), "keys")
+        .load()
+        .unwrap();
     let good = issuer.sign(&claims());
     assert!(tokens.holder(&good).is_ok());
-    assert!(tokens.holder(&stranger.sign(&claims())).is_err(), "another key with the same kid");
-    assert!(tokens.holder(&Issuer { pair: issuer.pair, kid: "k3" }.sign(&claims())).is_err(), "an unknown kid");
+    assert!(
+        tokens.holder(&stranger.sign(&claims())).is_err(),
+        "another key with the same kid"
+    );
+    assert!(
+        tokens
+            .holder(
+                &Issuer {
+                    pair: issuer.pair,
+                    kid: "k3"
+                }
+                .sign(&claims())
+            )
+            .is_err(),
+        "an unknown kid"
+    );
 
     let parts: Vec<&str> = good.split('.').collect();
-    let body = b64(json!({ "sub": "root", "iss": "https://id.example", "aud": "omma", "exp": now() + 60,
+    let body = b64(
+        json!({ "sub": "root", "iss": "https://id.example", "aud": "omma", "exp": now() + 60,
         "omma_roles": ["admin"], "omma_collections": ["*"] })
-    .to_string()
-    .as_bytes());
+        .to_string()
+        .as_bytes(),
+    );
     let header = |alg: &str| b64(json!({ "alg": alg, "typ": "JWT", "kid": "k1" }).to_string().as_bytes());
     for forged in [
         format!("{}.{body}.{}", parts[0], parts[2]),
@@ -197,9 +252,13 @@ fn only_signatures_of_the_issuers_keys_are_believed() {
         format!("{}.{body}.{}", header("RS256"), parts[2]),
         // The public key as a shared secret.
         {
-            let secret =
-                ring::hmac::Key::new(ring::hmac::HMAC_SHA256, tokens.keys[0].id.as_deref().unwrap().as_bytes());
-            token("HS256", "k1", &claims(), |message| ring::hmac::sign(&secret, message).as_ref().to_vec())
+            let secret = ring::hmac::Key::new(
+                ring::hmac::HMAC_SHA256,
+                tokens.keys[0].id.as_deref().unwrap().as_bytes(),
+            );
+            token("HS256", "k1", &claims(), |message| {
+                ring::hmac::sign(&secret, message).as_ref().to_vec()
+            })
         },
         format!("{}.{}", parts[0], parts[1]),
         String::new(),
@@ -218,7 +277,11 @@ fn a_new_key_set_is_taken_without_a_restart() {
     let known = |issuer: &Issuer| watched.get().holder(&issuer.sign(&claims())).is_ok();
     assert!(known(&old) && !known(&new));
     // Another length, so that the change is noticed even if file times are coarse.
-    std::fs::write(&config.jwks, json!({ "keys": [new.jwk(), Issuer::new("k3").jwk()] }).to_string()).unwrap();
+    std::fs::write(
+        &config.jwks,
+        json!({ "keys": [new.jwk(), Issuer::new("k3").jwk()] }).to_string(),
+    )
+    .unwrap();
     let begin = SystemTime::now();
     while !known(&new) {
         assert!(begin.elapsed().unwrap().as_secs() < 20, "the new key is not known");
@@ -232,7 +295,10 @@ fn key_sets_hold_public_keys_for_signatures() {
     let good = Issuer::new("k1").jwk();
     for (name, keys) in [
         ("none", json!({ "keys": [] })),
-        ("shared", json!({ "keys": [{ "kty": "oct", "k": "c2VjcmV0", "kid": "k1" }] })),
+        (
+            "shared",
+            json!({ "keys": [{ "kty": "oct", "k": "c2VjcmV0", "kid": "k1" }] }),
+        ),
         (
             "other-use",
             json!({ "keys": [{ "kty": "EC", "crv": "P-256", "use": "enc", "x": good["x"], "y": good["y"] }] }),
@@ -270,7 +336,12 @@ fn keys_for_something_else_are_ignored() {
         let tokens = config(&set, &format!("odd-{i}")).load().unwrap();
         assert_eq!(tokens.keys.len(), 1, "{key}");
         assert!(tokens.holder(&issuer.sign(&claims())).is_ok(), "{key}");
-        let alone = config(&json!({ "keys": [key, key] }), &format!("odd-alone-{i}")).load().map(drop);
-        assert!(alone.is_err_and(|e| e.to_string().contains("none of its 2 keys")), "{key}");
+        let alone = config(&json!({ "keys": [key, key] }), &format!("odd-alone-{i}"))
+            .load()
+            .map(drop);
+        assert!(
+            alone.is_err_and(|e| e.to_string().contains("none of its 2 keys")),
+            "{key}"
+        );
     }
 }

@@ -31,7 +31,10 @@ pub(crate) async fn collection(
 ) -> Result<pb::RestoreCollectionResponse, ApiError> {
     let (identity, name) = (identity(&context, &request, &request.request_id)?, request.collection);
     validate::collection_name("collection", &name)?;
-    let pb::BackupMetadata { collection, subscriptions } = request.metadata.unwrap_or_default();
+    let pb::BackupMetadata {
+        collection,
+        subscriptions,
+    } = request.metadata.unwrap_or_default();
     validate::at_most(
         "metadata.subscriptions",
         ["has", "entries"],
@@ -42,8 +45,17 @@ pub(crate) async fn collection(
     let saved = collection.ok_or_else(|| ApiError::field("metadata.collection", "must be set"))?;
     check_saved(&saved)?;
     // What a tenant restores is its own, whoever has made the backup.
-    let tenant = if context.caller.has_all_collections() { saved.tenant.clone() } else { String::new() };
-    let saved = pb::Collection { name: name.clone(), tenant, create_time: Some(SystemTime::now().into()), ..saved };
+    let tenant = if context.caller.has_all_collections() {
+        saved.tenant.clone()
+    } else {
+        String::new()
+    };
+    let saved = pb::Collection {
+        name: name.clone(),
+        tenant,
+        create_time: Some(SystemTime::now().into()),
+        ..saved
+    };
     let wanted = Collection {
         entry: Box::pin(define::collection(&context, "metadata.collection.", saved)).await?,
         ..Default::default()
@@ -62,30 +74,49 @@ pub(crate) async fn collection(
     )?;
     let own = wanted.clone();
     let restored = move |(i, one): (usize, &pb::BackupSubscription)| {
-        manage::restored(&format!("metadata.subscriptions[{i}].definition"), &one.definition, &own)
+        manage::restored(
+            &format!("metadata.subscriptions[{i}].definition"),
+            &one.definition,
+            &own,
+        )
     };
-    let subscriptions =
-        context.compute(move || subscriptions.iter().enumerate().map(restored).collect::<Result<_, _>>()).await??;
+    let subscriptions = context
+        .compute(move || subscriptions.iter().enumerate().map(restored).collect::<Result<_, _>>())
+        .await??;
 
-    let restore = node::RestoreCollection { collection: Some(wanted.entry.clone()), subscriptions };
+    let restore = node::RestoreCollection {
+        collection: Some(wanted.entry.clone()),
+        subscriptions,
+    };
     let done = propose(&context, Some(&identity), Command::RestoreCollection(restore)).await?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = done.map_err(|refusal| not_restored(refusal, &map, &wanted))?.collection;
-    if let Some((now, newest)) = map.pinned_collection(collection.uid).zip(map.subscriptions(collection.uid).last()) {
+    if let Some((now, newest)) = map
+        .pinned_collection(collection.uid)
+        .zip(map.subscriptions(collection.uid).last())
+    {
         manage::announce(&context, now, newest.id).await?;
     }
-    Ok(pb::RestoreCollectionResponse { collection: Some(collection) })
+    Ok(pb::RestoreCollectionResponse {
+        collection: Some(collection),
+    })
 }
 
 /// Checks the parts of a saved collection that a new one does not have. They would reach the log of the metadata group.
 fn check_saved(saved: &pb::Collection) -> Result<(), ApiError> {
     let at = |name: &str| format!("metadata.collection.{name}");
-    let names =
-        [("name", &saved.name), ("default_field", &saved.default_field), ("embedding_field", &saved.embedding_field)];
+    let names = [
+        ("name", &saved.name),
+        ("default_field", &saved.default_field),
+        ("embedding_field", &saved.embedding_field),
+    ];
     for (part, name) in names.into_iter().filter(|(_, name)| !name.is_empty()) {
         validate::collection_name(&at(part), name)?;
     }
-    saved.vector_space.iter().try_for_each(|space| validate::vector_space(&at("vector_space"), space))?;
+    saved
+        .vector_space
+        .iter()
+        .try_for_each(|space| validate::vector_space(&at("vector_space"), space))?;
     validate::at_most(
         &at("recalls"),
         ["has", "entries"],
@@ -93,7 +124,10 @@ fn check_saved(saved: &pb::Collection) -> Result<(), ApiError> {
         "fields",
         omma_common::limits::MAX_FIELDS,
     )?;
-    saved.recalls.keys().try_for_each(|name| validate::collection_name(&at("recalls"), name))?;
+    saved
+        .recalls
+        .keys()
+        .try_for_each(|name| validate::collection_name(&at("recalls"), name))?;
     validate::bytes_at_most(&at("digest"), saved.digest.len(), "digest bytes", blake3::OUT_LEN)
 }
 
@@ -128,15 +162,30 @@ pub(crate) async fn images(
     let (sent, into) = (request.clone(), collection.clone());
     let check = move || {
         let checked = |(i, image)| validate::backup_image(&format!("images[{i}]"), image, &into, &limits);
-        sent.images.iter().enumerate().map(checked).collect::<Result<Vec<_>, _>>()
+        sent.images
+            .iter()
+            .enumerate()
+            .map(checked)
+            .collect::<Result<Vec<_>, _>>()
     };
     let records = context.compute(check).await??;
     let (collection, records) = (&collection, &records);
     let send = |map: Arc<ClusterMap>| async move {
-        let writes = by_group(&map, records.clone(), |record| &record.id).into_iter().map(|(group, records)| {
-            let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
-            call_leader(cluster, group, deadline, node::ImportRecordsRequest { header, records, request_id })
-        });
+        let writes = by_group(&map, records.clone(), |record| &record.id)
+            .into_iter()
+            .map(|(group, records)| {
+                let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
+                call_leader(
+                    cluster,
+                    group,
+                    deadline,
+                    node::ImportRecordsRequest {
+                        header,
+                        records,
+                        request_id,
+                    },
+                )
+            });
         // A group that has written its records already repeats its answer. An unknown outcome ends the call.
         match try_join_all(writes).await {
             Err(moved) if moved.reason == Reason::SlotsMoved => Err(moved),
@@ -144,5 +193,7 @@ pub(crate) async fn images(
         }
     };
     repeat_if_moved(&context, 0, send).await??;
-    Ok(pb::RestoreImagesResponse { restored_count: request.images.len() as u32 })
+    Ok(pb::RestoreImagesResponse {
+        restored_count: request.images.len() as u32,
+    })
 }

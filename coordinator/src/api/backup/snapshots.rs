@@ -28,7 +28,10 @@ struct SnapshotToken {
 
 impl SnapshotToken {
     fn write(self) -> String {
-        format!("{:x}-{:x}-{:x}-{:x}", self.node, self.group, self.backup_id, self.collection_uid)
+        format!(
+            "{:x}-{:x}-{:x}-{:x}",
+            self.node, self.group, self.backup_id, self.collection_uid
+        )
     }
 
     fn read(token: &str) -> Result<Self, ApiError> {
@@ -72,28 +75,54 @@ async fn try_begin(
     let (uid, gone) = (cached.entry.uid, || unknown_collection(&cached.entry.name));
     let before = map_without_moves(context).await?;
     if let Some(unknown) = wanted.iter().find(|id| !before.groups.contains_key(id)) {
-        return Err(ApiError::field("group_ids", format!("names group {unknown}, which does not exist")));
+        return Err(ApiError::field(
+            "group_ids",
+            format!("names group {unknown}, which does not exist"),
+        ));
     }
     // From before the snapshots: a field that is ready by these metadata is complete in them.
     // They have the subscriptions of all tenants, so a client reads them once at a time.
     let turn = context.coordinator.transfers.acquire(context.client.0, 1).await;
-    let metadata = context.cluster().read_metadata(uid, context.deadline).await?.metadata.unwrap_or_default();
+    let metadata = context
+        .cluster()
+        .read_metadata(uid, context.deadline)
+        .await?
+        .metadata
+        .unwrap_or_default();
     context.reserve(&metadata)?;
     drop(turn);
     let map = ClusterMap::from_metadata(metadata).map_err(|problem| ApiError::new(Reason::Internal, problem))?;
     let collection = map.pinned_collection(uid).ok_or_else(gone)?;
-    let groups = before.groups.keys().copied().filter(|id| wanted.is_empty() || wanted.contains(id));
+    let groups = before
+        .groups
+        .keys()
+        .copied()
+        .filter(|id| wanted.is_empty() || wanted.contains(id));
     let group_backups = try_join_all(groups.map(|group| begin_group_backup(context, collection, group))).await?;
     let after = map_without_moves(context).await?;
     if before.last_move_id != after.last_move_id {
         return Err(moving());
     }
-    if !after.pinned_collection(uid).ok_or_else(gone)?.has_fields_of(&collection.header(METADATA_GROUP)) {
-        return Err(ApiError::new(Reason::FieldNotFound, "the collection's fields have changed"));
+    if !after
+        .pinned_collection(uid)
+        .ok_or_else(gone)?
+        .has_fields_of(&collection.header(METADATA_GROUP))
+    {
+        return Err(ApiError::new(
+            Reason::FieldNotFound,
+            "the collection's fields have changed",
+        ));
     }
-    let subscriptions =
-        map.subscriptions(uid).map(|entry| pb::BackupSubscription { definition: entry.encode_to_vec() }).collect();
-    let metadata = Some(pb::BackupMetadata { collection: Some(collection.entry.clone()), subscriptions });
+    let subscriptions = map
+        .subscriptions(uid)
+        .map(|entry| pb::BackupSubscription {
+            definition: entry.encode_to_vec(),
+        })
+        .collect();
+    let metadata = Some(pb::BackupMetadata {
+        collection: Some(collection.entry.clone()),
+        subscriptions,
+    });
     Ok(pb::BeginBackupResponse {
         metadata,
         map_epoch: before.epoch,
@@ -105,7 +134,11 @@ async fn try_begin(
 /// The map, if no slots are moving. Images in moving slots could be in the snapshots of both groups, or of neither.
 async fn map_without_moves(context: &Context) -> Result<Arc<ClusterMap>, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
-    if map.slot_moves.is_empty() { Ok(map) } else { Err(moving()) }
+    if map.slot_moves.is_empty() {
+        Ok(map)
+    } else {
+        Err(moving())
+    }
 }
 
 fn moving() -> ApiError {
@@ -118,16 +151,37 @@ async fn begin_group_backup(
     collection: &Collection,
     group: GroupId,
 ) -> Result<pb::GroupBackup, ApiError> {
-    let request = node::BeginGroupBackupRequest { header: Some(collection.header(group)) };
+    let request = node::BeginGroupBackupRequest {
+        header: Some(collection.header(group)),
+    };
     let begun = call_leader(context.cluster(), group, context.deadline, request).await?;
-    let node::BeginGroupBackupResponse { node_id, backup_id, applied_index, image_count } = begun;
-    let backup_token = SnapshotToken { node: node_id, group, backup_id, collection_uid: collection.entry.uid }.write();
-    Ok(pb::GroupBackup { group_id: group, applied_index, image_count, backup_token })
+    let node::BeginGroupBackupResponse {
+        node_id,
+        backup_id,
+        applied_index,
+        image_count,
+    } = begun;
+    let backup_token = SnapshotToken {
+        node: node_id,
+        group,
+        backup_id,
+        collection_uid: collection.entry.uid,
+    }
+    .write();
+    Ok(pb::GroupBackup {
+        group_id: group,
+        applied_index,
+        image_count,
+        backup_token,
+    })
 }
 
 /// A snapshot stays with its collection, whatever happens to an alias.
 pub(crate) fn scope_of_read(request: &pb::ReadBackupRequest) -> Scope<'_> {
-    Scope::of(&request.collection, SnapshotToken::read(&request.backup_token).map_or(0, |token| token.collection_uid))
+    Scope::of(
+        &request.collection,
+        SnapshotToken::read(&request.backup_token).map_or(0, |token| token.collection_uid),
+    )
 }
 
 pub(crate) async fn read(
@@ -137,23 +191,42 @@ pub(crate) async fn read(
 ) -> Result<pb::ReadBackupResponse, ApiError> {
     validate::token("backup_token", &request.backup_token)?;
     validate::token("page_token", &request.page_token)?;
-    let SnapshotToken { node, group, backup_id, .. } = SnapshotToken::read(&request.backup_token)?;
+    let SnapshotToken {
+        node, group, backup_id, ..
+    } = SnapshotToken::read(&request.backup_token)?;
     let after_doc = match request.page_token.as_str() {
         "" => 0,
-        token => {
-            token.parse().map_err(|_| ApiError::field("page_token", "is not from an earlier page of this snapshot"))?
-        }
+        token => token
+            .parse()
+            .map_err(|_| ApiError::field("page_token", "is not from an earlier page of this snapshot"))?,
     };
     let map = context.cluster().map().await?;
     let gone = || {
-        ApiError::new(Reason::BackupExpired, "the node with this snapshot is gone: begin the backup of the group again")
+        ApiError::new(
+            Reason::BackupExpired,
+            "the node with this snapshot is gone: begin the backup of the group again",
+        )
     };
     let client = context.cluster().nodes.get(map.address(node).ok_or_else(gone)?)?;
     let header = Some(collection.header(group));
-    let request = node::ReadGroupBackupRequest { header, backup_id, after_doc };
-    let page = client.call(context.deadline, map.for_attempt(&request)).await.map_err(|failed| failed.error)?;
-    let next_page_token = if page.last_doc == 0 { String::new() } else { page.last_doc.to_string() };
-    Ok(pb::ReadBackupResponse { images: page.images, next_page_token })
+    let request = node::ReadGroupBackupRequest {
+        header,
+        backup_id,
+        after_doc,
+    };
+    let page = client
+        .call(context.deadline, map.for_attempt(&request))
+        .await
+        .map_err(|failed| failed.error)?;
+    let next_page_token = if page.last_doc == 0 {
+        String::new()
+    } else {
+        page.last_doc.to_string()
+    };
+    Ok(pb::ReadBackupResponse {
+        images: page.images,
+        next_page_token,
+    })
 }
 
 #[cfg(test)]
@@ -162,7 +235,12 @@ mod tests {
 
     #[test]
     fn tokens_are_read_back() {
-        let token = SnapshotToken { node: u64::MAX, group: 7, backup_id: 12, collection_uid: 3 };
+        let token = SnapshotToken {
+            node: u64::MAX,
+            group: 7,
+            backup_id: 12,
+            collection_uid: 3,
+        };
         assert_eq!(SnapshotToken::read(&token.write()).unwrap(), token);
         for bad in ["", "1-2", "1-2-3-x", "1-2-3-4-5", "1-fffffffff-3-4"] {
             assert!(SnapshotToken::read(bad).is_err(), "{bad}");

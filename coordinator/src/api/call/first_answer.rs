@@ -71,15 +71,26 @@ where
 
 async fn recall(context: &Context, request: &RequestIdentity) -> Result<Option<Bytes>, ApiError> {
     let answer_to = Some(request.clone());
-    let only_answer =
-        GetMetadataRequest { linearizable: true, known_version: u64::MAX, answer_to, ..Default::default() };
-    Ok(call_leader(context.cluster(), METADATA_GROUP, context.deadline, only_answer).await?.answer)
+    let only_answer = GetMetadataRequest {
+        linearizable: true,
+        known_version: u64::MAX,
+        answer_to,
+        ..Default::default()
+    };
+    Ok(
+        call_leader(context.cluster(), METADATA_GROUP, context.deadline, only_answer)
+            .await?
+            .answer,
+    )
 }
 
 /// Returns `answer`, unless a concurrent try was quicker. It cannot fail, because the request has had its effect.
 async fn keep(context: &Context, request: &RequestIdentity, answer: Bytes) -> Bytes {
     let context = &context.with_deadline(context.deadline.within(KEEP_TIMEOUT.min(context.deadline.left() / 2)));
-    let kept = KeptAnswer { request: Some(request.clone()), answer: answer.clone() };
+    let kept = KeptAnswer {
+        request: Some(request.clone()),
+        answer: answer.clone(),
+    };
     match propose(context, None, Command::KeepAnswer(kept)).await {
         Ok(Err(MetadataRefusal::StaleEpoch)) => recall(context, request).await.ok().flatten().unwrap_or(answer),
         _ => answer,

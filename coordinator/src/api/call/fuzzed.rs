@@ -34,7 +34,11 @@ where
     M: Message + Default + 'static,
     F: Future<Output = Result<T, ApiError>> + 'static,
 {
-    Box::new(move |bytes| handle(bytes, |context, message| handler(context, collection(), Arc::new(message))))
+    Box::new(move |bytes| {
+        handle(bytes, |context, message| {
+            handler(context, collection(), Arc::new(message))
+        })
+    })
 }
 
 /// Returns the handler's error, unless the message was good and only the cluster is missing. The transport refuses
@@ -45,11 +49,20 @@ where
     F: Future<Output = Result<T, ApiError>>,
 {
     static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
-        Builder::new_current_thread().enable_time().build().unwrap_or_else(|error| panic!("no runtime: {error}"))
+        Builder::new_current_thread()
+            .enable_time()
+            .build()
+            .unwrap_or_else(|error| panic!("no runtime: {error}"))
     });
     let Ok(message) = M::decode(bytes) else { return Ok(()) };
     let handled = RUNTIME.block_on(async { handler(context()?, message).await });
-    handled.map(drop).or_else(|error| if error.reason == Reason::ClusterForming { Ok(()) } else { Err(error) })
+    handled.map(drop).or_else(|error| {
+        if error.reason == Reason::ClusterForming {
+            Ok(())
+        } else {
+            Err(error)
+        }
+    })
 }
 
 /// A coordinator that knows no shard node, so that handlers end after their checks.
@@ -63,9 +76,17 @@ pub(crate) fn coordinator() -> Arc<Coordinator> {
 fn context() -> Result<Context, ApiError> {
     static COORDINATOR: LazyLock<Arc<Coordinator>> = LazyLock::new(coordinator);
     let (client, clients) = (ClientId(0), &COORDINATOR.clients);
-    let (memory, permit) = (RequestMemory::new(clients, client), Arc::new(clients.requests.guard(client.0)));
+    let (memory, permit) = (
+        RequestMemory::new(clients, client),
+        Arc::new(clients.requests.guard(client.0)),
+    );
     let mut request = Request::new(());
-    request.extensions_mut().insert(Admitted { caller: Arc::new(Caller::unrestricted()), client, memory, permit });
+    request.extensions_mut().insert(Admitted {
+        caller: Arc::new(Caller::unrestricted()),
+        client,
+        memory,
+        permit,
+    });
     Context::new(&COORDINATOR, &request)
 }
 
@@ -75,7 +96,10 @@ fn collection() -> Arc<Collection> {
         name: name.into(),
         kind: pb::FieldKind::Vector.into(),
         source: source.into(),
-        vector_space: Some(pb::VectorSpace { id: "s".into(), dimension: 2 }),
+        vector_space: Some(pb::VectorSpace {
+            id: "s".into(),
+            dimension: 2,
+        }),
         state: pb::FieldState::Ready.into(),
         ..Default::default()
     };
@@ -87,5 +111,10 @@ fn collection() -> Arc<Collection> {
         embedding_field: "m".into(),
         ..Default::default()
     };
-    Arc::new(Collection { entry, deleting: false, last_field_id: 17, cluster_id: "x".into() })
+    Arc::new(Collection {
+        entry,
+        deleting: false,
+        last_field_id: 17,
+        cluster_id: "x".into(),
+    })
 }

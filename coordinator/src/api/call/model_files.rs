@@ -29,7 +29,12 @@ pub(crate) async fn call<R: NodeRequest>(
     address: &str,
     request: R,
 ) -> Result<R::Response, CallError> {
-    context.cluster().nodes.get(address)?.call(context.deadline.within(NODE_TIMEOUT), request).await
+    context
+        .cluster()
+        .nodes
+        .get(address)?
+        .call(context.deadline.within(NODE_TIMEOUT), request)
+        .await
 }
 
 /// Takes the weights out of a command, and returns the projections with them.
@@ -37,11 +42,20 @@ pub(super) fn take_projections(command: &mut Command) -> Vec<pb::Projection> {
     let fields = match command {
         Command::AddField(add) => add.field.as_mut_slice(),
         Command::CreateCollection(node::CreateCollection { collection: Some(new) })
-        | Command::RestoreCollection(node::RestoreCollection { collection: Some(new), .. }) => &mut new.fields,
+        | Command::RestoreCollection(node::RestoreCollection {
+            collection: Some(new), ..
+        }) => &mut new.fields,
         _ => &mut [],
     };
-    let take = |own: &mut pb::Projection| pb::Projection { weights: std::mem::take(&mut own.weights), ..own.clone() };
-    fields.iter_mut().filter_map(|field| field.projection.as_mut()).map(take).collect()
+    let take = |own: &mut pb::Projection| pb::Projection {
+        weights: std::mem::take(&mut own.weights),
+        ..own.clone()
+    };
+    fields
+        .iter_mut()
+        .filter_map(|field| field.projection.as_mut())
+        .map(take)
+        .collect()
 }
 
 /// Returns once a majority of the nodes have the weights of a projection.
@@ -49,16 +63,33 @@ pub(super) async fn store(context: &Context, projection: &pb::Projection) -> Res
     let map = context.cluster().map().await?;
     let (weights, digest, size_bytes) = (&projection.weights, &projection.digest, projection.size_bytes);
     let store = async |address: &str| {
-        for (offset, data) in (0..).step_by(MAX_MODEL_PART_BYTES).zip(weights.chunks(MAX_MODEL_PART_BYTES)) {
-            let part =
-                Some(pb::UploadModelFileRequest { digest: digest.clone(), size_bytes, offset, data: data.to_vec() });
-            let stored =
-                call(context, address, node::StoreModelFileRequest { part, client: Some(context.client.0) }).await;
+        for (offset, data) in (0..)
+            .step_by(MAX_MODEL_PART_BYTES)
+            .zip(weights.chunks(MAX_MODEL_PART_BYTES))
+        {
+            let part = Some(pb::UploadModelFileRequest {
+                digest: digest.clone(),
+                size_bytes,
+                offset,
+                data: data.to_vec(),
+            });
+            let stored = call(
+                context,
+                address,
+                node::StoreModelFileRequest {
+                    part,
+                    client: Some(context.client.0),
+                },
+            )
+            .await;
             if stored.map_err(|failure| failure.error)?.received_bytes == size_bytes {
                 return Ok(());
             }
         }
-        Err(ApiError::new(Reason::NodeUnreachable, format!("the node {address} has not taken all of a projection")))
+        Err(ApiError::new(
+            Reason::NodeUnreachable,
+            format!("the node {address} has not taken all of a projection"),
+        ))
     };
     let addresses = addresses(&map);
     let failures = Vec::from_iter(

@@ -37,7 +37,9 @@ pub(crate) async fn propose(
     // Weights are only stored for a command that will be accepted, which another one of the same client could still change.
     let _turn = context.coordinator.transfers.acquire(context.client.0, 1).await;
     match send(context, request, command.clone(), true).await? {
-        Ok(Done { first_command: None, .. }) => {}
+        Ok(Done {
+            first_command: None, ..
+        }) => {}
         refused_or_repeated => return Ok(refused_or_repeated),
     }
     for projection in &projections {
@@ -53,21 +55,40 @@ async fn send(
     dry_run: bool,
 ) -> Result<Result<Done, MetadataRefusal>, ApiError> {
     let (quotas, client) = (Some(context.coordinator.limits.quotas.into()), context.client.0);
-    let command = Some(MetadataCommand { command: Some(command), request: request.cloned() });
-    let request = node::ProposeMetadataRequest { command, quotas, client, dry_run };
+    let command = Some(MetadataCommand {
+        command: Some(command),
+        request: request.cloned(),
+    });
+    let request = node::ProposeMetadataRequest {
+        command,
+        quotas,
+        client,
+        dry_run,
+    };
     let answer = call_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
-    let node::MetadataOutcome { outcome, first_command, job_id, .. } = answer.outcome.unwrap_or_default();
+    let node::MetadataOutcome {
+        outcome,
+        first_command,
+        job_id,
+        ..
+    } = answer.outcome.unwrap_or_default();
     match outcome {
-        Some(Outcome::Done(collection)) => {
-            Ok(Ok(Done { collection, job_id, first_command: first_command.and_then(|first| first.command) }))
-        }
+        Some(Outcome::Done(collection)) => Ok(Ok(Done {
+            collection,
+            job_id,
+            first_command: first_command.and_then(|first| first.command),
+        })),
         Some(Outcome::Refusal(refusal)) => match MetadataRefusal::try_from(refusal).unwrap_or_default() {
-            MetadataRefusal::RequestIdReused => {
-                Err(ApiError::field("request_id", "was used for another request: give each request a new one"))
-            }
+            MetadataRefusal::RequestIdReused => Err(ApiError::field(
+                "request_id",
+                "was used for another request: give each request a new one",
+            )),
             refusal => Ok(Err(refusal)),
         },
-        None => Err(ApiError::new(Reason::Internal, "the metadata leader answered without an outcome")),
+        None => Err(ApiError::new(
+            Reason::Internal,
+            "the metadata leader answered without an outcome",
+        )),
     }
 }
 
@@ -78,7 +99,10 @@ pub(crate) async fn note(
     request: &RequestIdentity,
     note: RememberRequest,
 ) -> Result<Option<RememberRequest>, ApiError> {
-    match propose(context, Some(request), Command::RememberRequest(note)).await?.map(|done| done.first_command) {
+    match propose(context, Some(request), Command::RememberRequest(note))
+        .await?
+        .map(|done| done.first_command)
+    {
         Ok(Some(Command::RememberRequest(first))) => Ok(Some(first)),
         Ok(_) => Ok(None),
         Err(refusal) => Err(other_refusal(refusal)),

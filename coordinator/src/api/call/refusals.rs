@@ -11,16 +11,18 @@ pub(crate) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
     let (reason, text) = match refusal {
         MetadataRefusal::CollectionExists => (Reason::CollectionExists, format!("collection {collection:?} exists")),
         MetadataRefusal::CollectionNotFound => return unknown_collection(collection),
-        MetadataRefusal::CollectionDeleting => {
-            (Reason::CollectionDeleting, format!("collection {collection:?} is still being deleted"))
-        }
+        MetadataRefusal::CollectionDeleting => (
+            Reason::CollectionDeleting,
+            format!("collection {collection:?} is still being deleted"),
+        ),
         MetadataRefusal::IsAlias => {
             let problem = "is an alias; this call needs the collection's own name";
             return ApiError::field("collection", problem).with("collection", collection);
         }
-        MetadataRefusal::Invalid => {
-            (Reason::InvalidArgument, format!("the metadata leader refused collection {collection:?} as invalid"))
-        }
+        MetadataRefusal::Invalid => (
+            Reason::InvalidArgument,
+            format!("the metadata leader refused collection {collection:?} as invalid"),
+        ),
         other => return of_fields(other, collection),
     };
     ApiError::new(reason, text).with("collection", collection)
@@ -29,9 +31,10 @@ pub(crate) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
 /// The error for a client who wanted to change the fields of `collection`.
 fn of_fields(refusal: MetadataRefusal, collection: &str) -> ApiError {
     let (reason, problem) = match refusal {
-        MetadataRefusal::FieldNotFound => {
-            (Reason::FieldNotFound, "has no field of this name, or none that can be used so")
-        }
+        MetadataRefusal::FieldNotFound => (
+            Reason::FieldNotFound,
+            "has no field of this name, or none that can be used so",
+        ),
         MetadataRefusal::FieldExists => (
             Reason::FieldExists,
             "has a field of this name or this model already, with other settings: `omma collection get` shows them",
@@ -46,7 +49,10 @@ fn of_fields(refusal: MetadataRefusal, collection: &str) -> ApiError {
         ),
         MetadataRefusal::TooManyProjections => {
             let most = MAX_PROJECTION_BYTES_OF_COLLECTION;
-            let text = format!("the projections of a collection have at most {} MiB: drop a learned field", most >> 20);
+            let text = format!(
+                "the projections of a collection have at most {} MiB: drop a learned field",
+                most >> 20
+            );
             return ApiError::new(Reason::QuotaExceeded, text).with_limit("projection bytes", most);
         }
         MetadataRefusal::ModelNotFound => (Reason::ModelNotFound, "cannot get the model: it was deleted just now"),
@@ -73,10 +79,11 @@ pub(crate) fn other_refusal(refusal: MetadataRefusal) -> ApiError {
 /// The error for a client who wanted to create the collection `name`.
 pub(crate) fn not_created(refusal: MetadataRefusal, name: &str) -> ApiError {
     match refusal {
-        MetadataRefusal::IsAlias => {
-            ApiError::new(Reason::CollectionExists, format!("{name:?} is an alias of a collection"))
-                .with("collection", name)
-        }
+        MetadataRefusal::IsAlias => ApiError::new(
+            Reason::CollectionExists,
+            format!("{name:?} is an alias of a collection"),
+        )
+        .with("collection", name),
         other => refused(other, name),
     }
 }

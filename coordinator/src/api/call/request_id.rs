@@ -14,7 +14,11 @@ use crate::validate;
 
 /// The caller's request id, or a new one, so that our retries are safe.
 pub(crate) fn request_id_or_new(given: &str) -> String {
-    if given.is_empty() { uuid::Uuid::new_v4().to_string() } else { given.to_owned() }
+    if given.is_empty() {
+        uuid::Uuid::new_v4().to_string()
+    } else {
+        given.to_owned()
+    }
 }
 
 /// Identifies a write of images. The shard groups remember it.
@@ -33,7 +37,11 @@ impl WriteId {
         validate::request_id(request_id)?;
         // Uids of collections are scopes, too, and never have the top bit.
         let scope = context.caller.stable_hash(name) | 1 << 63;
-        Ok(Self { request_id: request_id_or_new(request_id), scope, intents: Vec::new() })
+        Ok(Self {
+            request_id: request_id_or_new(request_id),
+            scope,
+            intents: Vec::new(),
+        })
     }
 
     /// The same for a put of `images`, which need not be valid.
@@ -50,31 +58,49 @@ impl WriteId {
             return Ok(write);
         }
         if images.iter().map(Message::encoded_len).sum::<usize>() <= SMALL_BYTES {
-            return Ok(Self { intents: images.iter().map(intent).collect(), ..write });
+            return Ok(Self {
+                intents: images.iter().map(intent).collect(),
+                ..write
+            });
         }
         let images = images.to_vec();
-        Ok(Self { intents: context.compute(move || images.iter().map(intent).collect()).await?, ..write })
+        Ok(Self {
+            intents: context.compute(move || images.iter().map(intent).collect()).await?,
+            ..write
+        })
     }
 
     /// The header of the write's request to `group`.
     pub(crate) fn header(&self, collection: &Collection, group: GroupId) -> GroupRequestHeader {
-        GroupRequestHeader { request_scope: self.scope, ..collection.header(group) }
+        GroupRequestHeader {
+            request_scope: self.scope,
+            ..collection.header(group)
+        }
     }
 }
 
 fn intent(image: &NewImage) -> Bytes {
     let mut rest = image.clone();
     // Encoding would copy the picture.
-    let picture =
-        if let Some(Content::Picture(picture)) = &mut rest.content { std::mem::take(picture) } else { Bytes::new() };
-    let hash = blake3::Hasher::new().update(&rest.encode_length_delimited_to_vec()).update(&picture).finalize();
+    let picture = if let Some(Content::Picture(picture)) = &mut rest.content {
+        std::mem::take(picture)
+    } else {
+        Bytes::new()
+    };
+    let hash = blake3::Hasher::new()
+        .update(&rest.encode_length_delimited_to_vec())
+        .update(&picture)
+        .finalize();
     Bytes::copy_from_slice(&hash.as_bytes()[..16])
 }
 
 /// Checks the `request_id` of `request`, and identifies the request for the metadata group.
 pub(crate) fn identity<R: Name>(context: &Context, request: &R, request_id: &str) -> Result<RequestIdentity, ApiError> {
     validate::request_id(request_id)?;
-    let hash = blake3::Hasher::new().update(R::NAME.as_bytes()).update(&request.encode_to_vec()).finalize();
+    let hash = blake3::Hasher::new()
+        .update(R::NAME.as_bytes())
+        .update(&request.encode_to_vec())
+        .finalize();
     Ok(RequestIdentity {
         caller: context.caller.stable_hash(""),
         request_id: request_id_or_new(request_id),

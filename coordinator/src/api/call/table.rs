@@ -76,8 +76,14 @@ pub(crate) struct NewRow<'a, Req, Res> {
 
 impl Table {
     pub(crate) fn new() -> Self {
-        let protocol = FileDescriptorSet::decode(omma_proto::DESCRIPTORS).unwrap_or_default().file;
-        Self { rows: Vec::new(), routes: Vec::new(), protocol }
+        let protocol = FileDescriptorSet::decode(omma_proto::DESCRIPTORS)
+            .unwrap_or_default()
+            .file;
+        Self {
+            rows: Vec::new(),
+            routes: Vec::new(),
+            protocol,
+        }
     }
 
     /// The roles of which the call with this gRPC path needs one; `None` if there is no such call.
@@ -114,7 +120,9 @@ impl Table {
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
-        let serve = serve_unary(scope, move |context, message| unary::in_collection(context, message, scope, handler));
+        let serve = serve_unary(scope, move |context, message| {
+            unary::in_collection(context, message, scope, handler)
+        });
         self.add(
             role,
             serve,
@@ -135,7 +143,9 @@ impl Table {
     {
         self.add(
             role,
-            serve_unary(scope, move |context, message| first_answer::or_else(context, message, handler)),
+            serve_unary(scope, move |context, message| {
+                first_answer::or_else(context, message, handler)
+            }),
             #[cfg(any(test, fuzzing))]
             fuzzed::handler(handler),
         )
@@ -154,7 +164,9 @@ impl Table {
         let first_try = move |context, message| unary::in_collection(context, message, scope, handler);
         self.add(
             role,
-            serve_unary(scope, move |context, message| first_answer::or_else(context, message, first_try)),
+            serve_unary(scope, move |context, message| {
+                first_answer::or_else(context, message, first_try)
+            }),
             #[cfg(any(test, fuzzing))]
             fuzzed::in_collection(handler),
         )
@@ -167,10 +179,17 @@ impl Table {
         serve: Box<Serve>,
         #[cfg(any(test, fuzzing))] fuzz: fuzzed::Handler,
     ) -> NewRow<'_, Req, Res> {
-        let (path, comment) = self.protocol.iter().find_map(|file| find(file, &Req::full_name())).unwrap_or_default();
+        let (path, comment) = self
+            .protocol
+            .iter()
+            .find_map(|file| find(file, &Req::full_name()))
+            .unwrap_or_default();
         // The table is made once, and lives as long as the process.
         let (path, comment): (&str, &str) = (path.leak(), comment.leak());
-        let rpc = Rpc { name: Req::NAME.trim_end_matches("Request"), is_read: role == Role::Read };
+        let rpc = Rpc {
+            name: Req::NAME.trim_end_matches("Request"),
+            is_read: role == Role::Read,
+        };
         self.rows.push(Row {
             path,
             roles: vec![role],
@@ -179,7 +198,11 @@ impl Table {
             #[cfg(any(test, fuzzing))]
             fuzz,
         });
-        NewRow { table: self, rpc: (path, comment), messages: PhantomData }
+        NewRow {
+            table: self,
+            rpc: (path, comment),
+            messages: PhantomData,
+        }
     }
 }
 
@@ -187,20 +210,30 @@ impl<Req: ApiMessage, Res: ApiMessage> NewRow<'_, Req, Res> {
     /// Marks a call that admins make in great numbers, to watch the cluster or to upload a file. The audit log treats it as
     /// a read.
     pub(crate) fn polled(self) -> Self {
-        self.table.rows.last_mut().into_iter().for_each(|row| row.rpc.is_read = true);
+        self.table
+            .rows
+            .last_mut()
+            .into_iter()
+            .for_each(|row| row.rpc.is_read = true);
         self
     }
 
     /// Allows the call to another role, too.
     pub(crate) fn or(self, role: Role) -> Self {
-        self.table.rows.last_mut().into_iter().for_each(|row| row.roles.push(role));
+        self.table
+            .rows
+            .last_mut()
+            .into_iter()
+            .for_each(|row| row.roles.push(role));
         self
     }
 
     /// Adds a REST route with code of its own.
     pub(crate) fn route(self, method: Method, path: &'static str, endpoint: Endpoint) -> Self {
         let is_read = self.table.rows.last().is_some_and(|row| row.rpc.is_read);
-        self.table.routes.push(Route::new::<Req>(method, path, self.rpc, is_read, endpoint));
+        self.table
+            .routes
+            .push(Route::new::<Req>(method, path, self.rpc, is_read, endpoint));
         self
     }
 
@@ -243,7 +276,18 @@ fn find(file: &FileDescriptorProto, request: &str) -> Option<(String, String)> {
     let mut methods = services.flat_map(|(i, service)| (0..).zip(&service.method).map(move |m| (i, service, m)));
     let (i, service, (j, method)) = methods.find(|(_, _, (_, m))| m.input_type().strip_prefix('.') == Some(request))?;
     // The numbers of a file's services and of a service's methods in descriptor.proto.
-    let location = file.source_code_info.iter().flat_map(|info| &info.location).find(|at| at.path == [6, i, 2, j]);
-    let lines: Vec<_> = location.iter().flat_map(|at| at.leading_comments().lines()).map(str::trim).collect();
-    Some((format!("/{}.{}/{}", file.package(), service.name(), method.name()), lines.join(" ")))
+    let location = file
+        .source_code_info
+        .iter()
+        .flat_map(|info| &info.location)
+        .find(|at| at.path == [6, i, 2, j]);
+    let lines: Vec<_> = location
+        .iter()
+        .flat_map(|at| at.leading_comments().lines())
+        .map(str::trim)
+        .collect();
+    Some((
+        format!("/{}.{}/{}", file.package(), service.name(), method.name()),
+        lines.join(" "),
+    ))
 }

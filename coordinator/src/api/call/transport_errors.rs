@@ -9,7 +9,13 @@ use tonic::codegen::http::Response;
 
 /// Replaces the transport's own error, if messages may have `most` bytes. Leaves all other answers unchanged.
 pub(crate) fn explain(response: Response<Body>, most: usize) -> Response<Body> {
-    let header = |name: &str| response.headers().get(name).and_then(|v| v.to_str().ok()).unwrap_or_default();
+    let header = |name: &str| {
+        response
+            .headers()
+            .get(name)
+            .and_then(|v| v.to_str().ok())
+            .unwrap_or_default()
+    };
     // The transport writes spaces as %20.
     let says = |code: Code, words: &str| {
         header("grpc-status") == (code as i32).to_string() && header("grpc-message").replace("%20", " ").contains(words)

@@ -48,11 +48,22 @@ where
     let collection = context.audited_name(scope);
     rpc_span::note_collection(&collection);
     let who = context.caller.name.as_deref();
-    let mut event = AuditEvent { who, address, rpc, is_read, collection: &collection, outcome: CANCELLED };
+    let mut event = AuditEvent {
+        who,
+        address,
+        rpc,
+        is_read,
+        collection: &collection,
+        outcome: CANCELLED,
+    };
     let answer = match context.authorise(&scope) {
         Ok(()) => {
             let work = if is_read { Work::Read } else { Work::Write };
-            let call = api.0.clients.turns.run(context.client.0, work, || handler(context.clone(), message));
+            let call = api
+                .0
+                .clients
+                .turns
+                .run(context.client.0, work, || handler(context.clone(), message));
             context.deadline.run(rpc, call).await.flatten()
         }
         Err(denied) => Err(denied),
@@ -98,7 +109,9 @@ where
 fn check_size<Res: Message>(answer: Res, memory: Option<&RequestMemory>) -> Result<Res, ApiError> {
     let (bytes, limit) = (answer.encoded_len(), MAX_MESSAGE_BYTES);
     if bytes <= limit {
-        return memory.map_or(Ok(()), |memory| memory.reserve_answer(bytes)).map(|()| answer);
+        return memory
+            .map_or(Ok(()), |memory| memory.reserve_answer(bytes))
+            .map(|()| answer);
     }
     let text = format!("the answer has {bytes} bytes, and a message can have {limit}: ask for less at once");
     Err(ApiError::new(Reason::MessageTooLarge, text).with_limit("message bytes", limit))

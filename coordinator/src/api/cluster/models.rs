@@ -22,7 +22,10 @@ use crate::validate;
 pub(crate) async fn list(context: Context, _: pb::ListModelsRequest) -> Result<pb::ListModelsResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     let default_model = map.default_model().map(|model| model.name.clone()).unwrap_or_default();
-    Ok(pb::ListModelsResponse { models: map.models.clone(), default_model })
+    Ok(pb::ListModelsResponse {
+        models: map.models.clone(),
+        default_model,
+    })
 }
 
 /// All coordinators choose the same node, so any of them can go on with an upload.
@@ -31,12 +34,21 @@ pub(crate) async fn upload(
     part: pb::UploadModelFileRequest,
 ) -> Result<pb::UploadModelFileResponse, ApiError> {
     model_files::check_part(&part)?;
-    let (map, request) =
-        (context.cluster().map().await?, node::StoreModelFileRequest { part: Some(part), client: None });
+    let (map, request) = (
+        context.cluster().map().await?,
+        node::StoreModelFileRequest {
+            part: Some(part),
+            client: None,
+        },
+    );
     let mut unreachable = ApiError::new(Reason::NodeUnreachable, "the cluster has no shard nodes");
     for address in addresses(&map) {
         match call(&context, address, request.clone()).await {
-            Ok(stored) => return Ok(pb::UploadModelFileResponse { received_bytes: stored.received_bytes }),
+            Ok(stored) => {
+                return Ok(pb::UploadModelFileResponse {
+                    received_bytes: stored.received_bytes,
+                });
+            }
             Err(failure) if is_refusal(&failure) => return Err(failure.error),
             Err(failure) => unreachable = failure.error,
         }
@@ -49,14 +61,26 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
     validate::collection_name("model", &name)?;
     model_files::check_files(&files)?;
     files.sort_by(|a, b| a.path.cmp(&b.path));
-    let (map, mut model) =
-        (context.cluster().fresh_map(context.deadline).await?, pb::Model { name, files, vector_space: None });
+    let (map, mut model) = (
+        context.cluster().fresh_map(context.deadline).await?,
+        pb::Model {
+            name,
+            files,
+            vector_space: None,
+        },
+    );
     let addresses = addresses(&map);
     if let Some(listed) = find(&map.models, &model)? {
         let count = addresses.len() as u32;
-        return Ok(pb::LoadModelResponse { model: Some(listed), loaded_count: count, node_count: count });
+        return Ok(pb::LoadModelResponse {
+            model: Some(listed),
+            loaded_count: count,
+            node_count: count,
+        });
     }
-    let request = node::PrepareModelRequest { model: Some(model.clone()) };
+    let request = node::PrepareModelRequest {
+        model: Some(model.clone()),
+    };
     let answers = join_all(addresses.iter().map(|address| call(&context, address, request.clone()))).await;
     let (mut progress, space) = tally(answers)?;
     if space.is_none() {
@@ -64,7 +88,10 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
     }
     model.vector_space = space;
     if let Some(listed) = find(&map.models, &model)? {
-        return Ok(pb::LoadModelResponse { model: Some(listed), ..progress });
+        return Ok(pb::LoadModelResponse {
+            model: Some(listed),
+            ..progress
+        });
     }
     match propose(&context, None, Command::PutModel(model.clone())).await? {
         Ok(_) => progress.model = Some(model),
@@ -105,7 +132,12 @@ pub(crate) async fn release(context: &Context, fields: &[pb::Field]) {
     for name in names {
         if context.caller.has_all_collections() && !name.is_empty() {
             // A refusal says that it is needed. After a failure, `omma model delete` can still delete it.
-            let _ = propose(context, None, Command::DeleteModel(node::DeleteModel { name: name.clone() })).await;
+            let _ = propose(
+                context,
+                None,
+                Command::DeleteModel(node::DeleteModel { name: name.clone() }),
+            )
+            .await;
         }
     }
 }
@@ -122,14 +154,21 @@ fn find(listed: &[pb::Model], wanted: &pb::Model) -> Result<Option<pb::Model>, A
         Some(_) => model.vector_space == wanted.vector_space,
         None => model.files == wanted.files && (!wanted.files.is_empty() || model.name == wanted.name),
     };
-    match (listed.iter().find(is_same), listed.iter().any(|model| model.name == wanted.name)) {
+    match (
+        listed.iter().find(is_same),
+        listed.iter().any(|model| model.name == wanted.name),
+    ) {
         (Some(same), _) if same.name == wanted.name => Ok(Some(same.clone())),
         (Some(pb::Model { name, .. }), _) => {
             exists(format!("the cluster has this model as {name:?}: use that name"), name)
         }
-        (None, true) if wanted.vector_space.is_some() => {
-            exists(format!("the cluster has another model {:?}: give this one another name", wanted.name), &wanted.name)
-        }
+        (None, true) if wanted.vector_space.is_some() => exists(
+            format!(
+                "the cluster has another model {:?}: give this one another name",
+                wanted.name
+            ),
+            &wanted.name,
+        ),
         (None, false) if listed.len() >= MAX_MODELS => Err(too_many()),
         (None, _) => Ok(None),
     }
@@ -161,7 +200,14 @@ fn tally(
     }
     let loaded_count = spaces.len() as u32;
     let is_done = loaded_count == node_count && 2 * loaded_count > asked;
-    Ok((pb::LoadModelResponse { model: None, loaded_count, node_count }, spaces.pop().filter(|_| is_done)))
+    Ok((
+        pb::LoadModelResponse {
+            model: None,
+            loaded_count,
+            node_count,
+        },
+        spaces.pop().filter(|_| is_done),
+    ))
 }
 
 #[cfg(test)]
@@ -169,7 +215,10 @@ mod tests {
     use super::*;
 
     fn space(id: &str) -> Option<pb::VectorSpace> {
-        (!id.is_empty()).then(|| pb::VectorSpace { id: id.to_owned(), dimension: 2 })
+        (!id.is_empty()).then(|| pb::VectorSpace {
+            id: id.to_owned(),
+            dimension: 2,
+        })
     }
 
     #[test]
@@ -178,7 +227,9 @@ mod tests {
             "down" => Err(ApiError::new(Reason::NodeUnreachable, "").into()),
             "slow" => Err(ApiError::new(Reason::DeadlineExceeded, "").into()),
             "full" => Err(ApiError::new(Reason::DiskFull, "").into()),
-            id => Ok(node::PrepareModelResponse { vector_space: space(id) }),
+            id => Ok(node::PrepareModelResponse {
+                vector_space: space(id),
+            }),
         };
         let of = |ids: &[&str]| {
             let (progress, space) = tally(ids.iter().map(answer).collect()).map_err(|error| error.reason)?;
@@ -194,15 +245,29 @@ mod tests {
     #[test]
     fn a_name_and_a_vector_space_belong_together() {
         let model = |name: &str, id, files: &[&str]| {
-            let files = files.iter().map(|path| pb::ModelFile { path: (*path).to_owned(), ..Default::default() });
-            pb::Model { name: name.to_owned(), vector_space: space(id), files: files.collect() }
+            let files = files.iter().map(|path| pb::ModelFile {
+                path: (*path).to_owned(),
+                ..Default::default()
+            });
+            pb::Model {
+                name: name.to_owned(),
+                vector_space: space(id),
+                files: files.collect(),
+            }
         };
         let listed = [model("default", "d", &[]), model("one", "1", &["f"])];
-        let of =
-            |wanted| find(&listed, &wanted).map(|found| found.map(|model| model.name)).map_err(|error| error.message);
+        let of = |wanted| {
+            find(&listed, &wanted)
+                .map(|found| found.map(|model| model.name))
+                .map_err(|error| error.message)
+        };
         assert_eq!(of(model("one", "", &["f"])), Ok(Some("one".to_owned())));
         assert_eq!(of(model("default", "d", &["g"])), Ok(Some("default".to_owned())));
-        for new in [model("built-in", "", &[]), model("one", "", &["g"]), model("two", "2", &["g"])] {
+        for new in [
+            model("built-in", "", &[]),
+            model("one", "", &["g"]),
+            model("two", "2", &["g"]),
+        ] {
             assert_eq!(of(new), Ok(None));
         }
         for renamed in [model("two", "", &["f"]), model("two", "1", &["g"])] {
@@ -210,6 +275,9 @@ mod tests {
         }
         assert!(of(model("one", "2", &["g"])).unwrap_err().contains("another name"));
         let full = vec![model("one", "1", &["f"]); MAX_MODELS];
-        assert_eq!(find(&full, &model("two", "", &["g"])).unwrap_err().reason, Reason::QuotaExceeded);
+        assert_eq!(
+            find(&full, &model("two", "", &["g"])).unwrap_err().reason,
+            Reason::QuotaExceeded
+        );
     }
 }

@@ -16,12 +16,19 @@ const CAUGHT_UP: u64 = 1_000;
 
 /// The moving replicas, by group.
 pub(crate) fn moves(map: &ClusterMap, answers: &NodeAnswers, now: SystemTime) -> Vec<pb::Move> {
-    map.groups.values().filter_map(|group| Some(replica_move(answers, group, group.r#move.as_ref()?, now))).collect()
+    map.groups
+        .values()
+        .filter_map(|group| Some(replica_move(answers, group, group.r#move.as_ref()?, now)))
+        .collect()
 }
 
 fn replica_move(answers: &NodeAnswers, group: &Group, current: &ReplicaMove, now: SystemTime) -> pb::Move {
     let status = |node: &NodeId| {
-        let state = answers.get(node)?.replicas.iter().find(|r| r.group_id == group.group_id)?;
+        let state = answers
+            .get(node)?
+            .replicas
+            .iter()
+            .find(|r| r.group_id == group.group_id)?;
         state.status.as_ref()
     };
     let copy = status(&current.to_node_id);
@@ -53,7 +60,10 @@ fn replica_move(answers: &NodeAnswers, group: &Group, current: &ReplicaMove, now
 
 /// The moving slots, by move.
 pub(crate) fn slot_moves(map: &ClusterMap, answers: &NodeAnswers, now: SystemTime) -> Vec<pb::SlotMove> {
-    map.slot_moves.iter().map(|moving| slot_move(map, answers, moving, now)).collect()
+    map.slot_moves
+        .iter()
+        .map(|moving| slot_move(map, answers, moving, now))
+        .collect()
 }
 
 fn slot_move(map: &ClusterMap, answers: &NodeAnswers, moving: &SlotMove, now: SystemTime) -> pb::SlotMove {
@@ -62,13 +72,21 @@ fn slot_move(map: &ClusterMap, answers: &NodeAnswers, moving: &SlotMove, now: Sy
         replicas.flat_map(|a| &a.replicas).filter(move |r| r.group_id == group)
     };
     let seen = |group| {
-        let moves = states(group).filter_map(|r| r.slot_move.as_ref()).filter(|m| m.move_id == moving.move_id);
+        let moves = states(group)
+            .filter_map(|r| r.slot_move.as_ref())
+            .filter(|m| m.move_id == moving.move_id);
         moves.max_by_key(|m| m.step_index.max(m.copied))
     };
     let (source, target) = (seen(moving.from_group_id), seen(moving.to_group_id));
     // Images are spread evenly over slots. Once the source has released the slots, the target has all their images.
-    let images = states(moving.from_group_id).filter_map(|r| r.status.as_ref()).map(|s| s.image_count).max();
-    let owned = map.groups.get(&moving.from_group_id).map_or(0, |g| slot_count(&g.slots));
+    let images = states(moving.from_group_id)
+        .filter_map(|r| r.status.as_ref())
+        .map(|s| s.image_count)
+        .max();
+    let owned = map
+        .groups
+        .get(&moving.from_group_id)
+        .map_or(0, |g| slot_count(&g.slots));
     let (slots, copied) = (slot_count(&moving.slots), target.map_or(0, |m| m.copied));
     let expected = images.unwrap_or(0) * u64::from(slots) / u64::from(owned.max(slots).max(1));
     let phase = match (moving.switched, source.map(StoredSlotMove::state)) {
@@ -97,7 +115,9 @@ fn slot_move(map: &ClusterMap, answers: &NodeAnswers, moving: &SlotMove, now: Sy
 fn times(begun: Option<Timestamp>, now: SystemTime, done: u64, total: u64) -> [Option<prost_types::Duration>; 2] {
     let elapsed = begun.and_then(|begun| now.duration_since(begun.try_into().ok()?).ok());
     let left = total.saturating_sub(done) as f64;
-    let remaining = elapsed.filter(|_| done > 0).map(|elapsed| elapsed.mul_f64(left / done as f64));
+    let remaining = elapsed
+        .filter(|_| done > 0)
+        .map(|elapsed| elapsed.mul_f64(left / done as f64));
     [elapsed, remaining].map(|time| time?.try_into().ok())
 }
 
@@ -111,7 +131,12 @@ mod tests {
 
     fn map() -> ClusterMap {
         let begin_time = Some(SystemTime::UNIX_EPOCH.into());
-        let moving = ReplicaMove { from_node_id: 1, to_node_id: 3, begin_time, ..Default::default() };
+        let moving = ReplicaMove {
+            from_node_id: 1,
+            to_node_id: 3,
+            begin_time,
+            ..Default::default()
+        };
         let group = |group_id: u32, first, last, moving| node::Group {
             group_id,
             slots: vec![node::SlotRange { first, last }],
@@ -121,7 +146,12 @@ mod tests {
         };
         ClusterMap::from_metadata(node::Metadata {
             cluster_id: "c".into(),
-            nodes: (1..=3).map(|node_id| node::Node { node_id, ..Default::default() }).collect(),
+            nodes: (1..=3)
+                .map(|node_id| node::Node {
+                    node_id,
+                    ..Default::default()
+                })
+                .collect(),
             groups: vec![group(1, 0, 99, None), group(2, 100, 4095, Some(moving))],
             ..Default::default()
         })
@@ -139,8 +169,15 @@ mod tests {
             digest,
             ..Default::default()
         };
-        let state = node::ReplicaState { group_id: 2, status: Some(status), ..Default::default() };
-        node::GetNodeStatusResponse { replicas: vec![state], ..Default::default() }
+        let state = node::ReplicaState {
+            group_id: 2,
+            status: Some(status),
+            ..Default::default()
+        };
+        node::GetNodeStatusResponse {
+            replicas: vec![state],
+            ..Default::default()
+        }
     }
 
     fn seen(copy: Option<node::GetNodeStatusResponse>) -> pb::Move {
@@ -154,12 +191,19 @@ mod tests {
     #[test]
     fn phases_follow_the_copy() {
         let m = seen(None);
-        assert_eq!((m.group_id, m.from_node_id, m.to_node_id, m.phase()), (2, 1, 3, pb::MovePhase::Waiting));
+        assert_eq!(
+            (m.group_id, m.from_node_id, m.to_node_id, m.phase()),
+            (2, 1, 3, pb::MovePhase::Waiting)
+        );
         assert_eq!((m.total, m.remaining), (400, None));
         let m = seen(Some(answer(0, 100, 0, false)));
         assert_eq!((m.phase(), m.done), (pb::MovePhase::Copying, 100));
         assert_eq!((m.elapsed.unwrap().seconds, m.remaining.unwrap().seconds), (30, 90));
-        assert_eq!(seen(Some(answer(400, 0, 100, true))).phase(), pb::MovePhase::Copying, "it lacks entries");
+        assert_eq!(
+            seen(Some(answer(400, 0, 100, true))).phase(),
+            pb::MovePhase::Copying,
+            "it lacks entries"
+        );
         assert_eq!(seen(Some(answer(400, 0, 4990, true))).phase(), pb::MovePhase::Switching);
     }
 
@@ -178,7 +222,12 @@ mod tests {
         };
         let at = |group_id, state: SlotState, copied| {
             let mut said = answer(400, 0, 9, true);
-            let current = StoredSlotMove { move_id: 4, state: state.into(), copied, ..Default::default() };
+            let current = StoredSlotMove {
+                move_id: 4,
+                state: state.into(),
+                copied,
+                ..Default::default()
+            };
             (said.replicas[0].group_id, said.replicas[0].slot_move) = (group_id, Some(current));
             said
         };
@@ -190,11 +239,20 @@ mod tests {
         let answers =
             |state, copied| NodeAnswers::from([(1, at(2, state, 0)), (2, at(1, SlotState::Arriving, copied))]);
         let m = seen(&map, answers(SlotState::Leaving, 25));
-        assert_eq!((m.phase(), m.slot_count, m.done, m.total), (pb::SlotMovePhase::Copying, 999, 25, 100));
+        assert_eq!(
+            (m.phase(), m.slot_count, m.done, m.total),
+            (pb::SlotMovePhase::Copying, 999, 25, 100)
+        );
         assert_eq!(m.remaining.unwrap().seconds, 90);
-        assert_eq!(seen(&map, answers(SlotState::Frozen, 99)).phase(), pb::SlotMovePhase::Switching);
+        assert_eq!(
+            seen(&map, answers(SlotState::Frozen, 99)).phase(),
+            pb::SlotMovePhase::Switching
+        );
         map.slot_moves = vec![moving(true)];
-        assert_eq!(seen(&map, answers(SlotState::Gone, 99)).phase(), pb::SlotMovePhase::Clearing);
+        assert_eq!(
+            seen(&map, answers(SlotState::Gone, 99)).phase(),
+            pb::SlotMovePhase::Clearing
+        );
     }
 
     #[test]

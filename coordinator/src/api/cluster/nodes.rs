@@ -26,7 +26,9 @@ fn check_node(node: &str) -> Result<(), ApiError> {
         0 => Err(ApiError::field("node", "must be a node's id or address")),
         n if n > MAX_NODE_NAME_BYTES => {
             let problem = format!("has {n} bytes; no id or address has more than {MAX_NODE_NAME_BYTES}");
-            Err(ApiError::field("node", problem).with_limit("node name bytes", MAX_NODE_NAME_BYTES).with("actual", n))
+            Err(ApiError::field("node", problem)
+                .with_limit("node name bytes", MAX_NODE_NAME_BYTES)
+                .with("actual", n))
         }
         _ => Ok(()),
     }
@@ -71,7 +73,9 @@ fn refused(refusal: MetadataRefusal, map: &ClusterMap, node_id: NodeId, node: &s
                 "shard groups have {needed} replicas, so {needed} nodes are needed; without {node} there would be \
                  {left}: add a node first"
             );
-            ApiError::new(Reason::TooFewNodes, text).with("needed", needed).with("left", left)
+            ApiError::new(Reason::TooFewNodes, text)
+                .with("needed", needed)
+                .with("left", left)
         }
         MetadataRefusal::NodeInUse => {
             let text = format!("node {node} is in use: drain it first, and wait until it is drained");
@@ -83,13 +87,18 @@ fn refused(refusal: MetadataRefusal, map: &ClusterMap, node_id: NodeId, node: &s
 }
 
 fn state(node_id: NodeId, state: NodeState) -> Command {
-    Command::SetNodeState(SetNodeState { node_id, state: state.into() })
+    Command::SetNodeState(SetNodeState {
+        node_id,
+        state: state.into(),
+    })
 }
 
 pub(crate) async fn drain(context: Context, request: pb::DrainNodeRequest) -> Result<pb::DrainNodeResponse, ApiError> {
     let command = |id| state(id, NodeState::Draining);
     let identity = identity(&context, &request, &request.request_id)?;
-    Ok(pb::DrainNodeResponse { node_id: change(&context, identity, &request.node, command).await? })
+    Ok(pb::DrainNodeResponse {
+        node_id: change(&context, identity, &request.node, command).await?,
+    })
 }
 
 pub(crate) async fn undrain(
@@ -98,7 +107,9 @@ pub(crate) async fn undrain(
 ) -> Result<pb::UndrainNodeResponse, ApiError> {
     let command = |id| state(id, NodeState::Active);
     let identity = identity(&context, &request, &request.request_id)?;
-    Ok(pb::UndrainNodeResponse { node_id: change(&context, identity, &request.node, command).await? })
+    Ok(pb::UndrainNodeResponse {
+        node_id: change(&context, identity, &request.node, command).await?,
+    })
 }
 
 pub(crate) async fn remove(
@@ -107,12 +118,16 @@ pub(crate) async fn remove(
 ) -> Result<pb::RemoveNodeResponse, ApiError> {
     let command = |node_id| Command::RemoveNode(RemoveNode { node_id });
     let identity = identity(&context, &request, &request.request_id)?;
-    Ok(pb::RemoveNodeResponse { node_id: change(&context, identity, &request.node, command).await? })
+    Ok(pb::RemoveNodeResponse {
+        node_id: change(&context, identity, &request.node, command).await?,
+    })
 }
 
 /// Changes a setting of the cluster.
 async fn set(context: &Context, request: RequestIdentity, command: Command) -> Result<(), ApiError> {
-    propose(context, Some(&request), command).await?.map_err(other_refusal)?;
+    propose(context, Some(&request), command)
+        .await?
+        .map_err(other_refusal)?;
     refresh_map(context).await;
     Ok(())
 }
@@ -122,7 +137,12 @@ pub(crate) async fn pause(
     request: pb::PauseMovesRequest,
 ) -> Result<pb::PauseMovesResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
-    set(&context, identity, Command::SetMovesPaused(SetMovesPaused { paused: true })).await?;
+    set(
+        &context,
+        identity,
+        Command::SetMovesPaused(SetMovesPaused { paused: true }),
+    )
+    .await?;
     Ok(pb::PauseMovesResponse {})
 }
 
@@ -131,7 +151,12 @@ pub(crate) async fn resume(
     request: pb::ResumeMovesRequest,
 ) -> Result<pb::ResumeMovesResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
-    set(&context, identity, Command::SetMovesPaused(SetMovesPaused { paused: false })).await?;
+    set(
+        &context,
+        identity,
+        Command::SetMovesPaused(SetMovesPaused { paused: false }),
+    )
+    .await?;
     Ok(pb::ResumeMovesResponse {})
 }
 
@@ -157,12 +182,21 @@ pub(crate) async fn list_moves(
     let after: Option<GroupId> = match std::str::from_utf8(&token).map(str::parse) {
         _ if token.is_empty() => None,
         Ok(Ok(group)) => Some(group),
-        _ => return Err(ApiError::field("page_token", "is not from an earlier page of this list")),
+        _ => {
+            return Err(ApiError::field(
+                "page_token",
+                "is not from an earlier page of this list",
+            ));
+        }
     };
     let map = context.cluster().fresh_map(context.deadline).await?;
     let answers = status::ask_nodes(context.cluster(), &map, None).await;
     let now = SystemTime::now();
-    let slot_moves = if after.is_none() { moves::slot_moves(&map, &answers, now) } else { Vec::new() };
+    let slot_moves = if after.is_none() {
+        moves::slot_moves(&map, &answers, now)
+    } else {
+        Vec::new()
+    };
     let all = moves::moves(&map, &answers, now);
     let mut left = all.into_iter().filter(|m| after.is_none_or(|after| m.group_id > after));
     let moves: Vec<_> = left.by_ref().take(size).collect();
@@ -170,7 +204,12 @@ pub(crate) async fn list_moves(
         (Some(_), Some(last)) => pages::write_token(last.group_id.to_string().as_bytes()),
         _ => String::new(),
     };
-    Ok(pb::ListMovesResponse { moves, next_page_token, paused: map.moves_paused, slot_moves })
+    Ok(pb::ListMovesResponse {
+        moves,
+        next_page_token,
+        paused: map.moves_paused,
+        slot_moves,
+    })
 }
 
 #[cfg(test)]
@@ -180,8 +219,11 @@ mod tests {
     use super::*;
 
     fn map() -> ClusterMap {
-        let nodes =
-            (1..=3u64).map(|node_id| node::Node { node_id, address: format!("n{node_id}:1"), ..Default::default() });
+        let nodes = (1..=3u64).map(|node_id| node::Node {
+            node_id,
+            address: format!("n{node_id}:1"),
+            ..Default::default()
+        });
         ClusterMap::from_metadata(node::Metadata {
             cluster_id: "c".into(),
             nodes: nodes.collect(),
@@ -199,7 +241,10 @@ mod tests {
     #[test]
     fn nodes_are_found_by_id_or_address() {
         let map = map();
-        assert_eq!((map.find("2"), map.find("n3:1"), map.find("n4:1"), map.find("9")), (Some(2), Some(3), None, None));
+        assert_eq!(
+            (map.find("2"), map.find("n3:1"), map.find("n4:1"), map.find("9")),
+            (Some(2), Some(3), None, None)
+        );
         assert_eq!((map.replica_count(2), map.replica_count(9)), (1, 0));
     }
 
@@ -215,8 +260,17 @@ mod tests {
     fn a_refusal_says_how_many_nodes_are_needed() {
         let error = refused(MetadataRefusal::TooFewNodes, &map(), 2, "n2:1");
         assert_eq!(error.reason, Reason::TooFewNodes);
-        assert!(error.message.contains("3 nodes are needed") && error.message.contains("would be 2"), "{error}");
-        assert_eq!(refused(MetadataRefusal::NodeInUse, &map(), 2, "2").reason, Reason::NodeInUse);
-        assert_eq!(refused(MetadataRefusal::CollectionExists, &map(), 2, "2").reason, Reason::Internal);
+        assert!(
+            error.message.contains("3 nodes are needed") && error.message.contains("would be 2"),
+            "{error}"
+        );
+        assert_eq!(
+            refused(MetadataRefusal::NodeInUse, &map(), 2, "2").reason,
+            Reason::NodeInUse
+        );
+        assert_eq!(
+            refused(MetadataRefusal::CollectionExists, &map(), 2, "2").reason,
+            Reason::Internal
+        );
     }
 }

@@ -24,7 +24,13 @@ pub(crate) async fn ask_nodes(cluster: &ClusterCache, map: &ClusterMap, collecti
     let deadline = Deadline::after(NODE_TIMEOUT);
     let asked = map.nodes.iter().map(|(&id, node)| async move {
         let client = cluster.nodes.get(&node.address).ok()?;
-        Some((id, client.call(deadline, GetNodeStatusRequest { collection_uid }).await.ok()?))
+        Some((
+            id,
+            client
+                .call(deadline, GetNodeStatusRequest { collection_uid })
+                .await
+                .ok()?,
+        ))
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
@@ -49,26 +55,38 @@ pub(crate) fn nodes(map: &ClusterMap, answers: &NodeAnswers) -> Vec<NodeStatus> 
 /// The encoder nodes that any shard node knows, by name.
 pub(crate) fn encoder_nodes(answers: &NodeAnswers) -> Vec<EncoderNodeStatus> {
     let all = answers.values().flat_map(|answer| &answer.encoder_nodes);
-    BTreeMap::from_iter(all.map(|node| ((&node.name, node.node_id), node))).into_values().cloned().collect()
+    BTreeMap::from_iter(all.map(|node| ((&node.name, node.node_id), node)))
+        .into_values()
+        .cloned()
+        .collect()
 }
 
 /// The metadata group, then the shard groups.
 pub(crate) fn groups(map: &ClusterMap, answers: &NodeAnswers) -> Vec<GroupStatus> {
-    std::iter::once(METADATA_GROUP).chain(map.groups.keys().copied()).map(|id| group(map, answers, id)).collect()
+    std::iter::once(METADATA_GROUP)
+        .chain(map.groups.keys().copied())
+        .map(|id| group(map, answers, id))
+        .collect()
 }
 
 fn group(map: &ClusterMap, answers: &NodeAnswers, group_id: GroupId) -> GroupStatus {
     let (mut term, mut leader_node_id) = (0, 0);
     let mut replicas = Vec::new();
     for &node_id in map.replicas(group_id) {
-        let said = answers.get(&node_id).and_then(|a| a.replicas.iter().find(|r| r.group_id == group_id));
+        let said = answers
+            .get(&node_id)
+            .and_then(|a| a.replicas.iter().find(|r| r.group_id == group_id));
         if let Some(state) = said
             && (state.term > term || (state.term == term && leader_node_id == 0))
         {
             (term, leader_node_id) = (state.term, state.leader_node_id);
         }
         let status = said.and_then(|s| s.status.clone()).unwrap_or_default();
-        replicas.push(ReplicaStatus { node_id, reachable: said.is_some(), ..status });
+        replicas.push(ReplicaStatus {
+            node_id,
+            reachable: said.is_some(),
+            ..status
+        });
     }
     GroupStatus {
         group_id,
@@ -131,13 +149,17 @@ pub(crate) fn with_content(
             let images = *count.field_counts.get(&field.id).unwrap_or(&0);
             *field.image_count.get_or_insert(0) += images;
             let recall = count.recalls.get(&field.id).copied().or((images == 0).then_some(0.0));
-            *sum = sum.zip(recall).map(|(sum, recall)| sum + f64::from(recall) * images as f64);
+            *sum = sum
+                .zip(recall)
+                .map(|(sum, recall)| sum + f64::from(recall) * images as f64);
         }
         let of_group = match count.image_count {
             0 => Some(0),
             _ => <[u8; 16]>::try_from(&count.digest[..]).ok().map(u128::from_le_bytes),
         };
-        digest = digest.zip(of_group.filter(|_| leads)).map(|(sum, digest)| sum.wrapping_add(digest));
+        digest = digest
+            .zip(of_group.filter(|_| leads))
+            .map(|(sum, digest)| sum.wrapping_add(digest));
     }
     let digest = digest.map(|sum| sum.to_le_bytes().to_vec()).unwrap_or_default();
     let mean = |(field, sum): (&omma_proto::v1::Field, Option<f64>)| {
@@ -162,7 +184,12 @@ mod tests {
     use super::*;
 
     fn replica(reachable: bool, applied_index: u64, digest: u8) -> ReplicaStatus {
-        ReplicaStatus { reachable, applied_index, digest: vec![digest], ..Default::default() }
+        ReplicaStatus {
+            reachable,
+            applied_index,
+            digest: vec![digest],
+            ..Default::default()
+        }
     }
 
     #[test]
@@ -171,7 +198,10 @@ mod tests {
         assert_eq!(agreement(&[r(true, 5, 1), r(true, 5, 1)]), Agreement::Equal);
         assert_eq!(agreement(&[r(true, 5, 1), r(false, 0, 0)]), Agreement::Equal);
         assert_eq!(agreement(&[r(true, 5, 1), r(true, 4, 2)]), Agreement::CatchingUp);
-        assert_eq!(agreement(&[r(true, 5, 1), r(true, 4, 2), r(true, 5, 3)]), Agreement::Different);
+        assert_eq!(
+            agreement(&[r(true, 5, 1), r(true, 4, 2), r(true, 5, 3)]),
+            Agreement::Different
+        );
         assert_eq!(agreement(&[r(false, 5, 1)]), Agreement::Unspecified);
     }
 
@@ -201,8 +231,17 @@ mod tests {
     fn answer(term: u64, leader_node_id: u64, images: u64) -> GetNodeStatusResponse {
         let status = Some(replica(false, 5, 1));
         GetNodeStatusResponse {
-            node: Some(NodeStatus { version: "v".into(), ..Default::default() }),
-            replicas: vec![node::ReplicaState { group_id: 1, term, leader_node_id, status, slot_move: None }],
+            node: Some(NodeStatus {
+                version: "v".into(),
+                ..Default::default()
+            }),
+            replicas: vec![node::ReplicaState {
+                group_id: 1,
+                term,
+                leader_node_id,
+                status,
+                slot_move: None,
+            }],
             collections: vec![node::CollectionCount {
                 group_id: 1,
                 collection_uid: 9,
@@ -225,7 +264,10 @@ mod tests {
         assert!(group.replicas.iter().all(|r| r.reachable));
         let one = NodeAnswers::from([(1, answer(4, 2, 10))]);
         let nodes = nodes(&map(), &one);
-        assert_eq!(nodes.iter().map(|n| (n.node_id, n.reachable)).collect::<Vec<_>>(), [(1, true), (2, false)]);
+        assert_eq!(
+            nodes.iter().map(|n| (n.node_id, n.reachable)).collect::<Vec<_>>(),
+            [(1, true), (2, false)]
+        );
         assert_eq!((nodes[0].version.as_str(), nodes[1].zone.as_str()), ("v", "z"));
         assert!(!groups(&map(), &one)[1].replicas[1].reachable);
         assert_eq!(groups(&map(), &one)[0].group_id, METADATA_GROUP);
@@ -234,9 +276,24 @@ mod tests {
     #[test]
     fn the_count_is_that_of_the_leader() {
         let answers = NodeAnswers::from([(1, answer(4, 2, 10)), (2, answer(4, 2, 12))]);
-        let of = |answers, uid| with_content(Collection { uid, ..Default::default() }, &map(), answers, |_| None);
+        let of = |answers, uid| {
+            with_content(
+                Collection {
+                    uid,
+                    ..Default::default()
+                },
+                &map(),
+                answers,
+                |_| None,
+            )
+        };
         let content = |answers, uid| {
-            let Collection { image_count, thumbnail_bytes, digest, .. } = of(answers, uid).unwrap();
+            let Collection {
+                image_count,
+                thumbnail_bytes,
+                digest,
+                ..
+            } = of(answers, uid).unwrap();
             (image_count.unwrap(), thumbnail_bytes.unwrap(), digest)
         };
         assert_eq!(content(&answers, 9), (12, 1200, vec![12; 16]));

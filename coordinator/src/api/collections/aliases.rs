@@ -24,13 +24,20 @@ async fn owner(context: &Context, alias: &str) -> Result<String, ApiError> {
 
 pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Result<pb::SetAliasResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
-    let pb::SetAliasRequest { alias: name, collection, request_id: _ } = request;
+    let pb::SetAliasRequest {
+        alias: name,
+        collection,
+        request_id: _,
+    } = request;
     validate::collection_name("alias", &name)?;
     validate::collection_name("collection", &collection)?;
     loop {
         let previous_collection = owner(&context, &name).await?;
         if context.cluster().map().await?.aliases.contains_key(&collection) {
-            return Err(ApiError::field("collection", "is an alias; give the collection's own name"));
+            return Err(ApiError::field(
+                "collection",
+                "is an alias; give the collection's own name",
+            ));
         }
         let command = Command::SetAlias(node::SetAlias {
             name: name.clone(),
@@ -44,7 +51,10 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
                     Some(Command::SetAlias(first)) => first.previous_collection,
                     _ => previous_collection,
                 };
-                return Ok(pb::SetAliasResponse { alias: Some(pb::Alias { name, collection }), previous_collection });
+                return Ok(pb::SetAliasResponse {
+                    alias: Some(pb::Alias { name, collection }),
+                    previous_collection,
+                });
             }
             // Somebody else has just changed the alias, so the rights are checked again.
             Err(MetadataRefusal::StaleEpoch) => {}
@@ -57,17 +67,35 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
 pub(crate) async fn get(context: Context, request: pb::GetAliasRequest) -> Result<pb::GetAliasResponse, ApiError> {
     let name = request.alias;
     validate::collection_name("alias", &name)?;
-    let collection = context.cluster().fresh_map(context.deadline).await?.aliases.get(&name).cloned();
-    context.caller.authorise_collection(collection.as_ref().unwrap_or(&name), &name)?;
+    let collection = context
+        .cluster()
+        .fresh_map(context.deadline)
+        .await?
+        .aliases
+        .get(&name)
+        .cloned();
+    context
+        .caller
+        .authorise_collection(collection.as_ref().unwrap_or(&name), &name)?;
     let collection = collection.ok_or_else(|| not_found(name.clone()))?;
-    Ok(pb::GetAliasResponse { alias: Some(pb::Alias { name, collection }) })
+    Ok(pb::GetAliasResponse {
+        alias: Some(pb::Alias { name, collection }),
+    })
 }
 
 pub(crate) async fn list(context: Context, _: pb::ListAliasesRequest) -> Result<pb::ListAliasesResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let visible = map.aliases.iter().filter(|(_, collection)| context.caller.may_see(collection));
-    let aliases = visible.map(|(name, collection)| pb::Alias { name: name.clone(), collection: collection.clone() });
-    Ok(pb::ListAliasesResponse { aliases: aliases.collect() })
+    let visible = map
+        .aliases
+        .iter()
+        .filter(|(_, collection)| context.caller.may_see(collection));
+    let aliases = visible.map(|(name, collection)| pb::Alias {
+        name: name.clone(),
+        collection: collection.clone(),
+    });
+    Ok(pb::ListAliasesResponse {
+        aliases: aliases.collect(),
+    })
 }
 
 pub(crate) async fn delete(
@@ -79,7 +107,10 @@ pub(crate) async fn delete(
     validate::collection_name("alias", &name)?;
     loop {
         let collection = owner(&context, &name).await?;
-        let command = Command::DeleteAlias(node::DeleteAlias { name: name.clone(), collection });
+        let command = Command::DeleteAlias(node::DeleteAlias {
+            name: name.clone(),
+            collection,
+        });
         match propose(&context, Some(&identity), command).await? {
             Ok(_) => {
                 refresh_map(&context).await;

@@ -23,7 +23,10 @@ impl Means {
     /// Reads them from the metadata leader, for these new `fields`.
     pub(crate) async fn read(context: &Context, fields: &[pb::Field]) -> Result<Self, ApiError> {
         let (map, mut sources) = (context.cluster().fresh_map(context.deadline).await?, Vec::new());
-        if fields.iter().any(|field| !field.source.is_empty() || reads_text(&map, field)) {
+        if fields
+            .iter()
+            .any(|field| !field.source.is_empty() || reads_text(&map, field))
+        {
             let _turn = context.coordinator.transfers.acquire(context.client.0, 1).await;
             sources = context.cluster().read_metadata(0, context.deadline).await?.sources;
         }
@@ -32,19 +35,33 @@ impl Means {
 
     /// Checks a new field of `collection`, and completes it. `path` is the field's place in the request, with a dot.
     pub(crate) fn field(&self, path: &str, new: pb::Field, collection: &pb::Collection) -> Result<pb::Field, ApiError> {
-        validate::new_field(path, new, Surroundings { collection, models: &self.map.models, sources: &self.sources })
+        validate::new_field(
+            path,
+            new,
+            Surroundings {
+                collection,
+                models: &self.map.models,
+                sources: &self.sources,
+            },
+        )
     }
 }
 
 fn reads_text(map: &ClusterMap, field: &pb::Field) -> bool {
-    map.models.iter().any(|model| model.name == field.model && omma_common::models::reads_text(model))
+    map.models
+        .iter()
+        .any(|model| model.name == field.model && omma_common::models::reads_text(model))
 }
 
 /// Checks that the caller may give a collection to `tenant`, who is then charged with it.
 pub(super) fn check_tenant(context: &Context, path: &str, tenant: &str) -> Result<(), ApiError> {
     validate::collection_name(path, tenant)?;
-    let denied =
-        || ApiError::new(Reason::PermissionDenied, "only an admin of all collections may choose the tenant of one");
+    let denied = || {
+        ApiError::new(
+            Reason::PermissionDenied,
+            "only an admin of all collections may choose the tenant of one",
+        )
+    };
     context.caller.has_all_collections().then_some(()).ok_or_else(denied)
 }
 
@@ -60,7 +77,13 @@ pub(crate) async fn collection(
     validate::expiry_attribute(&format!("{path}expiry_attribute"), &new.expiry_attribute)?;
     validate::text_attributes(&format!("{path}text_attributes"), &new.text_attributes)?;
     validate::target_recall(&format!("{path}target_recall"), new.target_recall)?;
-    validate::at_most(&format!("{path}fields"), ["has", "entries"], new.fields.len(), "fields", MAX_FIELDS)?;
+    validate::at_most(
+        &format!("{path}fields"),
+        ["has", "entries"],
+        new.fields.len(),
+        "fields",
+        MAX_FIELDS,
+    )?;
     match context.caller.tenant_for(&new.name) {
         own if new.tenant.is_empty() || new.tenant == own => new.tenant = own.to_owned(),
         _ => check_tenant(context, &format!("{path}tenant"), &new.tenant)?,
@@ -72,19 +95,38 @@ pub(crate) async fn collection(
         ["", source::MODEL, source::SUPPLIED].contains(&field.source.as_str()) && !reads_text(&means.map, field)
     };
     if !wanted.iter().any(|(_, field)| is_vector(field)) {
-        let no_model =
-            || ApiError::new(Reason::NoEncoder, "the cluster has no model: give the collection a vector_space");
+        let no_model = || {
+            ApiError::new(
+                Reason::NoEncoder,
+                "the cluster has no model: give the collection a vector_space",
+            )
+        };
         let space = new
             .vector_space
             .take()
             .or_else(|| means.map.encoder_space.as_ref().map(whole_space))
             .ok_or_else(no_model)?;
-        wanted.insert(0, (path.to_owned(), pb::Field { vector_space: Some(space), ..Default::default() }));
+        wanted.insert(
+            0,
+            (
+                path.to_owned(),
+                pb::Field {
+                    vector_space: Some(space),
+                    ..Default::default()
+                },
+            ),
+        );
     }
     for (path, field) in wanted {
         let field = means.field(&path, field, &new)?;
-        if Schema::from(&new).added().any(|earlier| earlier.name == field.name || earlier.is_twin_of(&field)) {
-            return Err(ApiError::field(path.trim_end_matches('.'), "has the name or the model of an earlier one"));
+        if Schema::from(&new)
+            .added()
+            .any(|earlier| earlier.name == field.name || earlier.is_twin_of(&field))
+        {
+            return Err(ApiError::field(
+                path.trim_end_matches('.'),
+                "has the name or the model of an earlier one",
+            ));
         }
         if new.default_field.is_empty() && field.kind() == pb::FieldKind::Vector {
             (new.default_field, new.embedding_field) = (field.name.clone(), field.name.clone());

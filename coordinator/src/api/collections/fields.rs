@@ -43,9 +43,16 @@ pub(super) async fn add_once(
     let new = Box::pin(weights::complete(context, collection, new)).await?;
     let new = means.field("field.", new, &collection.entry)?;
     Box::pin(check_attributes(context, collection, &new)).await?;
-    let add = node::AddField { collection: name.clone(), field: Some(new), time: Some(SystemTime::now().into()) };
+    let add = node::AddField {
+        collection: name.clone(),
+        field: Some(new),
+        time: Some(SystemTime::now().into()),
+    };
     let done = change(context, identity, &name, Command::AddField(add)).await?;
-    Ok(pb::AddFieldResponse { collection: Some(done.collection), job_id: done.job_id })
+    Ok(pb::AddFieldResponse {
+        collection: Some(done.collection),
+        job_id: done.job_id,
+    })
 }
 
 /// Refuses a field that filters would know by the name of an attribute that images have, or whose labels no image has.
@@ -54,7 +61,11 @@ async fn check_attributes(context: &Context, collection: &Collection, new: &pb::
     if names.is_empty() || collection.schema().named(&new.name).is_some() {
         return Ok(());
     }
-    let reader = GroupReader { context, collection, freshness: &Freshness::linearizable() };
+    let reader = GroupReader {
+        context,
+        collection,
+        freshness: &Freshness::linearizable(),
+    };
     let images = async |filter| Ok::<_, ApiError>(count(reader, Some(&filter), &[], 0).await?.image_count);
     if !new.label_attribute.is_empty() && images(exists(&new.label_attribute)).await? == 0 {
         return Err(ApiError::field(
@@ -73,23 +84,35 @@ async fn check_attributes(context: &Context, collection: &Collection, new: &pb::
 
 pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Result<pb::DropFieldResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
-    let pb::DropFieldRequest { collection: name, field, request_id: _ } = request;
+    let pb::DropFieldRequest {
+        collection: name,
+        field,
+        request_id: _,
+    } = request;
     validate::collection_name("collection", &name)?;
     validate::collection_name("field", &field)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     let known = map.collection(&name).and_then(|known| known.schema().named(&field));
     let wanted = Vec::from_iter(known.into_iter().flat_map(|known| known.attribute_names().cloned()));
     let filtered = map.collection(&name).filter(|_| !wanted.is_empty());
-    let watched = filtered.into_iter().flat_map(|known| map.subscriptions(known.entry.uid));
+    let watched = filtered
+        .into_iter()
+        .flat_map(|known| map.subscriptions(known.entry.uid));
     let filters = Vec::from_iter(watched.map(|entry| entry.filter.clone()));
     let names_it = move |own: &Bytes| {
-        decode(own).and_then(|own| filter::find_attribute(&own, |one| wanted.iter().any(|name| name == one))).is_some()
+        decode(own)
+            .and_then(|own| filter::find_attribute(&own, |one| wanted.iter().any(|name| name == one)))
+            .is_some()
     };
     if context.compute(move || filters.iter().any(names_it)).await? {
         return Err(refused(node::MetadataRefusal::FieldNeeded, &name));
     }
     let dropped = known.map(|known| known.settings().clone());
-    let drop = node::DropField { collection: name.clone(), field, time: Some(SystemTime::now().into()) };
+    let drop = node::DropField {
+        collection: name.clone(),
+        field,
+        time: Some(SystemTime::now().into()),
+    };
     let done = change(&context, &identity, &name, Command::DropField(drop)).await?;
     models::release(&context, dropped.as_slice()).await;
     // Filters and etags see its values until the groups know. A group that is away finds out by itself.
@@ -97,5 +120,7 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
         let briefly = context.with_deadline(context.deadline.within(context.deadline.left() / 2));
         let _ = announce(&briefly, now, 0).await;
     }
-    Ok(pb::DropFieldResponse { collection: Some(done.collection) })
+    Ok(pb::DropFieldResponse {
+        collection: Some(done.collection),
+    })
 }

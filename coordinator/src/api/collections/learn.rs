@@ -26,54 +26,98 @@ pub(crate) async fn learn(
 ) -> Result<pb::LearnProjectionResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
     validate::collection_name("collection", &request.collection)?;
-    for (field, name) in
-        [("name", &request.name), ("input", &request.input)].into_iter().filter(|(_, name)| !name.is_empty())
+    for (field, name) in [("name", &request.name), ("input", &request.input)]
+        .into_iter()
+        .filter(|(_, name)| !name.is_empty())
     {
         validate::collection_name(field, name)?;
     }
     labels::check(&request)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     if map.aliases.contains_key(&request.collection) {
-        return Err(ApiError::field("collection", "is an alias; learning needs the collection's own name"));
+        return Err(ApiError::field(
+            "collection",
+            "is an alias; learning needs the collection's own name",
+        ));
     }
-    let collection = map.collection(&request.collection).ok_or_else(|| unknown_collection(&request.collection))?;
+    let collection = map
+        .collection(&request.collection)
+        .ok_or_else(|| unknown_collection(&request.collection))?;
     let (input, freshness) = (input(collection, &request.input)?, Freshness::linearizable());
-    let busy =
-        || ApiError::new(Reason::Overloaded, "too many requests of this client wait to learn: send fewer at once");
-    let turn = context.coordinator.learning.acquire(context.client.0).await.ok_or_else(busy)?;
-    let reader = GroupReader { context: &context, collection, freshness: &freshness };
+    let busy = || {
+        ApiError::new(
+            Reason::Overloaded,
+            "too many requests of this client wait to learn: send fewer at once",
+        )
+    };
+    let turn = context
+        .coordinator
+        .learning
+        .acquire(context.client.0)
+        .await
+        .ok_or_else(busy)?;
+    let reader = GroupReader {
+        context: &context,
+        collection,
+        freshness: &freshness,
+    };
     let (classes, mut answer) = Box::pin(labels::read(reader, input, &request)).await?;
     let all_classes = request.all_classes;
     // The computation keeps the turn, even if its caller gives up.
     let learning = tokio::task::spawn_blocking(move || (omma_learn::learn(&classes, all_classes), turn));
-    let (learned, _) =
-        learning.await.map_err(|error| ApiError::new(Reason::Internal, format!("learning has failed: {error}")))?;
+    let (learned, _) = learning
+        .await
+        .map_err(|error| ApiError::new(Reason::Internal, format!("learning has failed: {error}")))?;
     answer.evaluations = learned.evaluations.iter().map(evaluation).collect();
     answer.set_method(method(learned.chosen.as_ref().and_then(|chosen| chosen.trial.method)));
     if let Some(chosen) = learned.chosen.filter(|_| !request.dry_run) {
         let projection = projection(&chosen);
-        let name = if request.name.is_empty() { free_name(collection, &projection) } else { request.name };
+        let name = if request.name.is_empty() {
+            free_name(collection, &projection)
+        } else {
+            request.name
+        };
         let field = Some(pb::Field {
             name: name.clone(),
             input: input.name.clone(),
             projection: Some(projection),
             ..Default::default()
         });
-        let add = pb::AddFieldRequest { collection: request.collection, field, request_id: String::new() };
+        let add = pb::AddFieldRequest {
+            collection: request.collection,
+            field,
+            request_id: String::new(),
+        };
         let added = Box::pin(fields::add_once(&context, &identity, add)).await?;
         // A repeated request gets the collection as its first attempt has left it, which may have chosen another name.
-        let mut names = Vec::from_iter(added.collection.into_iter().flat_map(|own| own.fields).map(|field| field.name));
-        answer.field = if names.contains(&name) { name } else { names.pop().unwrap_or(name) };
+        let mut names = Vec::from_iter(
+            added
+                .collection
+                .into_iter()
+                .flat_map(|own| own.fields)
+                .map(|field| field.name),
+        );
+        answer.field = if names.contains(&name) {
+            name
+        } else {
+            names.pop().unwrap_or(name)
+        };
         answer.job_id = added.job_id;
     }
     Ok(answer)
 }
 
 fn input<'a>(collection: &'a Collection, name: &str) -> Result<FieldView<'a>, ApiError> {
-    let input =
-        if name.is_empty() { collection.default_field("input")?.base() } else { collection.vector("input", name)? };
+    let input = if name.is_empty() {
+        collection.default_field("input")?.base()
+    } else {
+        collection.vector("input", name)?
+    };
     if let Some(base) = input.computed_from() {
-        return Err(ApiError::field("input", format!("is learned itself: learn from {:?}", base.name)));
+        return Err(ApiError::field(
+            "input",
+            format!("is learned itself: learn from {:?}", base.name),
+        ));
     }
     if !input.is_ready() {
         return Err(ApiError::field("input", "is still being backfilled: wait for its job"));
@@ -89,16 +133,29 @@ fn input<'a>(collection: &'a Collection, name: &str) -> Result<FieldView<'a>, Ap
 }
 
 fn projection(chosen: &Chosen) -> pb::Projection {
-    let quality = chosen.trial.known_classes.or(chosen.trial.new_classes).unwrap_or_default();
-    let (unrelated_score, match_threshold) =
-        (quality.unrelated_score, quality.unrelated_score.midpoint(quality.same_score));
-    pb::Projection { weights: to_bytes(&chosen.numbers), unrelated_score, match_threshold, ..Default::default() }
+    let quality = chosen
+        .trial
+        .known_classes
+        .or(chosen.trial.new_classes)
+        .unwrap_or_default();
+    let (unrelated_score, match_threshold) = (
+        quality.unrelated_score,
+        quality.unrelated_score.midpoint(quality.same_score),
+    );
+    pb::Projection {
+        weights: to_bytes(&chosen.numbers),
+        unrelated_score,
+        match_threshold,
+        ..Default::default()
+    }
 }
 
 /// The name that the collection has for this projection, or else a new one.
 fn free_name(collection: &Collection, projection: &pb::Projection) -> String {
     let (fields, digest) = (&collection.entry.fields, blake3::hash(&projection.weights));
-    let same = fields.iter().find(|field| field.projection.as_ref().is_some_and(|own| digest == own.digest[..]));
+    let same = fields
+        .iter()
+        .find(|field| field.projection.as_ref().is_some_and(|own| digest == own.digest[..]));
     let mut names = std::iter::once(USUAL_NAME.to_owned()).chain((2..).map(|n| format!("{USUAL_NAME}-{n}")));
     let new = || names.find(|name| fields.iter().all(|field| field.name != *name));
     same.map(|field| field.name.clone()).or_else(new).unwrap_or_default()
@@ -113,10 +170,18 @@ fn method(method: Option<Method>) -> pb::LearningMethod {
 }
 
 fn evaluation(trial: &omma_learn::Evaluation) -> pb::Evaluation {
-    let quality = |omma_learn::Quality { precision, mean_average_precision, .. }| pb::Quality {
+    let quality = |omma_learn::Quality {
+                       precision,
+                       mean_average_precision,
+                       ..
+                   }| pb::Quality {
         precision_at_1: precision,
         mean_average_precision,
     };
     let [known_classes, new_classes] = [trial.known_classes, trial.new_classes].map(|own| own.map(quality));
-    pb::Evaluation { method: method(trial.method).into(), known_classes, new_classes }
+    pb::Evaluation {
+        method: method(trial.method).into(),
+        known_classes,
+        new_classes,
+    }
 }

@@ -48,7 +48,9 @@ pub(crate) async fn create(
     if vector_space.is_some() && !fields.is_empty() {
         return Err(ApiError::field("vector_space", "cannot be combined with fields"));
     }
-    fields.iter_mut().for_each(|field| field.set_state(pb::FieldState::Ready));
+    fields
+        .iter_mut()
+        .for_each(|field| field.set_state(pb::FieldState::Ready));
     let create_time = Some(SystemTime::now().into());
     let wanted = pb::Collection {
         name: name.clone(),
@@ -66,11 +68,17 @@ pub(crate) async fn create(
         ..Default::default()
     };
     let collection = Some(Box::pin(define::collection(&context, "", wanted)).await?);
-    let done =
-        propose(&context, Some(&identity), Command::CreateCollection(node::CreateCollection { collection })).await?;
+    let done = propose(
+        &context,
+        Some(&identity),
+        Command::CreateCollection(node::CreateCollection { collection }),
+    )
+    .await?;
     let collection = done.map_err(|refusal| not_created(refusal, &name))?.collection;
     refresh_map(&context).await;
-    Ok(pb::CreateCollectionResponse { collection: Some(collection) })
+    Ok(pb::CreateCollectionResponse {
+        collection: Some(collection),
+    })
 }
 
 pub(crate) async fn get(
@@ -79,12 +87,18 @@ pub(crate) async fn get(
 ) -> Result<pb::GetCollectionResponse, ApiError> {
     validate::collection_name("collection", &request.collection)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let collection = map.collection(&request.collection).ok_or_else(|| unknown_collection(&request.collection))?;
-    context.caller.authorise_collection(&collection.entry.name, &request.collection)?;
+    let collection = map
+        .collection(&request.collection)
+        .ok_or_else(|| unknown_collection(&request.collection))?;
+    context
+        .caller
+        .authorise_collection(&collection.entry.name, &request.collection)?;
     let nodes = status::ask_nodes(context.cluster(), &map, Some(collection.entry.uid)).await;
     let leader = |group| context.cluster().leaders.borrow().of(group).node_id;
     let collection = status::with_content(collection.entry.clone(), &map, &nodes, leader)?;
-    Ok(pb::GetCollectionResponse { collection: Some(collection) })
+    Ok(pb::GetCollectionResponse {
+        collection: Some(collection),
+    })
 }
 
 /// Lists the collections that the caller may see.
@@ -105,7 +119,10 @@ pub(crate) async fn list(
         (true, Some(last)) => pages::write_token(last.name.as_bytes()),
         _ => String::new(),
     };
-    Ok(pb::ListCollectionsResponse { collections, next_page_token })
+    Ok(pb::ListCollectionsResponse {
+        collections,
+        next_page_token,
+    })
 }
 
 pub(crate) async fn update(
@@ -114,9 +131,18 @@ pub(crate) async fn update(
 ) -> Result<pb::UpdateCollectionResponse, ApiError> {
     validate::collection_name("collection", &request.collection)?;
     validate::picture_url("picture_url", request.picture_url.as_deref().unwrap_or_default())?;
-    validate::expiry_attribute("expiry_attribute", request.expiry_attribute.as_deref().unwrap_or_default())?;
-    request.tenant.iter().try_for_each(|tenant| define::check_tenant(&context, "tenant", tenant))?;
-    request.default_field.iter().try_for_each(|name| validate::collection_name("default_field", name))?;
+    validate::expiry_attribute(
+        "expiry_attribute",
+        request.expiry_attribute.as_deref().unwrap_or_default(),
+    )?;
+    request
+        .tenant
+        .iter()
+        .try_for_each(|tenant| define::check_tenant(&context, "tenant", tenant))?;
+    request
+        .default_field
+        .iter()
+        .try_for_each(|name| validate::collection_name("default_field", name))?;
     let identity = identity(&context, &request, &request.request_id)?;
     let pb::UpdateCollectionRequest {
         collection: name,
@@ -134,9 +160,14 @@ pub(crate) async fn update(
     validate::text_attributes("text_attributes", &values)?;
     let text_attributes = (clear_text_attributes || !values.is_empty()).then_some(pb::StringList { values });
     let map = context.cluster().map().await?;
-    let namesake = map.collection(&name).and_then(|known| known.schema().with_attribute(expiry_attribute.as_ref()?));
+    let namesake = map
+        .collection(&name)
+        .and_then(|known| known.schema().with_attribute(expiry_attribute.as_ref()?));
     if namesake.is_some() {
-        return Err(ApiError::field("expiry_attribute", "is the name of a field that Omma computes: choose another"));
+        return Err(ApiError::field(
+            "expiry_attribute",
+            "is the name of a field that Omma computes: choose another",
+        ));
     }
     let update = node::UpdateCollection {
         name: name.clone(),
@@ -149,7 +180,9 @@ pub(crate) async fn update(
         target_recall,
     };
     let done = change(&context, &identity, &name, Command::UpdateCollection(update)).await?;
-    Ok(pb::UpdateCollectionResponse { collection: Some(done.collection) })
+    Ok(pb::UpdateCollectionResponse {
+        collection: Some(done.collection),
+    })
 }
 
 pub(crate) async fn delete(
@@ -166,7 +199,12 @@ pub(crate) async fn delete(
     });
     let collection = match propose(&context, Some(&identity), mark).await? {
         // For a retry, this is the collection of the first call.
-        Ok(Done { collection: entry, .. }) => Collection { entry, deleting: true, cluster_id, ..Collection::default() },
+        Ok(Done { collection: entry, .. }) => Collection {
+            entry,
+            deleting: true,
+            cluster_id,
+            ..Collection::default()
+        },
         // An earlier call started the deletion and did not finish it.
         Err(MetadataRefusal::CollectionDeleting) => {
             let map = context.cluster().fresh_map(context.deadline).await?;
@@ -187,12 +225,22 @@ async fn in_use(context: &Context, name: &str) -> ApiError {
     // Only the alias's name depends on it.
     refresh_map(context).await;
     let map = context.cluster().known_map();
-    let alias = map.and_then(|map| Some(map.aliases.iter().find(|(_, collection)| *collection == name)?.0.clone()));
+    let alias = map.and_then(|map| {
+        Some(
+            map.aliases
+                .iter()
+                .find(|(_, collection)| *collection == name)?
+                .0
+                .clone(),
+        )
+    });
     let alias = alias.unwrap_or_default();
     let text = format!(
         "collection {name:?} has the alias {alias:?}: switch the alias to another collection, or delete it first"
     );
-    ApiError::new(Reason::CollectionInUse, text).with("collection", name).with("alias", alias)
+    ApiError::new(Reason::CollectionInUse, text)
+        .with("collection", name)
+        .with("alias", alias)
 }
 
 /// Drops the collection in all shard groups, then removes it from the metadata. A group that is added meanwhile may
@@ -202,9 +250,16 @@ async fn drop_everywhere(context: &Context, collection: &Collection) -> Result<(
     let mut told = BTreeSet::new();
     loop {
         let map = cluster.fresh_map(deadline).await?;
-        let new: Vec<GroupId> = map.groups.keys().copied().filter(|group| !told.contains(group)).collect();
+        let new: Vec<GroupId> = map
+            .groups
+            .keys()
+            .copied()
+            .filter(|group| !told.contains(group))
+            .collect();
         try_join_all(new.iter().map(|&group| async move {
-            let request = node::DropCollectionRequest { header: Some(collection.header(group)) };
+            let request = node::DropCollectionRequest {
+                header: Some(collection.header(group)),
+            };
             match call_leader(cluster, group, deadline, request).await {
                 // Dropped by an earlier call.
                 Err(error) if error.reason == Reason::CollectionNotFound => Ok(()),
@@ -214,7 +269,10 @@ async fn drop_everywhere(context: &Context, collection: &Collection) -> Result<(
         .await?;
         told.extend(new);
         let (collection_uid, last_group_id) = (collection.entry.uid, told.last().copied().unwrap_or_default());
-        let remove = Command::RemoveCollection(node::RemoveCollection { collection_uid, last_group_id });
+        let remove = Command::RemoveCollection(node::RemoveCollection {
+            collection_uid,
+            last_group_id,
+        });
         match propose(context, None, remove).await? {
             Ok(removed) => {
                 models::release(context, &removed.collection.fields).await;

@@ -25,9 +25,18 @@ pub(crate) async fn get(
 
 /// The projection of a field, with its weights.
 pub(super) async fn read(context: &Context, field: FieldView<'_>) -> Result<pb::Projection, ApiError> {
-    let projection = field.projection.clone().ok_or_else(|| ApiError::field("field", "is no projection"))?;
+    let projection = field
+        .projection
+        .clone()
+        .ok_or_else(|| ApiError::field("field", "is no projection"))?;
     context.memory.reserve(projection.size_bytes as usize)?;
-    let request = node::ReadProjectionRequest { projection: Some(projection.clone()), client: context.client.0 };
+    let request = node::ReadProjectionRequest {
+        projection: Some(projection.clone()),
+        client: context.client.0,
+    };
     let read = any_node::ask(context, "read the projection", request, |_, answer| Ok(answer)).await?;
-    Ok(pb::Projection { weights: read.weights, ..projection })
+    Ok(pb::Projection {
+        weights: read.weights,
+        ..projection
+    })
 }

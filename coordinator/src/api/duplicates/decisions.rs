@@ -31,21 +31,42 @@ pub(crate) async fn decide(
     collection: Arc<Collection>,
     request: Arc<pb::DecideDuplicatesRequest>,
 ) -> Result<pb::DecideDuplicatesResponse, ApiError> {
-    let (write, changes) = (&WriteId::new(&context, &request.collection, &request.request_id)?, changes(&request)?);
+    let (write, changes) = (
+        &WriteId::new(&context, &request.collection, &request.request_id)?,
+        changes(&request)?,
+    );
     let (context, collection) = (&context, &*collection);
-    let reader = GroupReader { context, collection, freshness: &Freshness::linearizable() };
+    let reader = GroupReader {
+        context,
+        collection,
+        freshness: &Freshness::linearizable(),
+    };
     let named = get::images(reader, &Vec::from_iter(changes.keys().cloned()), &[DUPLICATES]).await?;
     let hiding_in = check(&changes, named)?;
     let mut all = changes
         .iter()
-        .map(|(id, (_, change))| (id.clone(), DuplicateChange { id: id.clone(), ..change.clone() }))
+        .map(|(id, (_, change))| {
+            (
+                id.clone(),
+                DuplicateChange {
+                    id: id.clone(),
+                    ..change.clone()
+                },
+            )
+        })
         .collect();
     for group in member::of_groups(reader, &hiding_in, &[]).await?.into_values() {
-        let nobody =
-            |id| ApiError::field("hide", format!("leaves no image to stand in for {id:?}: keep one of its group"));
-        all = member::with_members(context, group, move |group| stand_ins::assign(group, &mut all).map(|()| all))
-            .await?
-            .map_err(nobody)?;
+        let nobody = |id| {
+            ApiError::field(
+                "hide",
+                format!("leaves no image to stand in for {id:?}: keep one of its group"),
+            )
+        };
+        all = member::with_members(context, group, move |group| {
+            stand_ins::assign(group, &mut all).map(|()| all)
+        })
+        .await?
+        .map_err(nobody)?;
     }
     // What follows for other images is no part of the request: a retry would find it done, and so differ from the first try.
     let (asked, following): (Vec<_>, Vec<_>) = all.into_values().partition(|change| changes.contains_key(&change.id));
@@ -55,25 +76,37 @@ pub(crate) async fn decide(
         .into_iter()
         .chain(store(reader, write, &asked).await?)
         .for_each(|(group, index)| session.require(group, index));
-    Ok(pb::DecideDuplicatesResponse { session_token: Some(session.to_token()) })
+    Ok(pb::DecideDuplicatesResponse {
+        session_token: Some(session.to_token()),
+    })
 }
 
 /// Returns the log index of each group that has stored changes, and the epoch of the map.
 async fn store(
-    GroupReader { context, collection, .. }: GroupReader<'_>,
+    GroupReader {
+        context, collection, ..
+    }: GroupReader<'_>,
     write: &WriteId,
     changes: &[DuplicateChange],
 ) -> Result<Vec<(GroupId, u64)>, ApiError> {
     let send = |map: Arc<ClusterMap>| async move {
         let writes =
-            by_group(&map, changes.to_vec(), |change| &change.id).into_iter().map(|(group, changes)| async move {
-                let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
-                let request = ChangeDuplicatesRequest { header, changes, request_id };
-                Ok::<_, ApiError>((
-                    group,
-                    call_leader(context.cluster(), group, context.deadline, request).await?.applied_index,
-                ))
-            });
+            by_group(&map, changes.to_vec(), |change| &change.id)
+                .into_iter()
+                .map(|(group, changes)| async move {
+                    let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
+                    let request = ChangeDuplicatesRequest {
+                        header,
+                        changes,
+                        request_id,
+                    };
+                    Ok::<_, ApiError>((
+                        group,
+                        call_leader(context.cluster(), group, context.deadline, request)
+                            .await?
+                            .applied_index,
+                    ))
+                });
         Ok([try_join_all(writes).await?, vec![(METADATA_GROUP, map.epoch)]].concat())
     };
     // The refusal of one group says nothing about what others have stored.
@@ -81,29 +114,56 @@ async fn store(
 }
 
 fn changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
-    let decided =
-        |decision: Decision| DuplicateChange { decision: Some(decision.into()), ..DuplicateChange::default() };
+    let decided = |decision: Decision| DuplicateChange {
+        decision: Some(decision.into()),
+        ..DuplicateChange::default()
+    };
     let mut lists = vec![
         ("keep", &request.keep, decided(Decision::Kept)),
         ("hide", &request.hide, decided(Decision::Hidden)),
         ("unhide", &request.unhide, decided(Decision::Unspecified)),
-        ("reset", &request.reset, DuplicateChange { reset: true, ..DuplicateChange::default() }),
+        (
+            "reset",
+            &request.reset,
+            DuplicateChange {
+                reset: true,
+                ..DuplicateChange::default()
+            },
+        ),
     ];
-    validate::at_most("not_duplicates", ["has", "entries"], request.not_duplicates.len(), "ids", MAX_IDS)?;
+    validate::at_most(
+        "not_duplicates",
+        ["has", "entries"],
+        request.not_duplicates.len(),
+        "ids",
+        MAX_IDS,
+    )?;
     for pb::ImageIds { ids } in &request.not_duplicates {
         lists.push((
             "not_duplicates",
             ids,
-            DuplicateChange { separation: separation(ids), ..DuplicateChange::default() },
+            DuplicateChange {
+                separation: separation(ids),
+                ..DuplicateChange::default()
+            },
         ));
     }
     let mut changes = Changes::new();
     for (field, ids, change) in lists {
-        validate::at_most(field, ["has", "ids, with the other lists"], changes.len() + ids.len(), "ids", MAX_IDS)?;
+        validate::at_most(
+            field,
+            ["has", "ids, with the other lists"],
+            changes.len() + ids.len(),
+            "ids",
+            MAX_IDS,
+        )?;
         for id in ids {
             validate::image_id(field, id)?;
             if changes.insert(id.clone(), (field, change.clone())).is_some() {
-                return Err(ApiError::field(field, format!("has {id:?}, which the request names twice")));
+                return Err(ApiError::field(
+                    field,
+                    format!("has {id:?}, which the request names twice"),
+                ));
             }
         }
     }
@@ -123,18 +183,30 @@ fn separation(ids: &[String]) -> String {
 
 /// Refuses changes that would have no effect on the stored `images`. Returns the ids of the groups in which images are to be hidden.
 fn check(changes: &Changes, images: Vec<GroupImage>) -> Result<BTreeSet<String>, ApiError> {
-    let stored: HashMap<_, _> = images.into_iter().map(Member::of).map(|image| (image.id.clone(), image)).collect();
+    let stored: HashMap<_, _> = images
+        .into_iter()
+        .map(Member::of)
+        .map(|image| (image.id.clone(), image))
+        .collect();
     let mut hiding_in = BTreeSet::new();
     for (id, (field, change)) in changes {
         let image = stored.get(id).ok_or_else(|| get::not_found(id))?;
         if change.decision() != Decision::Unspecified && image.group_id().is_none() {
-            return Err(ApiError::field(*field, format!("has {id:?}, which is in no group of duplicates")));
+            return Err(ApiError::field(
+                *field,
+                format!("has {id:?}, which is in no group of duplicates"),
+            ));
         }
         if !change.separation.is_empty() && image.state.separations.len() >= MAX_SEPARATIONS {
             let problem = format!("has {id:?}, which is in too many such lists: reset it, and name all in one list");
             return Err(ApiError::field(*field, problem).with_limit("separations", MAX_SEPARATIONS));
         }
-        hiding_in.extend(image.group_id().filter(|_| change.decision() == Decision::Hidden).cloned());
+        hiding_in.extend(
+            image
+                .group_id()
+                .filter(|_| change.decision() == Decision::Hidden)
+                .cloned(),
+        );
     }
     Ok(hiding_in)
 }

@@ -35,15 +35,33 @@ pub(super) struct Member {
 }
 
 impl Member {
-    pub(super) fn of(GroupImage { id, content_digest: digest, values, .. }: GroupImage) -> Self {
+    pub(super) fn of(
+        GroupImage {
+            id,
+            content_digest: digest,
+            values,
+            ..
+        }: GroupImage,
+    ) -> Self {
         let [mut attributes, file_attributes] =
             [ATTRIBUTES, FILE].map(|field| values::attributes_value(&values, field).attributes);
-        attributes.values_mut().for_each(|value| *value = string(&blake3::hash(&value.encode_to_vec()).to_hex()[..32]));
+        attributes
+            .values_mut()
+            .for_each(|value| *value = string(&blake3::hash(&value.encode_to_vec()).to_hex()[..32]));
         let mut state = state::read(&values);
         // Only a forged value has more.
         state.separations.truncate(MAX_SEPARATIONS);
-        state.membership.iter_mut().for_each(|membership| membership.plain_copies.truncate(MAX_PLAIN_COPIES));
-        Self { id, digest, state, attributes, file_attributes }
+        state
+            .membership
+            .iter_mut()
+            .for_each(|membership| membership.plain_copies.truncate(MAX_PLAIN_COPIES));
+        Self {
+            id,
+            digest,
+            state,
+            attributes,
+            file_attributes,
+        }
     }
 
     pub(super) fn group_id(&self) -> Option<&String> {
@@ -58,7 +76,9 @@ impl Member {
     /// Whether it is marked as hidden, although no image of its `group` stands in for it. Searches then find it.
     pub(super) fn is_orphan(&self, group: &[Self]) -> bool {
         self.state.decision() == Decision::Hidden
-            && group.iter().all(|other| other.shown_picture() != Some(self.state.stand_in))
+            && group
+                .iter()
+                .all(|other| other.shown_picture() != Some(self.state.stand_in))
     }
 }
 
@@ -71,17 +91,28 @@ pub(super) async fn of_groups(
 ) -> Result<HashMap<String, Vec<GroupImage>>, ApiError> {
     let mut groups = HashMap::<String, Vec<GroupImage>>::new();
     let take = |images: Vec<GroupImage>| {
-        reader.context.memory.reserve(images.iter().map(Message::encoded_len).sum())?;
+        reader
+            .context
+            .memory
+            .reserve(images.iter().map(Message::encoded_len).sum())?;
         for image in images {
             let marks = values::attributes_value(&image.values, DUPLICATES).attributes;
-            let group = groups.entry(File(&marks).text(GROUP).unwrap_or_default().to_owned()).or_default();
+            let group = groups
+                .entry(File(&marks).text(GROUP).unwrap_or_default().to_owned())
+                .or_default();
             // While a folder is renamed, each image is there twice.
             group.extend((group.len() < 2 * MAX_GROUP_IMAGES).then_some(image));
         }
         Ok(ControlFlow::Continue(()))
     };
     if !ids.is_empty() {
-        list::scan(reader, is_in(GROUP, ids.iter().map(string)), [&[DUPLICATES], fields].concat(), take).await?;
+        list::scan(
+            reader,
+            is_in(GROUP, ids.iter().map(string)),
+            [&[DUPLICATES], fields].concat(),
+            take,
+        )
+        .await?;
     }
     Ok(groups)
 }
@@ -92,5 +123,7 @@ pub(super) async fn with_members<T: Send + 'static>(
     group: Vec<GroupImage>,
     work: impl FnOnce(&[Member]) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
-    context.compute(move || work(&Vec::from_iter(group.into_iter().map(Member::of)))).await
+    context
+        .compute(move || work(&Vec::from_iter(group.into_iter().map(Member::of))))
+        .await
 }

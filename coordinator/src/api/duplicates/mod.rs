@@ -33,10 +33,15 @@ pub(crate) async fn find(
     request: Arc<pb::FindDuplicatesRequest>,
 ) -> Result<pb::FindDuplicatesResponse, ApiError> {
     let identity = identity(&context, &*request, &request.request_id)?;
-    let start = StartDuplicates { collection_uid: collection.entry.uid, time: Some(SystemTime::now().into()) };
+    let start = StartDuplicates {
+        collection_uid: collection.entry.uid,
+        time: Some(SystemTime::now().into()),
+    };
     let started = propose(&context, Some(&identity), Command::StartDuplicates(start)).await?;
     let job_id = started.map_err(|why| refused(why, &request.collection))?.job_id;
-    Ok(pb::FindDuplicatesResponse { job: Some(jobs::read(&context, job_id).await.map_err(outcome_unknown)?) })
+    Ok(pb::FindDuplicatesResponse {
+        job: Some(jobs::read(&context, job_id).await.map_err(outcome_unknown)?),
+    })
 }
 
 /// The size of a page, which is `usual` unless one was `asked` for.

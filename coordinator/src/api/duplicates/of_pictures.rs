@@ -30,19 +30,38 @@ pub(crate) async fn search_duplicates(
         (false, true) => {
             validate::picture("picture", &picture, &context.coordinator.limits)?;
             validate::encodable("picture", collection.schema().added())?;
-            MatchPicturesRequest { picture, ..Default::default() }
+            MatchPicturesRequest {
+                picture,
+                ..Default::default()
+            }
         }
         (true, false) => {
             validate::image_id("image_id", id)?;
-            let reader =
-                GroupReader { context: &context, collection: &collection, freshness: &Freshness::linearizable() };
+            let reader = GroupReader {
+                context: &context,
+                collection: &collection,
+                freshness: &Freshness::linearizable(),
+            };
             let image = get::image(reader, id, &compared_fields(collection.schema())).await?;
-            MatchPicturesRequest { images: vec![image], are_stored: true, ..Default::default() }
+            MatchPicturesRequest {
+                images: vec![image],
+                are_stored: true,
+                ..Default::default()
+            }
         }
-        _ => return Err(ApiError::field("picture", "or image_id must be set, and only one of them")),
+        _ => {
+            return Err(ApiError::field(
+                "picture",
+                "or image_id must be set, and only one of them",
+            ));
+        }
     };
     Ok(pb::SearchDuplicatesResponse {
-        duplicates: find(&context, &collection, wanted).await?.pop().unwrap_or_default().duplicates,
+        duplicates: find(&context, &collection, wanted)
+            .await?
+            .pop()
+            .unwrap_or_default()
+            .duplicates,
     })
 }
 
@@ -64,18 +83,35 @@ pub(crate) async fn compare_collections(
         page_token,
         ..Default::default()
     };
-    let Page { collection, images, next_page_token, .. } =
-        list::page(&context, collection, &wanted, compared_fields).await?;
-    let skipped_count = images.iter().filter(|image| !image.values.contains_key(&THUMBNAIL)).count() as u32;
+    let Page {
+        collection,
+        images,
+        next_page_token,
+        ..
+    } = list::page(&context, collection, &wanted, compared_fields).await?;
+    let skipped_count = images
+        .iter()
+        .filter(|image| !image.values.contains_key(&THUMBNAIL))
+        .count() as u32;
     let checked_count = images.len() as u32;
-    let images =
-        images.into_iter().map(|image| with_fields_of(reference.schema(), image, collection.schema())).collect();
-    let wanted =
-        MatchPicturesRequest { images, are_stored: reference.entry.uid == collection.entry.uid, ..Default::default() };
+    let images = images
+        .into_iter()
+        .map(|image| with_fields_of(reference.schema(), image, collection.schema()))
+        .collect();
+    let wanted = MatchPicturesRequest {
+        images,
+        are_stored: reference.entry.uid == collection.entry.uid,
+        ..Default::default()
+    };
     let mut images = find(&context, &reference, wanted).await?;
     images.retain(|image| !image.duplicates.is_empty());
     let next_page_token = write_token(&request, &reference, &next_page_token);
-    Ok(pb::CompareCollectionsResponse { images, next_page_token, checked_count, skipped_count })
+    Ok(pb::CompareCollectionsResponse {
+        images,
+        next_page_token,
+        checked_count,
+        skipped_count,
+    })
 }
 
 /// A token is the name that the request gives the reference, that collection's uid, and the token `of_list`, which pins the other one.
@@ -94,7 +130,11 @@ fn read_token(request: &pb::CompareCollectionsRequest) -> Result<(u64, String), 
         return Ok((0, String::new()));
     }
     let read = || {
-        let (uid, of_list) = request.page_token.strip_prefix(&request.reference)?.strip_prefix('.')?.split_once('.')?;
+        let (uid, of_list) = request
+            .page_token
+            .strip_prefix(&request.reference)?
+            .strip_prefix('.')?
+            .split_once('.')?;
         Some((u64::from_str_radix(uid, 16).ok()?, of_list.to_owned()))
     };
     read().ok_or_else(|| ApiError::field("page_token", "is not from an earlier page with the same reference"))
@@ -113,9 +153,16 @@ fn with_fields_of(other: Schema, mut image: GroupImage, own: Schema) -> GroupIma
         let fits =
             |field: &FieldView| field.is_vector() && wanted.is_vector() && field.vector_space == wanted.vector_space;
         // Two supplied fields of one collection may have one vector space.
-        let fitting = own.named(&wanted.name).into_iter().chain(own.added()).find(fits).map(|field| field.id);
+        let fitting = own
+            .named(&wanted.name)
+            .into_iter()
+            .chain(own.added())
+            .find(fits)
+            .map(|field| field.id);
         let from = fitting.or([THUMBNAIL, FILE].contains(&wanted.id).then_some(wanted.id));
-        image.values.extend(from.and_then(|from| Some((wanted.id, values.get(&from)?.clone()))));
+        image
+            .values
+            .extend(from.and_then(|from| Some((wanted.id, values.get(&from)?.clone()))));
     }
     image
 }
@@ -128,8 +175,11 @@ async fn find(
 ) -> Result<Vec<pb::DuplicatesOfImage>, ApiError> {
     let send = |map: Arc<ClusterMap>| {
         let group = map.group_of(&uuid::Uuid::new_v4().to_string());
-        let request =
-            MatchPicturesRequest { header: Some(collection.header(group)), client: context.client.0, ..wanted.clone() };
+        let request = MatchPicturesRequest {
+            header: Some(collection.header(group)),
+            client: context.client.0,
+            ..wanted.clone()
+        };
         call_leader(context.cluster(), group, context.deadline, request)
     };
     Ok(repeat_if_moved(context, 0, send).await?.found)

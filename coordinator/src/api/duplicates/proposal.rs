@@ -10,20 +10,40 @@ use super::member::Member;
 use super::verdicts::{Candidate, verdicts};
 
 /// The attributes of a file that help to choose.
-const SHOWN: [&str; 10] = ["bytes", "camera", "folder", "format", "height", MISSING, "page", "pages", "taken", "width"];
+const SHOWN: [&str; 10] = [
+    "bytes", "camera", "folder", "format", "height", MISSING, "page", "pages", "taken", "width",
+];
 
 /// `None` if the representative is not among the members, or nothing else.
 pub(super) fn group(members: &[Member]) -> Option<DuplicateGroup> {
     let candidates = Candidate::all(members);
     let judged = verdicts(&candidates);
-    let shown = judged.iter().map(|(one, _)| one).filter(|one| one.decision != Decision::Hidden);
-    let stand_ins: HashMap<_, _> = shown.rev().map(|one| (one.membership.picture, &one.member.id)).collect();
+    let shown = judged
+        .iter()
+        .map(|(one, _)| one)
+        .filter(|one| one.decision != Decision::Hidden);
+    let stand_ins: HashMap<_, _> = shown
+        .rev()
+        .map(|one| (one.membership.picture, &one.member.id))
+        .collect();
     let (mut has_representative, mut firsts, mut images) = (false, HashMap::new(), Vec::new());
-    for (Candidate { member, membership, decision, .. }, mut image) in judged.iter().cloned() {
+    for (
+        Candidate {
+            member,
+            membership,
+            decision,
+            ..
+        },
+        mut image,
+    ) in judged.iter().cloned()
+    {
         image.relation = membership.relation.clone();
         // A representative that is being renamed is there twice.
         if image.relation.is_none() && std::mem::replace(&mut has_representative, true) {
-            image.relation = Some(Relation { kind: DuplicateKind::Identical.into(), ..Relation::default() });
+            image.relation = Some(Relation {
+                kind: DuplicateKind::Identical.into(),
+                ..Relation::default()
+            });
         }
         name_twin(&mut image, firsts.entry(membership.picture).or_insert(&member.id));
         image.file_attributes = member.file_attributes.clone();
@@ -31,7 +51,10 @@ pub(super) fn group(members: &[Member]) -> Option<DuplicateGroup> {
         image.set_decision(*decision);
         image.keep = image.verdict() != Verdict::Spare && *decision != Decision::Hidden;
         if *decision == Decision::Hidden {
-            image.stand_in_id = stand_ins.get(&member.state.stand_in).map(|id| (*id).clone()).unwrap_or_default();
+            image.stand_in_id = stand_ins
+                .get(&member.state.stand_in)
+                .map(|id| (*id).clone())
+                .unwrap_or_default();
         }
         if !image.keep && image.verdict() != Verdict::Spare {
             image.set_reason(KeepReason::Decided);
@@ -39,23 +62,44 @@ pub(super) fn group(members: &[Member]) -> Option<DuplicateGroup> {
         images.push(image);
     }
     images.sort_by_cached_key(|image| (image.relation.as_ref().map(Relation::kind), image.id.clone()));
-    let group_id = images.first().filter(|first| first.relation.is_none() && images.len() > 1)?.id.clone();
+    let group_id = images
+        .first()
+        .filter(|first| first.relation.is_none() && images.len() > 1)?
+        .id
+        .clone();
     Some(DuplicateGroup { group_id, images })
 }
 
 /// Of images with the same bytes, only the `first` keeps its relation to the representative.
 fn name_twin(image: &mut DuplicateImage, first: &String) {
-    let relation = image.relation.as_mut().filter(|relation| relation.kind() != DuplicateKind::Identical);
+    let relation = image
+        .relation
+        .as_mut()
+        .filter(|relation| relation.kind() != DuplicateKind::Identical);
     if let Some(relation) = relation.filter(|_| *first != image.id) {
         let (kind, transform) = (DuplicateKind::Identical.into(), std::mem::take(&mut relation.transform));
-        (*relation, image.identical_to) = (Relation { kind, transform, ..Relation::default() }, first.clone());
+        (*relation, image.identical_to) = (
+            Relation {
+                kind,
+                transform,
+                ..Relation::default()
+            },
+            first.clone(),
+        );
     }
 }
 
 /// Whether a group only says again, of further frames or pages, that some files are identical.
 pub(super) fn repeats_its_files(group: &DuplicateGroup) -> bool {
-    let is_identical =
-        |image: &DuplicateImage| image.relation.as_ref().is_none_or(|to| to.kind() == DuplicateKind::Identical);
-    group.images.iter().all(|image| File(&image.file_attributes).is_further_part() && is_identical(image))
+    let is_identical = |image: &DuplicateImage| {
+        image
+            .relation
+            .as_ref()
+            .is_none_or(|to| to.kind() == DuplicateKind::Identical)
+    };
+    group
+        .images
+        .iter()
+        .all(|image| File(&image.file_attributes).is_further_part() && is_identical(image))
         && group.images.iter().any(|image| image.verdict() == Verdict::Spare)
 }

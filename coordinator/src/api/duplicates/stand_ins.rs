@@ -20,14 +20,19 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
     for member in &mut after {
         // It is shown already, and may have to stand in for others.
         if member.is_orphan(group) {
-            changes.entry(member.id.clone()).or_insert_with(|| decide(&member.id, Decision::Unspecified));
+            changes
+                .entry(member.id.clone())
+                .or_insert_with(|| decide(&member.id, Decision::Unspecified));
         }
         if let Some(change) = changes.get(&member.id) {
             member.state = state::changed(std::mem::take(&mut member.state), change);
         }
     }
-    let is_hidden_now =
-        |picture| after.iter().any(|one| one.state.decision() == Decision::Hidden && own_picture(one) == Some(picture));
+    let is_hidden_now = |picture| {
+        after
+            .iter()
+            .any(|one| one.state.decision() == Decision::Hidden && own_picture(one) == Some(picture))
+    };
     // An image whose stand-in has left the group is simply shown again.
     for member in after.iter().filter(|member| {
         member.is_orphan(&after) && (member.state.stand_in == 0 || is_hidden_now(member.state.stand_in))
@@ -37,7 +42,10 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
             .min_by_key(|other| rank(other, member))
             .and_then(Member::shown_picture)
             .ok_or_else(|| member.id.clone())?;
-        changes.entry(member.id.clone()).or_insert_with(|| decide(&member.id, Decision::Hidden)).stand_in = best;
+        changes
+            .entry(member.id.clone())
+            .or_insert_with(|| decide(&member.id, Decision::Hidden))
+            .stand_in = best;
     }
     Ok(())
 }
@@ -48,8 +56,17 @@ fn own_picture(member: &Member) -> Option<i64> {
 
 /// Lower for a better stand-in of the `hidden` image: one with its bytes, one that is kept, the representative, the closest copy.
 fn rank(shown: &Member, hidden: &Member) -> impl Ord + use<> {
-    let kind = shown.state.membership.as_ref().and_then(|own| own.relation.as_ref()).map(|relation| relation.kind);
-    (own_picture(shown) != own_picture(hidden), shown.state.decision() != Decision::Kept, kind)
+    let kind = shown
+        .state
+        .membership
+        .as_ref()
+        .and_then(|own| own.relation.as_ref())
+        .map(|relation| relation.kind);
+    (
+        own_picture(shown) != own_picture(hidden),
+        shown.state.decision() != Decision::Kept,
+        kind,
+    )
 }
 
 #[cfg(test)]
@@ -62,19 +79,42 @@ mod tests {
     /// Decides about a group of the representative 1 and its copies 2 and 3, which are hidden if they have stand-ins.
     fn decided(stand_ins: [i64; 3], decisions: &[(i64, Decision)]) -> Result<Vec<i64>, String> {
         let member = |(picture, stand_in): (i64, i64)| {
-            let relation =
-                (picture != 1).then(|| Relation { kind: DuplicateKind::SamePicture.into(), ..Default::default() });
-            let membership = Some(Membership { group_id: "1".into(), relation, picture, ..Default::default() });
-            let decision = if stand_in == 0 { Decision::Unspecified } else { Decision::Hidden }.into();
+            let relation = (picture != 1).then(|| Relation {
+                kind: DuplicateKind::SamePicture.into(),
+                ..Default::default()
+            });
+            let membership = Some(Membership {
+                group_id: "1".into(),
+                relation,
+                picture,
+                ..Default::default()
+            });
+            let decision = if stand_in == 0 {
+                Decision::Unspecified
+            } else {
+                Decision::Hidden
+            }
+            .into();
             Member {
                 id: picture.to_string(),
-                state: DuplicateState { membership, decision, stand_in, ..Default::default() },
+                state: DuplicateState {
+                    membership,
+                    decision,
+                    stand_in,
+                    ..Default::default()
+                },
                 ..Default::default()
             }
         };
         let group = Vec::from_iter((1..).zip(stand_ins).map(member));
         let change = |(id, decision): &(i64, Decision)| {
-            (id.to_string(), DuplicateChange { decision: Some((*decision).into()), ..Default::default() })
+            (
+                id.to_string(),
+                DuplicateChange {
+                    decision: Some((*decision).into()),
+                    ..Default::default()
+                },
+            )
         };
         let mut changes = decisions.iter().map(change).collect();
         assign(&group, &mut changes)?;
@@ -87,8 +127,16 @@ mod tests {
         use Decision::{Hidden, Kept};
         assert_eq!(decided([0, 0, 0], &[(3, Hidden)]).unwrap(), [0, 0, 1]);
         assert_eq!(decided([0, 0, 0], &[(3, Hidden), (2, Kept)]).unwrap(), [0, 0, 2]);
-        assert_eq!(decided([0, 0, 1], &[(1, Hidden)]).unwrap(), [2, 0, 2], "its stand-in is hidden");
-        assert_eq!(decided([0, 9, 9], &[(1, Hidden)]).unwrap(), [2, 0, 0], "their stand-in was deleted");
+        assert_eq!(
+            decided([0, 0, 1], &[(1, Hidden)]).unwrap(),
+            [2, 0, 2],
+            "its stand-in is hidden"
+        );
+        assert_eq!(
+            decided([0, 9, 9], &[(1, Hidden)]).unwrap(),
+            [2, 0, 0],
+            "their stand-in was deleted"
+        );
         assert!(decided([0, 1, 1], &[(1, Hidden)]).is_err());
     }
 }

@@ -56,17 +56,30 @@ impl<'a> Candidate<'a> {
     pub(super) fn all(group: &'a [Member]) -> Vec<Self> {
         let name = |one: &'a Member| {
             let file = File(&one.file_attributes);
-            Some((file.integer(IDENTITY).filter(|_| !file.flag(MISSING))?, file.integer("page"), &one.digest))
+            Some((
+                file.integer(IDENTITY).filter(|_| !file.flag(MISSING))?,
+                file.integer("page"),
+                &one.digest,
+            ))
         };
-        let (mut names, shown) =
-            (HashMap::new(), HashSet::<_>::from_iter(group.iter().filter_map(Member::shown_picture)));
-        group.iter().filter_map(name).for_each(|name| *names.entry(name).or_insert(0) += 1);
+        let (mut names, shown) = (
+            HashMap::new(),
+            HashSet::<_>::from_iter(group.iter().filter_map(Member::shown_picture)),
+        );
+        group
+            .iter()
+            .filter_map(name)
+            .for_each(|name| *names.entry(name).or_insert(0) += 1);
         let of = |member: &'a Member| {
             let is_orphan = member.state.decision() == Decision::Hidden && !shown.contains(&member.state.stand_in);
             Some(Self {
                 member,
                 membership: member.state.membership.as_ref()?,
-                decision: if is_orphan { Decision::Unspecified } else { member.state.decision() },
+                decision: if is_orphan {
+                    Decision::Unspecified
+                } else {
+                    member.state.decision()
+                },
                 merits: Merits::of(&member.id, &member.file_attributes),
                 has_other_name: name(member).is_some_and(|name| names[&name] > 1),
             })
@@ -80,7 +93,10 @@ impl<'a> Candidate<'a> {
 
     /// Whether it shows something that the representative does not.
     fn shows_more(&self) -> bool {
-        self.membership.relation.as_ref().is_some_and(|to| to.kind() == DuplicateKind::AnotherShot || to.is_whole)
+        self.membership
+            .relation
+            .as_ref()
+            .is_some_and(|to| to.kind() == DuplicateKind::AnotherShot || to.is_whole)
     }
 
     /// Whether others may go because it stays.
@@ -91,7 +107,11 @@ impl<'a> Candidate<'a> {
     /// Lower for an image that should rather stay. `is_derived`: the evidence says that another picture is its original.
     fn rank(&self, is_derived: bool) -> impl Ord + use<'a> {
         let (file, id) = (self.file(), self.member.id.as_str());
-        let kind = self.membership.relation.as_ref().map_or(DuplicateKind::Identical, |to| to.kind());
+        let kind = self
+            .membership
+            .relation
+            .as_ref()
+            .map_or(DuplicateKind::Identical, |to| to.kind());
         // The members of archives have this sign in their ids.
         let flaws = [
             !self.can_stay_for_others(),
@@ -100,10 +120,17 @@ impl<'a> Candidate<'a> {
             file.flag(LINK),
             id.contains('#'),
         ];
-        let merits = (self.merits.pixels, self.has_other_name, description_count(file) + self.member.attributes.len());
+        let merits = (
+            self.merits.pixels,
+            self.has_other_name,
+            description_count(file) + self.member.attributes.len(),
+        );
         // Of the same pixels, the best described file stays, whichever is the representative.
-        let plainness =
-            if self.membership.relation.as_ref().is_none_or(is_plain) { DuplicateKind::Identical } else { kind };
+        let plainness = if self.membership.relation.as_ref().is_none_or(is_plain) {
+            DuplicateKind::Identical
+        } else {
+            kind
+        };
         (flaws, plainness, Reverse(merits), kind, looks_passing(id), id.len(), id)
     }
 }
@@ -116,11 +143,25 @@ fn looks_passing(id: &str) -> bool {
 
 /// For each picture, those that are known to differ from it in nothing but size and compression.
 fn plain_copies(group: &[Candidate<'_>]) -> HashMap<i64, BTreeSet<i64>> {
-    let representative = group.iter().find(|one| one.membership.relation.is_none()).map(|one| one.membership.picture);
+    let representative = group
+        .iter()
+        .find(|one| one.membership.relation.is_none())
+        .map(|one| one.membership.picture);
     let mut all = HashMap::<_, BTreeSet<_>>::new();
-    for Membership { picture, plain_copies, relation, .. } in group.iter().map(|one| one.membership) {
+    for Membership {
+        picture,
+        plain_copies,
+        relation,
+        ..
+    } in group.iter().map(|one| one.membership)
+    {
         let representative = representative.filter(|_| relation.as_ref().is_some_and(is_plain));
-        for other in plain_copies.iter().copied().chain(representative).filter(|other| other != picture) {
+        for other in plain_copies
+            .iter()
+            .copied()
+            .chain(representative)
+            .filter(|other| other != picture)
+        {
             all.entry(*picture).or_default().insert(other);
             all.entry(other).or_default().insert(*picture);
         }
@@ -130,14 +171,22 @@ fn plain_copies(group: &[Candidate<'_>]) -> HashMap<i64, BTreeSet<i64>> {
 
 /// The images, those that should rather stay first, each with its id and what concerns its verdict.
 pub(super) fn verdicts<'a, 'b>(group: &'b [Candidate<'a>]) -> Vec<(&'b Candidate<'a>, DuplicateImage)> {
-    let (plain, usable) = (plain_copies(group), group.iter().filter(|one| one.can_stay_for_others()));
+    let (plain, usable) = (
+        plain_copies(group),
+        group.iter().filter(|one| one.can_stay_for_others()),
+    );
     let copies_of = |one: &Candidate<'_>| plain.get(&one.membership.picture).into_iter().flatten();
     let mut best = HashMap::new();
     for one in usable {
-        best.entry(one.membership.picture).and_modify(|known| *known = one.merits.max(*known)).or_insert(one.merits);
+        best.entry(one.membership.picture)
+            .and_modify(|known| *known = one.merits.max(*known))
+            .or_insert(one.merits);
     }
-    let is_derived =
-        |one| copies_of(one).filter_map(|other| best.get(other)).any(|other| other.reason_over(&one.merits).is_some());
+    let is_derived = |one| {
+        copies_of(one)
+            .filter_map(|other| best.get(other))
+            .any(|other| other.reason_over(&one.merits).is_some())
+    };
     let mut ranked = Vec::from_iter(group.iter().map(|one| (one, is_derived(one))));
     ranked.sort_by_cached_key(|(one, is_derived)| one.rank(*is_derived));
     // Those that stay by their pictures, each with its rank and whether other pictures may go for it; and the first of all.
@@ -158,7 +207,13 @@ pub(super) fn verdicts<'a, 'b>(group: &'b [Candidate<'a>]) -> Vec<(&'b Candidate
             ));
             first = first.or(Some(one).filter(|one| !one.shows_more()));
         }
-        (one, DuplicateImage { id: one.member.id.clone(), ..image })
+        (
+            one,
+            DuplicateImage {
+                id: one.member.id.clone(),
+                ..image
+            },
+        )
     };
     ranked.into_iter().enumerate().map(judge).collect()
 }
@@ -169,17 +224,28 @@ fn verdict<'a>(
     mut rivals: impl Iterator<Item = &'a Candidate<'a>>,
     first: Option<&Candidate<'_>>,
 ) -> DuplicateImage {
-    let keep = DuplicateImage { verdict: Verdict::Keep.into(), ..DuplicateImage::default() };
+    let keep = DuplicateImage {
+        verdict: Verdict::Keep.into(),
+        ..DuplicateImage::default()
+    };
     match (rivals.next().map(|best| pair::weigh(one, best)), first) {
         _ if one.decision == Decision::Kept => keep,
         (Some(weighed), _) if weighed.verdict() == Verdict::Spare => weighed,
-        (Some(weighed), _) => {
-            rivals.map(|kept| pair::weigh(one, kept)).find(|other| other.verdict() == Verdict::Spare).unwrap_or(weighed)
-        }
+        (Some(weighed), _) => rivals
+            .map(|kept| pair::weigh(one, kept))
+            .find(|other| other.verdict() == Verdict::Spare)
+            .unwrap_or(weighed),
         _ if one.shows_more() && one.can_stay_for_others() => keep,
-        (None, Some(kept)) => DuplicateImage { reason: altered(one).into(), ..pair::look(kept, Doubt::Edited) },
+        (None, Some(kept)) => DuplicateImage {
+            reason: altered(one).into(),
+            ..pair::look(kept, Doubt::Edited)
+        },
         _ if one.can_stay_for_others() => keep,
-        _ => DuplicateImage { verdict: Verdict::Look.into(), doubt: Doubt::OnlyOneLeft.into(), ..keep },
+        _ => DuplicateImage {
+            verdict: Verdict::Look.into(),
+            doubt: Doubt::OnlyOneLeft.into(),
+            ..keep
+        },
     }
 }
 

@@ -31,12 +31,27 @@ pub(crate) async fn delete_images(
     validate::etags(&request.if_match, &pending)?;
     let (context, collection, request, write) = (&context, &collection, &request, &write);
     let send = |map: Arc<ClusterMap>, pending| {
-        join_all(by_group(&map, pending, String::as_str).into_iter().map(|(group, ids)| async move {
-            let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
-            let if_match = ids.iter().filter_map(|id| Some((id.clone(), request.if_match.get(id)?.clone()))).collect();
-            let request = node::DeleteImagesRequest { header, ids: ids.clone(), request_id, if_match };
-            ((group, ids), call_leader(context.cluster(), group, context.deadline, request).await)
-        }))
+        join_all(
+            by_group(&map, pending, String::as_str)
+                .into_iter()
+                .map(|(group, ids)| async move {
+                    let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
+                    let if_match = ids
+                        .iter()
+                        .filter_map(|id| Some((id.clone(), request.if_match.get(id)?.clone())))
+                        .collect();
+                    let request = node::DeleteImagesRequest {
+                        header,
+                        ids: ids.clone(),
+                        request_id,
+                        if_match,
+                    };
+                    (
+                        (group, ids),
+                        call_leader(context.cluster(), group, context.deadline, request).await,
+                    )
+                }),
+        )
     };
     let (mut deleted_count, mut session, mut maybe_applied) = (0, Session::default(), false);
     let mut collection_uid = collection.entry.uid;
@@ -44,7 +59,9 @@ pub(crate) async fn delete_images(
         session.require(METADATA_GROUP, epoch);
         // The refusal of one group says nothing about what others have deleted or may still delete.
         let unknown = |error: &ApiError| may_have_taken_effect(error.reason);
-        maybe_applied |= answers.iter().any(|(_, answer)| answer.as_ref().err().is_none_or(unknown));
+        maybe_applied |= answers
+            .iter()
+            .any(|(_, answer)| answer.as_ref().err().is_none_or(unknown));
         let mut pending = Vec::new();
         for ((group, ids), answer) in answers {
             match answer {
@@ -64,5 +81,9 @@ pub(crate) async fn delete_images(
         if again { Continue(pending) } else { Break(Ok(())) }
     })
     .await?;
-    Ok(pb::DeleteImagesResponse { deleted_count, session_token: Some(session.to_token()), collection_uid })
+    Ok(pb::DeleteImagesResponse {
+        deleted_count,
+        session_token: Some(session.to_token()),
+        collection_uid,
+    })
 }

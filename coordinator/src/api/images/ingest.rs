@@ -147,7 +147,9 @@ pub(crate) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest
         let ended = ended.unwrap_or_else(|_| Err(ApiError::new(Reason::Internal, "the stream failed unexpectedly")));
         ended.err().map(|error| Err(error.to_status()))
     });
-    let answers = ReceiverStream::new(answers).map(Ok).chain(ended.into_stream().filter_map(ready));
+    let answers = ReceiverStream::new(answers)
+        .map(Ok)
+        .chain(ended.into_stream().filter_map(ready));
     Ok(Response::new(answers.boxed()))
 }
 
@@ -172,7 +174,10 @@ impl Ingest {
                 _ => return Ok(()),
             }
         }
-        let error = idle_error(format!("an answer of the stream was not read for {idle_timeout:?}"), idle_timeout);
+        let error = idle_error(
+            format!("an answer of the stream was not read for {idle_timeout:?}"),
+            idle_timeout,
+        );
         self.end = Some(Err(error.clone()));
         Err(error)
     }
@@ -184,7 +189,12 @@ impl Ingest {
         self.writes.is_empty()
             || self.writes.len() < self.at_once
                 && self.bytes < limits.ingest_bytes
-                && self.context.coordinator.clients.memory.has_room(client, MAX_MESSAGE_BYTES)
+                && self
+                    .context
+                    .coordinator
+                    .clients
+                    .memory
+                    .has_room(client, MAX_MESSAGE_BYTES)
     }
 
     /// Returns the next answer; `None` at the end of the stream, which is idle after `idle_timeout`.
@@ -233,7 +243,10 @@ impl Ingest {
         image::copy_picture(&mut message);
         self.recheck_credentials()?;
         if message.collection.is_empty() && self.collection.is_empty() {
-            return Err(ApiError::field("collection", "must be set in the stream's first message"));
+            return Err(ApiError::field(
+                "collection",
+                "must be set in the stream's first message",
+            ));
         }
         if let Some(other) = self.destination.changed_by(&message) {
             // Set before the checks, so that the audit log has the denied collection.
@@ -242,8 +255,10 @@ impl Ingest {
             self.context.authorise(&self.destination.scope())?;
             validate::collection_name("collection", &self.destination.name)?;
         }
-        let (context, bytes) =
-            (self.context.with_deadline(self.time.deadline_of_message()), image::memory_bytes(&message));
+        let (context, bytes) = (
+            self.context.with_deadline(self.time.deadline_of_message()),
+            image::memory_bytes(&message),
+        );
         let pending = PendingImage {
             sequence: message.sequence,
             collection: self.collection.clone(),
@@ -252,7 +267,11 @@ impl Ingest {
             since: Some(Instant::now()),
             // There was enough memory before the message was read. If another stream has used it since, this is not an
             // error.
-            _memory: context.coordinator.clients.memory.take(context.client.0, bytes + BYTES_OF_WRITE),
+            _memory: context
+                .coordinator
+                .clients
+                .memory
+                .take(context.client.0, bytes + BYTES_OF_WRITE),
         };
         // Each image has its own trace, because a stream may have millions.
         let span = tracing::debug_span!(parent: None, "ingest image");
@@ -267,12 +286,25 @@ impl Ingest {
 
     /// Whether the collection exists. Clients can send any name.
     fn exists(&self, collection: &str) -> bool {
-        self.context.cluster().known_map().is_some_and(|map| map.collection(collection).is_some())
+        self.context
+            .cluster()
+            .known_map()
+            .is_some_and(|map| map.collection(collection).is_some())
     }
 
     fn audit(&self, collection: &str, outcome: &str) {
-        let (who, address) = (self.context.caller.name.as_deref(), self.connection.as_ref().map(|info| info.address));
-        drop(AuditEvent { who, address, rpc: "IngestImages", is_read: false, collection, outcome });
+        let (who, address) = (
+            self.context.caller.name.as_deref(),
+            self.connection.as_ref().map(|info| info.address),
+        );
+        drop(AuditEvent {
+            who,
+            address,
+            rpc: "IngestImages",
+            is_read: false,
+            collection,
+            outcome,
+        });
     }
 
     /// A stream may last for days, longer than its caller's credentials.
@@ -296,18 +328,30 @@ impl Ingest {
             let text = format!("the write of this image failed unexpectedly: {error}");
             (error.id(), Err(ApiError::new(Reason::Internal, text)))
         });
-        let PendingImage { sequence, collection, id, bytes, since, .. } =
-            self.pending.remove(&task).unwrap_or_default();
+        let PendingImage {
+            sequence,
+            collection,
+            id,
+            bytes,
+            since,
+            ..
+        } = self.pending.remove(&task).unwrap_or_default();
         self.bytes -= bytes;
         let took = since.map(|since| since.elapsed()).unwrap_or_default();
         self.at_once = paced(self.at_once, self.context.coordinator.limits.ingest_window, took);
         // `newest_writes` has only the end of the newest write of this id, which may still be running.
-        if self.newest_writes.get_mut(&id).is_some_and(|turn| turn.try_recv() == Err(TryRecvError::Closed)) {
+        if self
+            .newest_writes
+            .get_mut(&id)
+            .is_some_and(|turn| turn.try_recv() == Err(TryRecvError::Closed))
+        {
             self.newest_writes.remove(&id);
         }
         let answer = answered(sequence, id, put.map_err(|error| self.time.explain(error)));
         let error = answer.result.as_ref().and_then(|result| result.error.as_ref());
-        let wait = self.context.refusal_delay(error.and_then(|error| RefusalCost::of_code(error.code.into(), bytes)));
+        let wait = self
+            .context
+            .refusal_delay(error.and_then(|error| RefusalCost::of_code(error.code.into(), bytes)));
         self.paused_until = self.paused_until.max(Instant::now() + wait);
         // A stored image proves that the collection exists.
         if error.is_none() && self.audited.insert(collection.clone()) {
@@ -332,12 +376,22 @@ impl Drop for Ingest {
         let millis = self.begun.elapsed().as_secs_f64() * 1e3;
         let (answered, unanswered) = (self.answered, self.writes.len());
         if let Some(LogPermit { skipped }) = ENDED.try_acquire() {
-            self.span.in_scope(|| tracing::info!(millis, answered, unanswered, skipped, "ingest stream ended"));
+            self.span
+                .in_scope(|| tracing::info!(millis, answered, unanswered, skipped, "ingest stream ended"));
         }
         // The client is gone, but running writes may still take effect.
         let mut maybe_stored = std::mem::take(&mut self.maybe_stored);
-        let running: BTreeSet<_> = self.pending.values().map(|pending| pending.collection.clone()).collect();
-        maybe_stored.extend(running.into_iter().filter(|name| self.exists(name)).map(|name| (name, CANCELLED)));
+        let running: BTreeSet<_> = self
+            .pending
+            .values()
+            .map(|pending| pending.collection.clone())
+            .collect();
+        maybe_stored.extend(
+            running
+                .into_iter()
+                .filter(|name| self.exists(name))
+                .map(|name| (name, CANCELLED)),
+        );
         maybe_stored.retain(|name, _| !self.audited.contains(name));
         for (collection, why) in &maybe_stored {
             self.audit(collection, why);
@@ -367,8 +421,13 @@ fn unreadable(status: &Status) -> ApiError {
         (None, tonic::Code::Internal | tonic::Code::InvalidArgument) => Reason::InvalidArgument,
         _ => Reason::NodeUnreachable,
     };
-    let error = ApiError::new(reason, format!("the stream could not be read any further: {}", status.message()));
-    let limit = ["limit_name", "limit"].into_iter().filter_map(|key| Some((key, metadata_of(status, key)?)));
+    let error = ApiError::new(
+        reason,
+        format!("the stream could not be read any further: {}", status.message()),
+    );
+    let limit = ["limit_name", "limit"]
+        .into_iter()
+        .filter_map(|key| Some((key, metadata_of(status, key)?)));
     limit.fold(error, |error, (key, value)| error.with(key, value))
 }
 

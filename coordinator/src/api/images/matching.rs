@@ -39,18 +39,35 @@ pub(crate) async fn delete_matching_images(
     check_safe(collection.schema(), wanted)?;
     let identity = identity(&context, &*request, &request.request_id)?;
     let freshness = Freshness::linearizable();
-    let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
+    let reader = GroupReader {
+        context: &context,
+        collection: &collection,
+        freshness: &freshness,
+    };
     if !request.allow_unknown_attributes {
         check_negated(reader, wanted, |_| false).await?;
     }
-    let (filter, time) = (hidden::resolve_for_job(reader, Some(wanted.clone())).await?, Some(SystemTime::now().into()));
-    let start = Command::StartDeletion(StartDeletion { collection_uid: collection.entry.uid, filter, time });
-    let started = propose(&context, Some(&identity), start).await?.map_err(|why| refused(why, &request.collection))?;
+    let (filter, time) = (
+        hidden::resolve_for_job(reader, Some(wanted.clone())).await?,
+        Some(SystemTime::now().into()),
+    );
+    let start = Command::StartDeletion(StartDeletion {
+        collection_uid: collection.entry.uid,
+        filter,
+        time,
+    });
+    let started = propose(&context, Some(&identity), start)
+        .await?
+        .map_err(|why| refused(why, &request.collection))?;
     // The job goes on, so no error may say that nothing has happened.
     let job = wait_briefly(&context, started.job_id).await.map_err(outcome_unknown)?;
     let unmet = Some(wanted).filter(|_| job.state() == JobState::Done && job.done_count == 0);
     let unknown_attributes = unknown_attributes::find(reader, unmet.as_slice()).await;
-    Ok(pb::DeleteMatchingImagesResponse { job: Some(job), collection_uid: started.collection.uid, unknown_attributes })
+    Ok(pb::DeleteMatchingImagesResponse {
+        job: Some(job),
+        collection_uid: started.collection.uid,
+        unknown_attributes,
+    })
 }
 
 pub(crate) async fn update_matching_images(
@@ -58,15 +75,28 @@ pub(crate) async fn update_matching_images(
     collection: Arc<Collection>,
     request: Arc<pb::UpdateMatchingImagesRequest>,
 ) -> Result<pb::UpdateMatchingImagesResponse, ApiError> {
-    let (wanted, limits) = (filter::read_for_write("filter", request.filter.as_ref())?, &context.coordinator.limits);
+    let (wanted, limits) = (
+        filter::read_for_write("filter", request.filter.as_ref())?,
+        &context.coordinator.limits,
+    );
     if wanted.is_some() == request.all_images {
-        return Err(ApiError::field("filter", "or else all_images must be set, but only one of them"));
+        return Err(ApiError::field(
+            "filter",
+            "or else all_images must be set, but only one of them",
+        ));
     }
     let identity = identity(&context, &*request, &request.request_id)?;
-    let mut update =
-        pb::AttributeUpdate { set: request.set.clone(), remove: request.remove.clone(), ..Default::default() };
+    let mut update = pb::AttributeUpdate {
+        set: request.set.clone(),
+        remove: request.remove.clone(),
+        ..Default::default()
+    };
     updates::change(&update, collection.schema(), limits)?;
-    let reader = GroupReader { context: &context, collection: &collection, freshness: &Freshness::linearizable() };
+    let reader = GroupReader {
+        context: &context,
+        collection: &collection,
+        freshness: &Freshness::linearizable(),
+    };
     if let Some(wanted) = &wanted {
         // To let images expire is to delete them.
         if request.set.contains_key(&collection.entry.expiry_attribute) {
@@ -77,14 +107,29 @@ pub(crate) async fn update_matching_images(
         }
     }
     update.condition = hidden::resolve_for_job(reader, wanted.clone()).await?;
-    let update = MatchingUpdate { update: Some(update), limits: Some(updates::limits_of_image(limits)) };
+    let update = MatchingUpdate {
+        update: Some(update),
+        limits: Some(updates::limits_of_image(limits)),
+    };
     let (update, time) = (update.encode_to_vec().into(), Some(SystemTime::now().into()));
-    let start = Command::StartUpdate(StartUpdate { collection_uid: collection.entry.uid, update, time });
-    let started = propose(&context, Some(&identity), start).await?.map_err(|why| refused(why, &request.collection))?;
+    let start = Command::StartUpdate(StartUpdate {
+        collection_uid: collection.entry.uid,
+        update,
+        time,
+    });
+    let started = propose(&context, Some(&identity), start)
+        .await?
+        .map_err(|why| refused(why, &request.collection))?;
     let job = wait_briefly(&context, started.job_id).await.map_err(outcome_unknown)?;
-    let unmet = wanted.as_ref().filter(|_| job.state() == JobState::Done && job.done_count == 0);
+    let unmet = wanted
+        .as_ref()
+        .filter(|_| job.state() == JobState::Done && job.done_count == 0);
     let unknown_attributes = unknown_attributes::find(reader, unmet.as_slice()).await;
-    Ok(pb::UpdateMatchingImagesResponse { job: Some(job), collection_uid: started.collection.uid, unknown_attributes })
+    Ok(pb::UpdateMatchingImagesResponse {
+        job: Some(job),
+        collection_uid: started.collection.uid,
+        unknown_attributes,
+    })
 }
 
 async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiError> {
@@ -102,17 +147,23 @@ async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiErro
 fn check_safe(schema: Schema, wanted: &pb::Filter) -> Result<(), ApiError> {
     if let Some(name) = filter::find_attribute(wanted, is_finding) {
         let problem = "which holds even for the last image of a group: hide the copies, and delete by";
-        return Err(ApiError::field("filter", format!("has {name}, {problem} `{HIDDEN} = true`")));
+        return Err(ApiError::field(
+            "filter",
+            format!("has {name}, {problem} `{HIDDEN} = true`"),
+        ));
     }
     // Omma may not have computed the value yet, and the field may be dropped while the job runs.
     let is_unsure = |name: &String| schema.with_attribute(name).is_some() && !demands(wanted, name);
-    filter::attributes(wanted, true).into_iter().find(is_unsure).map_or(Ok(()), |name| {
-        let problem = "so that it holds for images that lack a value: add";
-        Err(ApiError::field(
-            "filter",
-            format!("negates a condition on the field {name}, {problem} `and exists({name})`"),
-        ))
-    })
+    filter::attributes(wanted, true)
+        .into_iter()
+        .find(is_unsure)
+        .map_or(Ok(()), |name| {
+            let problem = "so that it holds for images that lack a value: add";
+            Err(ApiError::field(
+                "filter",
+                format!("negates a condition on the field {name}, {problem} `and exists({name})`"),
+            ))
+        })
 }
 
 /// Whether a filter says that the attribute must exist.
@@ -131,7 +182,9 @@ async fn check_negated(
     is_setting: impl Fn(&str) -> bool,
 ) -> Result<(), ApiError> {
     let count = async |wanted: &pb::Filter| Ok::<_, ApiError>(count(reader, Some(wanted), &[], 0).await?.image_count);
-    if filter::leaves(wanted).iter().any(|leaf| matches!(leaf, (Condition::Ids(_), true)))
+    if filter::leaves(wanted)
+        .iter()
+        .any(|leaf| matches!(leaf, (Condition::Ids(_), true)))
         && !is_setting("id")
         && count(&exists("id")).await? > 0
     {

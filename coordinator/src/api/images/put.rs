@@ -44,10 +44,15 @@ pub(crate) async fn put_images(
         Err(refusal) => refused::unless_repeated(&context, &collection, &request.images, &write, refusal).await?,
     };
     for (i, result) in put.results.iter_mut().enumerate() {
-        result.error = result.error.take().map(|error| with_field_path(error, &format!("images[{i}]")));
+        result.error = result
+            .error
+            .take()
+            .map(|error| with_field_path(error, &format!("images[{i}]")));
     }
     let errors = put.results.iter().map(|result| result.error.as_ref());
-    context.delay_refused_parts(images.iter().map(Message::encoded_len).zip(errors)).await;
+    context
+        .delay_refused_parts(images.iter().map(Message::encoded_len).zip(errors))
+        .await;
     Ok(put)
 }
 
@@ -61,7 +66,11 @@ pub(crate) async fn put(
     if images.iter().any(|image| image.find_duplicates) {
         context.caller.check_role(Role::Read)?;
     }
-    scatter(context, collection, images, write, |images| node::PutImagesRequest { images, ..Default::default() }).await
+    scatter(context, collection, images, write, |images| node::PutImagesRequest {
+        images,
+        ..Default::default()
+    })
+    .await
 }
 
 /// A write of one image.
@@ -89,10 +98,20 @@ pub(super) async fn scatter<W: OfImage>(
         let answers = join_all(chunks.iter().map(|chunk| {
             let request = node::PutImagesRequest {
                 header: Some(write.header(collection, chunk.group)),
-                intents: chunk.positions.iter().filter_map(|position| write.intents.get(*position).cloned()).collect(),
+                intents: chunk
+                    .positions
+                    .iter()
+                    .filter_map(|position| write.intents.get(*position).cloned())
+                    .collect(),
                 request_id: part_id(&write.request_id, chunk.part),
                 client: context.client.0,
-                ..request_of(chunk.positions.iter().map(|position| images[*position].clone()).collect())
+                ..request_of(
+                    chunk
+                        .positions
+                        .iter()
+                        .map(|position| images[*position].clone())
+                        .collect(),
+                )
             };
             call_leader(cluster, chunk.group, deadline, request)
         }))
@@ -100,20 +119,33 @@ pub(super) async fn scatter<W: OfImage>(
         chunks.into_iter().zip(answers).collect::<Vec<_>>()
     };
     let (mut ended, mut maybe_applied) = (Vec::new(), false);
-    let epoch = follow_moves(context, 0, (0..images.len()).collect(), send, |Round { answers, epoch, again }| {
-        let mut pending = Vec::new();
-        for (chunk, answer) in answers {
-            match answer {
-                Err(error) if again && slots_moved(&error) => {
-                    maybe_applied |= error.reason == Reason::OutcomeUnknown;
-                    pending.extend(chunk.positions);
+    let epoch = follow_moves(
+        context,
+        0,
+        (0..images.len()).collect(),
+        send,
+        |Round { answers, epoch, again }| {
+            let mut pending = Vec::new();
+            for (chunk, answer) in answers {
+                match answer {
+                    Err(error) if again && slots_moved(&error) => {
+                        maybe_applied |= error.reason == Reason::OutcomeUnknown;
+                        pending.extend(chunk.positions);
+                    }
+                    answer => ended.push((
+                        chunk,
+                        answer.map_err(|e| if maybe_applied { outcome_unknown(e) } else { e }),
+                    )),
                 }
-                answer => ended.push((chunk, answer.map_err(|e| if maybe_applied { outcome_unknown(e) } else { e }))),
             }
-        }
-        pending.sort_unstable();
-        if again { ControlFlow::Continue(pending) } else { ControlFlow::Break(Ok(epoch)) }
-    })
+            pending.sort_unstable();
+            if again {
+                ControlFlow::Continue(pending)
+            } else {
+                ControlFlow::Break(Ok(epoch))
+            }
+        },
+    )
     .await?;
     merge_put(images, ended, epoch)
 }
@@ -139,10 +171,16 @@ fn chunks(map: &ClusterMap, images: &[impl OfImage], pending: &[usize]) -> Vec<G
         }
         (count, size) = (count + 1, size + bytes);
         if pending.next_if(|next| **next == position).is_some() {
-            chunks.entry((part, map.group_of(image.id()))).or_default().push(position);
+            chunks
+                .entry((part, map.group_of(image.id())))
+                .or_default()
+                .push(position);
         }
     }
-    chunks.into_iter().map(|((part, group), positions)| GroupBatch { group, part, positions }).collect()
+    chunks
+        .into_iter()
+        .map(|((part, group), positions)| GroupBatch { group, part, positions })
+        .collect()
 }
 
 /// The request id of one part of a write. The parts of one group are different commands and need different ids, which
@@ -164,8 +202,13 @@ fn merge_put(
     answers: Vec<(GroupBatch, Result<node::PutImagesResponse, ApiError>)>,
     epoch: u64,
 ) -> Result<pb::PutImagesResponse, ApiError> {
-    let mut results: Vec<_> =
-        images.iter().map(|image| PutResult { id: image.id().to_owned(), ..Default::default() }).collect();
+    let mut results: Vec<_> = images
+        .iter()
+        .map(|image| PutResult {
+            id: image.id().to_owned(),
+            ..Default::default()
+        })
+        .collect();
     let mut session = Session::default();
     session.require(METADATA_GROUP, epoch);
     let (mut any, mut failure) = (false, None);
@@ -182,14 +225,19 @@ fn merge_put(
                 any = true;
                 session.require(group, answer.applied_index);
                 for (position, result) in positions.into_iter().zip(answer.results) {
-                    results[position] = PutResult { id: std::mem::take(&mut results[position].id), ..result };
+                    results[position] = PutResult {
+                        id: std::mem::take(&mut results[position].id),
+                        ..result
+                    };
                 }
             }
             // The collection is deleted in all groups.
             Err(error) if error.reason == Reason::CollectionNotFound => return Err(error),
             Err(error) => {
                 let status = error.to_rpc_status();
-                positions.into_iter().for_each(|position| results[position].error = Some(status.clone()));
+                positions
+                    .into_iter()
+                    .for_each(|position| results[position].error = Some(status.clone()));
                 // One group that may have stored images decides what is known of the whole request.
                 if failure.is_none() || error.reason == Reason::OutcomeUnknown {
                     failure = Some(error);
@@ -199,7 +247,10 @@ fn merge_put(
     }
     match failure {
         Some(error) if !any => Err(error),
-        _ => Ok(pb::PutImagesResponse { results, session_token: Some(session.to_token()) }),
+        _ => Ok(pb::PutImagesResponse {
+            results,
+            session_token: Some(session.to_token()),
+        }),
     }
 }
 

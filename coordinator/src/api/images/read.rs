@@ -30,11 +30,20 @@ pub(crate) async fn get_image(
 ) -> Result<pb::GetImageResponse, ApiError> {
     validate::image_id("id", &request.id)?;
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
-    let parts =
-        Parts { embeddings: request.include_embeddings, thumbnail: request.include_thumbnail, carry_over: false };
-    let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
+    let parts = Parts {
+        embeddings: request.include_embeddings,
+        thumbnail: request.include_thumbnail,
+        carry_over: false,
+    };
+    let reader = GroupReader {
+        context: &context,
+        collection: &collection,
+        freshness: &freshness,
+    };
     let image = get::image(reader, &request.id, &parts.field_ids(collection.schema())).await?;
-    Ok(pb::GetImageResponse { image: Some(parts.image(&collection.entry, image)) })
+    Ok(pb::GetImageResponse {
+        image: Some(parts.image(&collection.entry, image)),
+    })
 }
 
 pub(crate) async fn batch_get_images(
@@ -49,14 +58,24 @@ pub(crate) async fn batch_get_images(
         thumbnail: request.include_thumbnail,
         carry_over: request.include_carry_over,
     };
-    let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
+    let reader = GroupReader {
+        context: &context,
+        collection: &collection,
+        freshness: &freshness,
+    };
     let is_large = parts.embeddings || parts.thumbnail || parts.carry_over;
-    let at_once = if is_large { get::LARGE_AT_ONCE } else { get::SMALL_AT_ONCE };
+    let at_once = if is_large {
+        get::LARGE_AT_ONCE
+    } else {
+        get::SMALL_AT_ONCE
+    };
     let (field_ids, mut images, mut bytes) = (parts.field_ids(collection.schema()), Vec::new(), 0);
     for (step, ids) in request.ids.chunks(at_once).enumerate() {
         let mut found = get::images(reader, ids, &field_ids).await?.into_iter().peekable();
         for (at, id) in ids.iter().enumerate() {
-            let Some(image) = found.next_if(|image| image.id == *id) else { continue };
+            let Some(image) = found.next_if(|image| image.id == *id) else {
+                continue;
+            };
             let (overhead, image) = decoded(&context, &collection, parts, image)?;
             bytes += overhead + pages::bytes_of(&image);
             if bytes > MAX_PAGE_BYTES && !images.is_empty() {
@@ -68,7 +87,10 @@ pub(crate) async fn batch_get_images(
             images.push(image);
         }
     }
-    Ok(pb::BatchGetImagesResponse { images, remaining_ids: Vec::new() })
+    Ok(pb::BatchGetImagesResponse {
+        images,
+        remaining_ids: Vec::new(),
+    })
 }
 
 /// An image for the caller, after its [`pages::overhead`].
@@ -78,7 +100,10 @@ fn decoded(
     parts: Parts,
     image: GroupImage,
 ) -> Result<(usize, pb::Image), ApiError> {
-    Ok((pages::reserve_overhead(context, &image.values)?, parts.image(&collection.entry, image)))
+    Ok((
+        pages::reserve_overhead(context, &image.values)?,
+        parts.image(&collection.entry, image),
+    ))
 }
 
 pub(crate) async fn list_images(
@@ -86,10 +111,17 @@ pub(crate) async fn list_images(
     collection: Arc<Collection>,
     request: Arc<pb::ListImagesRequest>,
 ) -> Result<pb::ListImagesResponse, ApiError> {
-    let parts =
-        Parts { embeddings: request.include_embeddings, thumbnail: request.include_thumbnail, carry_over: false };
-    let Page { collection, images, next_page_token, hints } =
-        list::page(&context, collection, &request, |schema| parts.field_ids(schema)).await?;
+    let parts = Parts {
+        embeddings: request.include_embeddings,
+        thumbnail: request.include_thumbnail,
+        carry_over: false,
+    };
+    let Page {
+        collection,
+        images,
+        next_page_token,
+        hints,
+    } = list::page(&context, collection, &request, |schema| parts.field_ids(schema)).await?;
     let images = images
         .into_iter()
         .map(|image| Ok(decoded(&context, &collection, parts, image)?.1))
@@ -110,7 +142,13 @@ pub(crate) async fn count_images(
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
     let filter = filter::read("filter", request.filter.as_ref())?;
     let counted = request.attributes.len();
-    validate::at_most("attributes", ["has", "entries"], counted, "counted attributes", MAX_COUNTED)?;
+    validate::at_most(
+        "attributes",
+        ["has", "entries"],
+        counted,
+        "counted attributes",
+        MAX_COUNTED,
+    )?;
     let mut attributes = request.attributes.iter().enumerate();
     attributes.try_for_each(|(i, name)| validate::attribute_name(&format!("attributes[{i}]"), name))?;
     let most = match request.max_values as usize {
@@ -121,7 +159,11 @@ pub(crate) async fn count_images(
             return Err(ApiError::field("max_values", problem).with_limit("counted values", MAX_VALUES));
         }
     };
-    let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
+    let reader = GroupReader {
+        context: &context,
+        collection: &collection,
+        freshness: &freshness,
+    };
     let period = pb::Period::try_from(request.period)
         .map_err(|unknown| ApiError::field("period", format!("is {}, which this server does not know", unknown.0)))?;
     let mut counts = count_by(reader, filter.as_ref(), &request.attributes, period, most).await?;
@@ -130,5 +172,9 @@ pub(crate) async fn count_images(
     }
     let unmet = filter.as_ref().filter(|_| counts.image_count == 0);
     let hints = unknown_attributes::hints(reader, unmet.as_slice()).await;
-    Ok(pb::CountImagesResponse { unknown_attributes: hints.unknown, mistyped_attributes: hints.mistyped, ..counts })
+    Ok(pb::CountImagesResponse {
+        unknown_attributes: hints.unknown,
+        mistyped_attributes: hints.mistyped,
+        ..counts
+    })
 }

@@ -27,11 +27,20 @@ pub(crate) async fn update_attributes(
     let write = WriteId::new(&context, &request.collection, &request.request_id)?;
     let all = updates::read(&request.updates, collection.schema(), &context.coordinator.limits)?;
     let limits = Some(updates::limits_of_image(&context.coordinator.limits));
-    let request_of = |updates| node::PutImagesRequest { updates, limits, ..Default::default() };
-    let pb::PutImagesResponse { mut results, session_token } =
-        scatter(&context, &collection, &all, &write, request_of).await?;
+    let request_of = |updates| node::PutImagesRequest {
+        updates,
+        limits,
+        ..Default::default()
+    };
+    let pb::PutImagesResponse {
+        mut results,
+        session_token,
+    } = scatter(&context, &collection, &all, &write, request_of).await?;
     for (i, result) in results.iter_mut().enumerate() {
-        result.error = result.error.take().map(|error| with_field_path(error, &format!("updates[{i}]")));
+        result.error = result
+            .error
+            .take()
+            .map(|error| with_field_path(error, &format!("updates[{i}]")));
     }
     Ok(pb::UpdateAttributesResponse { results, session_token })
 }

@@ -45,9 +45,9 @@ pub(crate) async fn list(
 ) -> Result<pb::ListEventsResponse, ApiError> {
     validate::collection_name("subscription", &request.subscription)?;
     let given = page::read_cursor(&request.cursor)?;
-    let wait = request
-        .wait
-        .map_or(Some(Duration::ZERO), |wait| Duration::try_from(wait).ok().filter(|wait| *wait <= MAX_WAIT));
+    let wait = request.wait.map_or(Some(Duration::ZERO), |wait| {
+        Duration::try_from(wait).ok().filter(|wait| *wait <= MAX_WAIT)
+    });
     let wait =
         wait.ok_or_else(|| ApiError::field("wait", format!("must be from 0 to {} seconds", MAX_WAIT.as_secs())))?;
     let patience = Deadline::after(wait.min(context.deadline.left() * 3 / 4));
@@ -58,8 +58,15 @@ pub(crate) async fn list(
     };
     // This also brings the groups that have got writes since.
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let EventCursor { collection_uid, subscription_id, .. } = cursor(&map, &collection, &request.subscription, &start)?;
-    let mut news = context.coordinator.events.watch(SubscriptionKey { collection_uid, subscription_id });
+    let EventCursor {
+        collection_uid,
+        subscription_id,
+        ..
+    } = cursor(&map, &collection, &request.subscription, &start)?;
+    let mut news = context.coordinator.events.watch(SubscriptionKey {
+        collection_uid,
+        subscription_id,
+    });
     let (mut found, mut next) = read(&context, &collection, &request, &map, start).await?;
     while found.events.is_empty() && !found.missed && !patience.passed() {
         let again = async {
@@ -95,7 +102,10 @@ async fn read(
     map: &ClusterMap,
     start: page::Start,
 ) -> Result<(pb::ListEventsResponse, EventCursor), ApiError> {
-    let (count, after) = (pages::size(request.page_size)?, cursor(map, collection, &request.subscription, &start)?);
+    let (count, after) = (
+        pages::size(request.page_size)?,
+        cursor(map, collection, &request.subscription, &start)?,
+    );
     let ask = |group| ListGroupEventsRequest {
         header: Some(collection.header(group)),
         after: Some(after.clone()),
@@ -136,9 +146,18 @@ async fn follow(
     rpc: Rpc,
     request: Request<pb::FollowEventsRequest>,
 ) -> RpcResult<BoxStream<'static, Result<pb::FollowEventsResponse, Status>>> {
-    let (context, headers) = (Context::new(&api.0, &request)?, request.metadata().clone().into_headers());
-    let request =
-        request.map(|pb::FollowEventsRequest { collection, subscription, cursor, only_new, include_attributes }| {
+    let (context, headers) = (
+        Context::new(&api.0, &request)?,
+        request.metadata().clone().into_headers(),
+    );
+    let request = request.map(
+        |pb::FollowEventsRequest {
+             collection,
+             subscription,
+             cursor,
+             only_new,
+             include_attributes,
+         }| {
             pb::ListEventsRequest {
                 collection,
                 subscription,
@@ -147,21 +166,44 @@ async fn follow(
                 include_attributes,
                 ..Default::default()
             }
-        });
+        },
+    );
     let asked = request.get_ref().clone();
     let handler = |context, message| unary::in_collection(context, message, SCOPE, list);
     let first = unary::serve(api, rpc, request, SCOPE, handler).await?.into_inner();
-    let EventCursor { collection_uid, subscription_id, .. } = page::read_cursor(&first.cursor)?.unwrap_or_default();
-    let mut news = context.coordinator.events.watch(SubscriptionKey { collection_uid, subscription_id });
+    let EventCursor {
+        collection_uid,
+        subscription_id,
+        ..
+    } = page::read_cursor(&first.cursor)?.unwrap_or_default();
+    let mut news = context.coordinator.events.watch(SubscriptionKey {
+        collection_uid,
+        subscription_id,
+    });
     news.mark_changed();
-    let request = pb::ListEventsRequest { cursor: first.cursor.clone(), ..asked };
-    let later =
-        stream::try_unfold(Follower { context, headers, request, collection_uid, news }, |mut follower| async move {
-            follower.next_page().await.map(|page| Some((page, follower)))
-        });
+    let request = pb::ListEventsRequest {
+        cursor: first.cursor.clone(),
+        ..asked
+    };
+    let later = stream::try_unfold(
+        Follower {
+            context,
+            headers,
+            request,
+            collection_uid,
+            news,
+        },
+        |mut follower| async move { follower.next_page().await.map(|page| Some((page, follower))) },
+    );
     let message =
         |pb::ListEventsResponse { events, cursor, missed }| pb::FollowEventsResponse { events, cursor, missed };
-    Ok(Response::new(stream::iter([Ok(first)]).chain(later).map_ok(message).map_err(Status::from).boxed()))
+    Ok(Response::new(
+        stream::iter([Ok(first)])
+            .chain(later)
+            .map_ok(message)
+            .map_err(Status::from)
+            .boxed(),
+    ))
 }
 
 /// A stream after its first page.
@@ -179,8 +221,10 @@ impl Follower {
     /// The next events, or after a [`HEARTBEAT`] none. Without news it asks no shard group.
     async fn next_page(&mut self) -> Result<pb::ListEventsResponse, ApiError> {
         let heartbeat = tokio::time::Instant::now() + HEARTBEAT;
-        let (mut backoff, patience) =
-            (Backoff::new(Duration::from_millis(20), Duration::from_secs(1)), Deadline::after(2 * HEARTBEAT));
+        let (mut backoff, patience) = (
+            Backoff::new(Duration::from_millis(20), Duration::from_secs(1)),
+            Deadline::after(2 * HEARTBEAT),
+        );
         loop {
             let has_news = tokio::select! {
                 biased;
@@ -192,10 +236,20 @@ impl Follower {
             };
             let context = self.renewed_context()?;
             if !has_news && context.collection(SCOPE(&self.request)).await?.entry.uid == self.collection_uid {
-                return Ok(pb::ListEventsResponse { cursor: self.request.cursor.clone(), ..Default::default() });
+                return Ok(pb::ListEventsResponse {
+                    cursor: self.request.cursor.clone(),
+                    ..Default::default()
+                });
             }
             let read = || unary::in_collection(context, self.request.clone(), SCOPE, list);
-            let page = match self.context.coordinator.clients.turns.run(self.context.client.0, Work::Read, read).await {
+            let page = match self
+                .context
+                .coordinator
+                .clients
+                .turns
+                .run(self.context.client.0, Work::Read, read)
+                .await
+            {
                 // One event wakes all streams of its subscription at once.
                 Err(error) if error.reason == Reason::Overloaded && backoff.sleep(patience).await => {
                     self.news.mark_changed();

@@ -53,17 +53,30 @@ pub(crate) async fn create(
     let entry = Box::pin(entry(&context, &collection, &request)).await?;
     let mut created = shown(&entry);
     let done = propose(&context, Some(&identity), Command::CreateSubscription(entry)).await?;
-    let first = done.map_err(|refusal| error(refusal, &collection, &request.subscription))?.first_command;
-    if let Some(Command::CreateSubscription(SubscriptionEntry { subscription: Some(first), .. })) = first {
+    let first = done
+        .map_err(|refusal| error(refusal, &collection, &request.subscription))?
+        .first_command;
+    if let Some(Command::CreateSubscription(SubscriptionEntry {
+        subscription: Some(first),
+        ..
+    })) = first
+    {
         // What the request says itself is not remembered.
-        created = pb::Subscription { text: created.text, image_id: created.image_id, filter: created.filter, ..first };
+        created = pb::Subscription {
+            text: created.text,
+            image_id: created.image_id,
+            filter: created.filter,
+            ..first
+        };
     }
     // It may be deleted already. A group that is added later begins with metadata that have it.
     let map = context.cluster().fresh_map(context.deadline).await?;
     if let Ok(SubscriptionEntry { id, .. }) = find(&map, &collection, &request.subscription) {
         announce(&context, &collection, *id).await?;
     }
-    Ok(pb::CreateSubscriptionResponse { subscription: Some(created) })
+    Ok(pb::CreateSubscriptionResponse {
+        subscription: Some(created),
+    })
 }
 
 /// Checks a request, and finds the embedding of its query.
@@ -73,18 +86,30 @@ async fn entry(
     request: &pb::CreateSubscriptionRequest,
 ) -> Result<SubscriptionEntry, ApiError> {
     validate::collection_name("subscription", &request.subscription)?;
-    let seconds = request
-        .retention
-        .map_or(USUAL_RETENTION_SECONDS, |kept| kept.seconds.saturating_add(i64::from(kept.nanos > 0)));
+    let seconds = request.retention.map_or(USUAL_RETENTION_SECONDS, |kept| {
+        kept.seconds.saturating_add(i64::from(kept.nanos > 0))
+    });
     if !RETENTION_SECONDS.contains(&seconds) {
         return Err(ApiError::field("retention", "must be from 1 second to 90 days"));
     }
     let bytes = request.filter.as_ref().map_or(0, Message::encoded_len);
     validate::bytes_at_most("filter", bytes, "subscription filter bytes", MAX_FILTER_BYTES)?;
-    let (reader, query) = (GroupReader { context, collection, freshness: &Freshness::linearizable() }, query(request)?);
+    let (reader, query) = (
+        GroupReader {
+            context,
+            collection,
+            freshness: &Freshness::linearizable(),
+        },
+        query(request)?,
+    );
     let given = filter::read("filter", request.filter.as_ref())?;
     let bytes = given.as_ref().map_or(0, Message::encoded_len);
-    validate::bytes_at_most("filter", bytes, "parsed subscription filter bytes", MAX_PARSED_FILTER_BYTES)?;
+    validate::bytes_at_most(
+        "filter",
+        bytes,
+        "parsed subscription filter bytes",
+        MAX_PARSED_FILTER_BYTES,
+    )?;
     let is_late = |name: &str| {
         let field = collection.schema().with_attribute(name);
         name == HIDDEN || is_finding(name) || field.is_some_and(|field| field.follows_writes())
@@ -97,8 +122,16 @@ async fn entry(
     }
     let entry = match &given {
         _ if query.target.is_some() => compared(reader, &query).await?,
-        Some(alone) => SubscriptionEntry { filter: alone.encode_to_vec().into(), ..Default::default() },
-        None => return Err(ApiError::field("picture", "or else text, image_id, embedding or filter must be given")),
+        Some(alone) => SubscriptionEntry {
+            filter: alone.encode_to_vec().into(),
+            ..Default::default()
+        },
+        None => {
+            return Err(ApiError::field(
+                "picture",
+                "or else text, image_id, embedding or filter must be given",
+            ));
+        }
     };
     let subscription = pb::Subscription {
         name: request.subscription.clone(),
@@ -111,31 +144,53 @@ async fn entry(
     Ok(SubscriptionEntry {
         collection_uid: collection.entry.uid,
         subscription: Some(subscription),
-        given_filter: given.and(request.filter.clone()).unwrap_or_default().encode_to_vec().into(),
+        given_filter: given
+            .and(request.filter.clone())
+            .unwrap_or_default()
+            .encode_to_vec()
+            .into(),
         ..entry
     })
 }
 
 /// Those parts of an entry that say how images are compared with the target of a query.
 async fn compared(reader: GroupReader<'_>, query: &pb::Query) -> Result<SubscriptionEntry, ApiError> {
-    let (collection, plan) =
-        (reader.collection, search::plan_literally(reader, QUERY, query).await.map_err(of_request)?);
+    let (collection, plan) = (
+        reader.collection,
+        search::plan_literally(reader, QUERY, query).await.map_err(of_request)?,
+    );
     if let Some(word) = plan.unknown_words.first() {
         let advice = "a subscription compares what pictures show, so ask for names and texts with a filter such as keywords contains '…'";
-        return Err(ApiError::field("text", format!("has a word that the model does not know: {word:.40?}; {advice}")));
+        return Err(ApiError::field(
+            "text",
+            format!("has a word that the model does not know: {word:.40?}; {advice}"),
+        ));
     }
     let only_colours = || ApiError::field("text", "names nothing but colours: name a thing, too");
     let (signal, Knn { field_id, embedding }) = plan.compared().next().ok_or_else(only_colours)?;
     let field = collection.schema().get(*field_id).ok_or_else(only_colours)?;
     if field.follows_writes() {
-        let problem = format!("is {:?}, which is computed after an image is stored: name another one", field.name);
+        let problem = format!(
+            "is {:?}, which is computed after an image is stored: name another one",
+            field.name
+        );
         return Err(ApiError::field("field", problem));
     }
     let threshold = Threshold::new(query.min_score, query.min_relevance, plan.scale);
     let min_score = threshold.map_or(0.0, Threshold::lowest_score).clamp(-1.0, 1.0);
-    let filter = plan.query.filter.iter().chain(plan.boost()).cloned().reduce(|a, b| all_of([a, b]));
+    let filter = plan
+        .query
+        .filter
+        .iter()
+        .chain(plan.boost())
+        .cloned()
+        .reduce(|a, b| all_of([a, b]));
     Ok(SubscriptionEntry {
-        subscription: Some(pb::Subscription { field: field.name.clone(), min_score, ..Default::default() }),
+        subscription: Some(pb::Subscription {
+            field: field.name.clone(),
+            min_score,
+            ..Default::default()
+        }),
         field_id: field.id,
         embedding: embedding.clone(),
         baseline: signal.baseline,
@@ -147,7 +202,10 @@ async fn compared(reader: GroupReader<'_>, query: &pb::Query) -> Result<Subscrip
 
 fn shown(entry: &SubscriptionEntry) -> pb::Subscription {
     let own = entry.subscription.clone().unwrap_or_default();
-    pb::Subscription { filter: own.filter.or_else(|| decode(&entry.given_filter)), ..own }
+    pb::Subscription {
+        filter: own.filter.or_else(|| decode(&entry.given_filter)),
+        ..own
+    }
 }
 
 /// The path of the [`query`] in errors.
@@ -187,11 +245,25 @@ fn query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError>
         ("min_relevance", min_relevance.is_some()),
     ];
     if let Some((name, _)) = options.into_iter().find(|(_, is_given)| *is_given && target.is_none()) {
-        return Err(ApiError::field(name, "needs a picture, text, image_id or embedding to compare with"));
+        return Err(ApiError::field(
+            name,
+            "needs a picture, text, image_id or embedding to compare with",
+        ));
     }
-    let fields = Vec::from_iter((!field.is_empty()).then_some(pb::WeightedField { name: field, weight: None }));
+    let fields = Vec::from_iter((!field.is_empty()).then_some(pb::WeightedField {
+        name: field,
+        weight: None,
+    }));
     let min_relevance = min_relevance.or(min_score.is_none().then_some(ALIKE));
-    Ok(pb::Query { target, r#box, fields, filter, min_score, min_relevance, ..Default::default() })
+    Ok(pb::Query {
+        target,
+        r#box,
+        fields,
+        filter,
+        min_score,
+        min_relevance,
+        ..Default::default()
+    })
 }
 
 /// Lets an error of the [`query`] name the fields of the request.
@@ -204,10 +276,14 @@ fn of_request(mut error: ApiError) -> ApiError {
         );
     }
     let own = |text: &str| {
-        text.replacen(&format!("{QUERY}.fields[0].name"), "field", 1).replacen(&format!("{QUERY}."), "", 1)
+        text.replacen(&format!("{QUERY}.fields[0].name"), "field", 1)
+            .replacen(&format!("{QUERY}."), "", 1)
     };
     error.fields.iter_mut().for_each(|(field, _)| *field = own(field));
-    ApiError { message: own(&error.message), ..error }
+    ApiError {
+        message: own(&error.message),
+        ..error
+    }
 }
 
 pub(crate) async fn list(
@@ -217,13 +293,23 @@ pub(crate) async fn list(
 ) -> Result<pb::ListSubscriptionsResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     let (uid, after) = (collection.entry.uid, pages::read_token(&request.page_token)?);
-    context.memory.reserve(map.subscriptions(uid).map(|entry| DECODED_BYTES * entry.given_filter.len()).sum())?;
+    context.memory.reserve(
+        map.subscriptions(uid)
+            .map(|entry| DECODED_BYTES * entry.given_filter.len())
+            .sum(),
+    )?;
     let page = move || {
-        let entries = Vec::from_iter(map.subscriptions(uid).filter(|entry| entry.id.to_be_bytes()[..] > after[..]));
+        let entries = Vec::from_iter(
+            map.subscriptions(uid)
+                .filter(|entry| entry.id.to_be_bytes()[..] > after[..]),
+        );
         let mut subscriptions = Vec::from_iter(entries.iter().copied().map(shown));
         let is_cut = pages::cut(&mut subscriptions, MAX_PAGE_BYTES);
         let token = is_cut.then(|| pages::write_token(&entries[subscriptions.len() - 1].id.to_be_bytes()));
-        pb::ListSubscriptionsResponse { subscriptions, next_page_token: token.unwrap_or_default() }
+        pb::ListSubscriptionsResponse {
+            subscriptions,
+            next_page_token: token.unwrap_or_default(),
+        }
     };
     context.compute(page).await
 }
@@ -235,7 +321,10 @@ pub(crate) async fn delete(
 ) -> Result<pb::DeleteSubscriptionResponse, ApiError> {
     let identity = identity(&context, &*request, &request.request_id)?;
     validate::collection_name("subscription", &request.subscription)?;
-    let delete = node::DeleteSubscription { collection_uid: collection.entry.uid, name: request.subscription.clone() };
+    let delete = node::DeleteSubscription {
+        collection_uid: collection.entry.uid,
+        name: request.subscription.clone(),
+    };
     let done = propose(&context, Some(&identity), Command::DeleteSubscription(delete)).await?;
     done.map_err(|refusal| error(refusal, &collection, &request.subscription))?;
     refresh_map(&context).await;
@@ -259,9 +348,10 @@ pub(crate) fn error(refusal: MetadataRefusal, collection: &Collection, name: &st
         MetadataRefusal::SubscriptionNotFound => {
             (Reason::SubscriptionNotFound, format!("has no subscription {name:?}"))
         }
-        MetadataRefusal::SubscriptionExists => {
-            (Reason::SubscriptionExists, format!("has a subscription {name:?} already"))
-        }
+        MetadataRefusal::SubscriptionExists => (
+            Reason::SubscriptionExists,
+            format!("has a subscription {name:?} already"),
+        ),
         MetadataRefusal::TooManySubscriptions => {
             let mib = MAX_SUBSCRIPTION_BYTES >> 20;
             let limits = format!("it may have {MAX_SUBSCRIPTIONS} of {mib} MiB together");
@@ -291,7 +381,10 @@ pub(crate) async fn ask_all_groups<R: NodeRequest>(
 
 /// Tells all groups of the schema, and of the subscriptions up to this id. From then on they compare each put with these.
 pub(crate) async fn announce(context: &Context, collection: &Collection, subscription_id: u64) -> Result<(), ApiError> {
-    let request = |group| node::AnnounceRequest { header: Some(collection.header(group)), subscription_id };
+    let request = |group| node::AnnounceRequest {
+        header: Some(collection.header(group)),
+        subscription_id,
+    };
     ask_all_groups(context, request).await.map(drop)
 }
 
@@ -301,8 +394,16 @@ pub(crate) fn restored(path: &str, definition: &[u8], collection: &Collection) -
     let unreadable = || ApiError::field(path, "is not that of a subscription of this collection");
     let mut entry = SubscriptionEntry::decode(definition).map_err(|_| unreadable())?;
     let own = entry.subscription.as_mut().ok_or_else(unreadable)?;
-    entry.given_filter = own.filter.take().map_or(entry.given_filter, |given| given.encode_to_vec().into());
-    validate::bytes_at_most(path, entry.given_filter.len(), "subscription filter bytes", MAX_FILTER_BYTES)?;
+    entry.given_filter = own
+        .filter
+        .take()
+        .map_or(entry.given_filter, |given| given.encode_to_vec().into());
+    validate::bytes_at_most(
+        path,
+        entry.given_filter.len(),
+        "subscription filter bytes",
+        MAX_FILTER_BYTES,
+    )?;
     let [given, parsed] = [&entry.given_filter, &entry.filter].map(|encoded| decode(encoded));
     filter::read(path, given.as_ref())?;
     validate::collection_name(path, &own.name)?;
@@ -312,7 +413,9 @@ pub(crate) fn restored(path: &str, definition: &[u8], collection: &Collection) -
     }
     let is_valid = RETENTION_SECONDS.contains(&own.retention.unwrap_or_default().seconds)
         && [own.min_score, entry.baseline].iter().all(|score| score.is_finite())
-        && entry.scale.is_none_or(|scale| (f32::EPSILON..f32::MAX).contains(&(scale.alike - scale.unrelated)))
+        && entry
+            .scale
+            .is_none_or(|scale| (f32::EPSILON..f32::MAX).contains(&(scale.alike - scale.unrelated)))
         && parsed.is_none() == entry.filter.is_empty()
         && filter::read(path, parsed.as_ref())? == parsed;
     if is_valid { Ok(entry) } else { Err(unreadable()) }

@@ -41,7 +41,11 @@ fn answer(version: u64, cluster: &str) -> GetMetadataResponse {
     let metadata = node::Metadata {
         version,
         cluster_id: cluster.into(),
-        nodes: vec![node::Node { node_id: 1, address: "n:1".into(), ..Default::default() }],
+        nodes: vec![node::Node {
+            node_id: 1,
+            address: "n:1".into(),
+            ..Default::default()
+        }],
         groups: vec![node::Group {
             group_id: 1,
             slots: vec![node::SlotRange { first: 0, last: 4095 }],
@@ -50,7 +54,10 @@ fn answer(version: u64, cluster: &str) -> GetMetadataResponse {
         }],
         ..Default::default()
     };
-    GetMetadataResponse { metadata: Some(metadata), ..Default::default() }
+    GetMetadataResponse {
+        metadata: Some(metadata),
+        ..Default::default()
+    }
 }
 
 #[tokio::test]
@@ -58,18 +65,32 @@ async fn maps_only_grow_newer_and_never_change_cluster() {
     let cache = ClusterCache::new(vec![], Nodes::new(Dialer::default(), None));
     for (version, cluster, want) in [(0, "", 0), (5, "a", 5), (4, "a", 5), (9, "b", 5), (6, "a", 6)] {
         cache.apply_metadata(answer(version, cluster));
-        assert_eq!(cache.known_map().map_or(0, |map| map.version), want, "{version} {cluster}");
+        assert_eq!(
+            cache.known_map().map_or(0, |map| map.version),
+            want,
+            "{version} {cluster}"
+        );
     }
 }
 
 #[tokio::test]
 async fn another_cluster_takes_the_place_of_one_that_is_gone() {
     let cache = ClusterCache::new(vec![], Nodes::new(Dialer::default(), None));
-    let hint = node::LeaderHint { group_id: 1, leader_node_id: 1, term: 7 };
-    assert!(cache.apply_metadata(GetMetadataResponse { leaders: vec![hint], ..answer(5, "a") }));
+    let hint = node::LeaderHint {
+        group_id: 1,
+        leader_node_id: 1,
+        term: 7,
+    };
+    assert!(cache.apply_metadata(GetMetadataResponse {
+        leaders: vec![hint],
+        ..answer(5, "a")
+    }));
     assert!(!cache.apply_metadata(answer(2, "b")));
     *cache.last_contact.lock() = Instant::now().checked_sub(DISCONNECTED_AFTER * 2);
-    assert!(!cache.apply_metadata(answer(9, "")), "one that is none yet takes nobody's place");
+    assert!(
+        !cache.apply_metadata(answer(9, "")),
+        "one that is none yet takes nobody's place"
+    );
     assert!(cache.apply_metadata(answer(2, "b")));
     assert_eq!(cache.metadata_request(false).known_cluster_id, "b");
     assert_eq!(cache.leaders.borrow().of(1).term, 0, "terms restart");
@@ -78,12 +99,18 @@ async fn another_cluster_takes_the_place_of_one_that_is_gone() {
 #[test]
 fn a_coordinator_without_shard_nodes_is_not_ready() {
     let ago = |millis| Some(Duration::from_millis(millis));
-    for (known, heard, useful) in
-        [(false, None, false), (false, ago(1), false), (true, ago(1), true), (true, ago(10_000), true)]
-    {
+    for (known, heard, useful) in [
+        (false, None, false),
+        (false, ago(1), false),
+        (true, ago(1), true),
+        (true, ago(10_000), true),
+    ] {
         assert_eq!(disconnected_reason(known, heard).is_none(), useful, "{known} {heard:?}");
     }
-    assert_eq!(disconnected_reason(true, ago(12_345)).as_deref(), Some("no shard node has answered for 12 s"));
+    assert_eq!(
+        disconnected_reason(true, ago(12_345)).as_deref(),
+        Some("no shard node has answered for 12 s")
+    );
 }
 
 #[tokio::test]

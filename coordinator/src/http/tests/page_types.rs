@@ -13,7 +13,12 @@ fn add_properties(value: &Value, names: &mut BTreeSet<String>) {
         Value::Array(array) => array.iter().collect(),
         _ => return,
     };
-    names.extend(value["properties"].as_object().into_iter().flat_map(|all| all.keys().cloned()));
+    names.extend(
+        value["properties"]
+            .as_object()
+            .into_iter()
+            .flat_map(|all| all.keys().cloned()),
+    );
     inner.into_iter().for_each(|inner| add_properties(inner, names));
 }
 
@@ -22,10 +27,16 @@ fn the_api_has_each_field_that_the_page_reads() {
     let mut known = BTreeSet::new();
     add_properties(&crate::http::openapi::document(&CALLS.routes), &mut known);
     // Aliases describe attributes, which are data.
-    let has_fields = |line: &&str| !["/", "*", "type "].iter().any(|start| line.trim_start().starts_with(start));
+    let has_fields = |line: &&str| {
+        !["/", "*", "type "]
+            .iter()
+            .any(|start| line.trim_start().starts_with(start))
+    };
     let code = include_str!("../page/rest.d.ts").lines().filter(has_fields);
     let words = code.flat_map(|line| line.split([' ', '{']));
-    let fields: Vec<_> = words.filter_map(|word| Some(word.strip_suffix(':')?.trim_end_matches('?'))).collect();
+    let fields: Vec<_> = words
+        .filter_map(|word| Some(word.strip_suffix(':')?.trim_end_matches('?')))
+        .collect();
     assert!(fields.len() > 100, "{fields:?}");
     let unknown: Vec<_> = fields.into_iter().filter(|field| !known.contains(*field)).collect();
     assert!(unknown.is_empty(), "rest.d.ts has {unknown:?}");

@@ -7,7 +7,10 @@ use proptest::prelude::*;
 use super::*;
 
 fn images() -> impl Strategy<Value = Vec<GroupHit>> {
-    let image = ((-8i8..8).prop_map(|eighths| f32::from(eighths) / 8.0), prop::collection::vec("[a-h]", 0..4));
+    let image = (
+        (-8i8..8).prop_map(|eighths| f32::from(eighths) / 8.0),
+        prop::collection::vec("[a-h]", 0..4),
+    );
     let hit = |(i, (score, tags)): (usize, (f32, Vec<String>))| GroupHit {
         id: i.to_string(),
         score,
@@ -21,9 +24,17 @@ fn images() -> impl Strategy<Value = Vec<GroupHit>> {
 fn best(mut hits: Vec<GroupHit>, query: &GroupQuery, admit: fn(&mut Collapser, &[u8]) -> bool) -> Vec<GroupHit> {
     hits.retain(|hit| !query.excluded_ids.contains(&hit.id));
     hits.sort_by(by_rank);
-    let mut values = Collapser::new(query.collapse.as_ref().map_or(usize::MAX, |collapse| collapse.max_hits as usize))
-        .after(query.shown.as_ref());
-    hits.into_iter().filter(|hit| admit(&mut values, &hit.collapsed_by)).take(query.limit as usize).collect()
+    let mut values = Collapser::new(
+        query
+            .collapse
+            .as_ref()
+            .map_or(usize::MAX, |collapse| collapse.max_hits as usize),
+    )
+    .after(query.shown.as_ref());
+    hits.into_iter()
+        .filter(|hit| admit(&mut values, &hit.collapsed_by))
+        .take(query.limit as usize)
+        .collect()
 }
 
 proptest! {

@@ -58,7 +58,10 @@ impl Period {
             "since" => (format!("{TAKEN} >= {first}"), true),
             "after" => (format!("{TAKEN} > {last}"), true),
             "not" | "except" | "without" => return None,
-            word => (format!("{TAKEN} >= {first} and {TAKEN} <= {last}"), WITHIN.contains(&word)),
+            word => (
+                format!("{TAKEN} >= {first} and {TAKEN} <= {last}"),
+                WITHIN.contains(&word),
+            ),
         };
         place.start -= usize::from(has_preposition);
         (!["not", "except"].contains(&before(&place))).then_some(Self { place, filter })
@@ -71,7 +74,9 @@ fn date(words: &[String]) -> Option<(usize, Days)> {
     let in_three = |month_at, day_at| days(year(word(2))?, Some(month(word(month_at))?), Some(day(word(day_at))?));
     let in_two = || days(year(word(1))?, Some(month(word(0))?), None);
     let three = in_three(1, 0).or_else(|| in_three(0, 1)).map(|days| (3, days));
-    three.or_else(|| Some((2, in_two()?))).or_else(|| Some((1, in_numbers(word(0))?)))
+    three
+        .or_else(|| Some((2, in_two()?)))
+        .or_else(|| Some((1, in_numbers(word(0))?)))
 }
 
 /// "2019", "2019-07", "2019-07-14" or "2019-2021".
@@ -100,7 +105,12 @@ fn month(word: &str) -> Option<u32> {
 }
 
 fn day(word: &str) -> Option<u32> {
-    ["st", "nd", "rd", "th"].iter().find_map(|end| word.strip_suffix(end)).unwrap_or(word).parse().ok()
+    ["st", "nd", "rd", "th"]
+        .iter()
+        .find_map(|end| word.strip_suffix(end))
+        .unwrap_or(word)
+        .parse()
+        .ok()
 }
 
 /// `None` if there is no such month or day.
@@ -108,7 +118,10 @@ fn days(year: u32, month: Option<u32>, day: Option<u32>) -> Option<Days> {
     let text = |month: u32, day: u32| {
         Some(format!("{year}-{month:02}-{day:02}")).filter(|text| parse_timestamp(text).is_some())
     };
-    let last = day.map_or(28..=31, |day| day..=day).rev().find_map(|day| text(month.unwrap_or(12), day));
+    let last = day
+        .map_or(28..=31, |day| day..=day)
+        .rev()
+        .find_map(|day| text(month.unwrap_or(12), day));
     Some([text(month.unwrap_or(1), day.unwrap_or(1))?, last?])
 }
 

@@ -25,27 +25,53 @@ pub(in crate::search) struct Diversify {
 impl Diversify {
     /// `None` without a `diversity`.
     pub(in crate::search) fn new(field: FieldView, k: usize, diversity: f32) -> Option<Self> {
-        (diversity > 0.0).then(|| Self { field: field.name.clone(), k, diversity })
+        (diversity > 0.0).then(|| Self {
+            field: field.name.clone(),
+            k,
+            diversity,
+        })
     }
 }
 
 #[tonic::async_trait]
 impl Stage for Diversify {
     fn depth(&self, wanted: usize) -> usize {
-        (CANDIDATES_PER_HIT * wanted).clamp(MIN_CANDIDATES, MAX_K as usize).max(wanted)
+        (CANDIDATES_PER_HIT * wanted)
+            .clamp(MIN_CANDIDATES, MAX_K as usize)
+            .max(wanted)
     }
 
     async fn run(&self, reader: GroupReader<'_>, ranking: &mut Ranking) -> Result<(), ApiError> {
-        let (field, ids) = (reader.collection.vector("fields", &self.field)?, ranking.ids(self.depth(self.k)));
+        let (field, ids) = (
+            reader.collection.vector("fields", &self.field)?,
+            ranking.ids(self.depth(self.k)),
+        );
         let mut known = get::embeddings(reader, field, &ids).await?;
         // A hit may lack this field, or be gone by now. It is then like no other.
-        let embeddings =
-            Vec::from_iter(ids.iter().map(|id| known.remove(id).unwrap_or_else(|| vec![0.0; field.dimension()])));
-        let worth = |hit: &GroupHit| if ranking.verified.contains(&hit.id) { 1.0 } else { hit.score };
-        let (worths, k, diversity) =
-            (Vec::from_iter(ranking.hits.iter().take(ids.len()).map(worth)), self.k, self.diversity);
-        let chosen = reader.context.compute(move || omma_learn::diverse(&worths, &embeddings, k, diversity)).await?;
-        ranking.hits = chosen.into_iter().map(|at| std::mem::take(&mut ranking.hits[at])).collect();
+        let embeddings = Vec::from_iter(
+            ids.iter()
+                .map(|id| known.remove(id).unwrap_or_else(|| vec![0.0; field.dimension()])),
+        );
+        let worth = |hit: &GroupHit| {
+            if ranking.verified.contains(&hit.id) {
+                1.0
+            } else {
+                hit.score
+            }
+        };
+        let (worths, k, diversity) = (
+            Vec::from_iter(ranking.hits.iter().take(ids.len()).map(worth)),
+            self.k,
+            self.diversity,
+        );
+        let chosen = reader
+            .context
+            .compute(move || omma_learn::diverse(&worths, &embeddings, k, diversity))
+            .await?;
+        ranking.hits = chosen
+            .into_iter()
+            .map(|at| std::mem::take(&mut ranking.hits[at]))
+            .collect();
         Ok(())
     }
 }

@@ -24,15 +24,25 @@ impl Stage for HubsLast {
     }
 
     async fn run(&self, reader: GroupReader<'_>, ranking: &mut Ranking) -> Result<(), ApiError> {
-        let (field, ids) = (reader.collection.vector("field", &self.field)?, ranking.ids(Self::NEIGHBOURHOOD));
+        let (field, ids) = (
+            reader.collection.vector("field", &self.field)?,
+            ranking.ids(Self::NEIGHBOURHOOD),
+        );
         let known = get::embeddings(reader, field, &ids).await?;
         // The others were deleted meanwhile.
-        let mut best = Vec::from_iter(ranking.hits.drain(..ids.len()).filter(|hit| known.contains_key(&hit.id)));
+        let mut best = Vec::from_iter(
+            ranking
+                .hits
+                .drain(..ids.len())
+                .filter(|hit| known.contains_key(&hit.id)),
+        );
         let reordered = reader.context.compute(move || {
             let (scores, embeddings): (Vec<_>, Vec<_>) =
                 best.iter().map(|hit| (hit.score, &known[&hit.id][..])).unzip();
             Vec::from_iter(
-                omma_learn::hubs_last(&scores, &embeddings).into_iter().map(|at| std::mem::take(&mut best[at])),
+                omma_learn::hubs_last(&scores, &embeddings)
+                    .into_iter()
+                    .map(|at| std::mem::take(&mut best[at])),
             )
         });
         ranking.hits.splice(..0, reordered.await?);

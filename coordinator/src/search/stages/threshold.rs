@@ -20,7 +20,10 @@ impl Threshold {
     pub(crate) fn new(min_score: Option<f32>, min_relevance: Option<f32>, scale: Option<ScoreScale>) -> Option<Self> {
         let of_all = min_score.unwrap_or(f32::MIN);
         let relevant = min_relevance.map_or(Some(of_all), |least| Some(lowest_score(scale?, least)))?;
-        Some(Self { of_all, of_unverified: of_all.max(relevant) })
+        Some(Self {
+            of_all,
+            of_unverified: of_all.max(relevant),
+        })
     }
 
     /// The lowest score of a hit that is not verified.
@@ -32,7 +35,14 @@ impl Threshold {
 #[tonic::async_trait]
 impl Stage for Threshold {
     async fn run(&self, _: GroupReader<'_>, Ranking { hits, verified, .. }: &mut Ranking) -> Result<(), ApiError> {
-        hits.retain(|hit| hit.score >= if verified.contains(&hit.id) { self.of_all } else { self.of_unverified });
+        hits.retain(|hit| {
+            hit.score
+                >= if verified.contains(&hit.id) {
+                    self.of_all
+                } else {
+                    self.of_unverified
+                }
+        });
         Ok(())
     }
 }

@@ -62,10 +62,22 @@ impl Verify {
             if base.id != one.field.id {
                 query.retrievers[whole].own_hits = (CANDIDATES - BY_REGION) as u32;
             }
-            let baseline = one.scale.filter(|_| base.id == one.field.id).map_or(0.0, |scale| scale.unrelated);
-            Some(Signal { weight: 1.0, baseline, inputs: vec![fusion::whole(whole), fusion::of_regions(regions)] })
+            let baseline = one
+                .scale
+                .filter(|_| base.id == one.field.id)
+                .map_or(0.0, |scale| scale.unrelated);
+            Some(Signal {
+                weight: 1.0,
+                baseline,
+                inputs: vec![fusion::whole(whole), fusion::of_regions(regions)],
+            })
         });
-        Some(Self { thumbnail: thumbnail.clone(), signal, has_box, takes_reserves: query.collapse.is_none() })
+        Some(Self {
+            thumbnail: thumbnail.clone(),
+            signal,
+            has_box,
+            takes_reserves: query.collapse.is_none(),
+        })
     }
 
     /// The ids of the images that are worth a look.
@@ -79,8 +91,10 @@ impl Verify {
                     .filter_map(|input| Some(fusion::counted(signal, input, score(hit, input)?)))
                     .reduce(f32::max)
             };
-            let best =
-                all().filter_map(counted).filter(|score| *score < ITSELF && !self.has_box).fold(f32::MIN, f32::max);
+            let best = all()
+                .filter_map(counted)
+                .filter(|score| *score < ITSELF && !self.has_box)
+                .fold(f32::MIN, f32::max);
             let eligible = all().take(if self.takes_reserves { usize::MAX } else { hits.len() });
             promising.extend(
                 eligible
@@ -91,7 +105,12 @@ impl Verify {
         }
         let (others, mut seen) = (if self.has_box { &hits[..] } else { &[] }, HashSet::new());
         let promising = promising.into_iter().take(BY_REGION).map(|(_, hit)| hit);
-        let ids = others.iter().take(CANDIDATES - BY_REGION).chain(promising).chain(others).map(|hit| &hit.id);
+        let ids = others
+            .iter()
+            .take(CANDIDATES - BY_REGION)
+            .chain(promising)
+            .chain(others)
+            .map(|hit| &hit.id);
         ids.filter(|id| seen.insert(*id)).take(CANDIDATES).cloned().collect()
     }
 
@@ -102,12 +121,19 @@ impl Verify {
         ids: &[String],
     ) -> Result<HashMap<String, pb::BoundingBox>, ApiError> {
         let images = get::images(reader, ids, &[THUMBNAIL]).await?.into_iter();
-        let (ids, thumbnails): (Vec<_>, Vec<_>) =
-            images.filter_map(|mut image| Some((image.id, image.values.remove(&THUMBNAIL)?))).unzip();
-        let request =
-            LocatePictureRequest { part: self.thumbnail.clone(), thumbnails, client: reader.context.client.0 };
+        let (ids, thumbnails): (Vec<_>, Vec<_>) = images
+            .filter_map(|mut image| Some((image.id, image.values.remove(&THUMBNAIL)?)))
+            .unzip();
+        let request = LocatePictureRequest {
+            part: self.thumbnail.clone(),
+            thumbnails,
+            client: reader.context.client.0,
+        };
         let found = any_node::ask(reader.context, "verify the hits", request, |_, answer| Ok(answer.boxes)).await?;
-        Ok((0..).zip(ids).filter_map(|(position, id)| Some((id, *found.get(&position)?))).collect())
+        Ok((0..)
+            .zip(ids)
+            .filter_map(|(position, id)| Some((id, *found.get(&position)?)))
+            .collect())
     }
 }
 
@@ -122,14 +148,27 @@ impl Stage for Verify {
         if ids.is_empty() {
             return Ok(());
         }
-        let (places, Ranking { hits, reserves, verified, rerank_time }) = (self.locate(reader, &ids).await?, ranking);
+        let (
+            places,
+            Ranking {
+                hits,
+                reserves,
+                verified,
+                rerank_time,
+            },
+        ) = (self.locate(reader, &ids).await?, ranking);
         hits.extend(reserves.extract_if(.., |hit| self.takes_reserves && places.contains_key(&hit.id)));
         for hit in hits.iter_mut() {
             if let Some(place) = places.get(&hit.id) {
                 hit.r#box = Some(*place).filter(|part| part.width * part.height < NEARLY_ALL);
             }
         }
-        hits.sort_by(|a, b| places.contains_key(&b.id).cmp(&places.contains_key(&a.id)).then_with(|| by_rank(a, b)));
+        hits.sort_by(|a, b| {
+            places
+                .contains_key(&b.id)
+                .cmp(&places.contains_key(&a.id))
+                .then_with(|| by_rank(a, b))
+        });
         (*verified, *rerank_time) = (places.into_keys().collect(), Some(begun.elapsed()));
         Ok(())
     }
@@ -147,11 +186,27 @@ mod tests {
             ..Default::default()
         };
         let hits = vec![hit("own", 1.0, 0.1), hit("a", 0.7, 0.5), hit("b", 0.6, 0.69)];
-        let ranking = Ranking { hits, reserves: vec![hit("x", 0.1, 0.75)], ..Ranking::default() };
-        let signal =
-            || Some(Signal { weight: 1.0, baseline: 0.0, inputs: vec![fusion::whole(0), fusion::of_regions(1)] });
+        let ranking = Ranking {
+            hits,
+            reserves: vec![hit("x", 0.1, 0.75)],
+            ..Ranking::default()
+        };
+        let signal = || {
+            Some(Signal {
+                weight: 1.0,
+                baseline: 0.0,
+                inputs: vec![fusion::whole(0), fusion::of_regions(1)],
+            })
+        };
         let chosen = |signal, has_box, takes_reserves| {
-            Verify { signal, has_box, takes_reserves, ..Verify::default() }.candidates(&ranking).join(" ")
+            Verify {
+                signal,
+                has_box,
+                takes_reserves,
+                ..Verify::default()
+            }
+            .candidates(&ranking)
+            .join(" ")
         };
         assert_eq!(chosen(signal(), false, true), "x b");
         assert_eq!(chosen(signal(), true, true), "own a b x");

@@ -21,81 +21,153 @@ impl As<'_> {
         let mut collections = CollectionServiceClient::new(self.link());
         match rpc {
             "CreateCollection" => {
-                let request = pb::CreateCollectionRequest { collection: c(), ..Default::default() };
+                let request = pb::CreateCollectionRequest {
+                    collection: c(),
+                    ..Default::default()
+                };
                 collections.create_collection(request).await.map(drop)
             }
-            "GetCollection" => collections.get_collection(pb::GetCollectionRequest { collection: c() }).await.map(drop),
-            "ListCollections" => collections.list_collections(pb::ListCollectionsRequest::default()).await.map(drop),
+            "GetCollection" => collections
+                .get_collection(pb::GetCollectionRequest { collection: c() })
+                .await
+                .map(drop),
+            "ListCollections" => collections
+                .list_collections(pb::ListCollectionsRequest::default())
+                .await
+                .map(drop),
             "DeleteCollection" => collections
-                .delete_collection(pb::DeleteCollectionRequest { collection: c(), ..Default::default() })
+                .delete_collection(pb::DeleteCollectionRequest {
+                    collection: c(),
+                    ..Default::default()
+                })
                 .await
                 .map(drop),
             "UpdateCollection" => {
-                let request = pb::UpdateCollectionRequest { collection: c(), ..Default::default() };
+                let request = pb::UpdateCollectionRequest {
+                    collection: c(),
+                    ..Default::default()
+                };
                 collections.update_collection(request).await.map(drop)
             }
             "SetAlias" => {
-                let request =
-                    pb::SetAliasRequest { alias: format!("{collection}-alias"), collection: c(), ..Default::default() };
+                let request = pb::SetAliasRequest {
+                    alias: format!("{collection}-alias"),
+                    collection: c(),
+                    ..Default::default()
+                };
                 collections.set_alias(request).await.map(drop)
             }
-            "GetAlias" => collections.get_alias(pb::GetAliasRequest { alias: c() }).await.map(drop),
+            "GetAlias" => collections
+                .get_alias(pb::GetAliasRequest { alias: c() })
+                .await
+                .map(drop),
             "ListAliases" => collections.list_aliases(pb::ListAliasesRequest {}).await.map(drop),
-            "DeleteAlias" => {
-                collections.delete_alias(pb::DeleteAliasRequest { alias: c(), ..Default::default() }).await.map(drop)
-            }
+            "DeleteAlias" => collections
+                .delete_alias(pb::DeleteAliasRequest {
+                    alias: c(),
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
             other => self.call_images(other, collection).await,
         }
     }
 
     async fn call_images(&self, rpc: &str, collection: &str) -> Result<(), Status> {
         let c = || collection.to_owned();
-        let (mut images, mut search) = (ImageServiceClient::new(self.link()), SearchServiceClient::new(self.link()));
+        let (mut images, mut search) = (
+            ImageServiceClient::new(self.link()),
+            SearchServiceClient::new(self.link()),
+        );
         match rpc {
             "PutImages" => {
-                let request = pb::PutImagesRequest { collection: c(), ..Default::default() };
+                let request = pb::PutImagesRequest {
+                    collection: c(),
+                    ..Default::default()
+                };
                 images.put_images(request).await.map(drop)
             }
             "IngestImages" => {
-                let message = pb::IngestImagesRequest { collection: c(), ..Default::default() };
+                let message = pb::IngestImagesRequest {
+                    collection: c(),
+                    ..Default::default()
+                };
                 let answers = images.ingest_images(tokio_stream::iter([message])).await?;
                 answers.into_inner().message().await.map(drop)
             }
             "GetImage" => {
-                let request = pb::GetImageRequest { collection: c(), id: "a".into(), ..Default::default() };
+                let request = pb::GetImageRequest {
+                    collection: c(),
+                    id: "a".into(),
+                    ..Default::default()
+                };
                 images.get_image(request).await.map(drop)
             }
             "BatchGetImages" => {
-                let request =
-                    pb::BatchGetImagesRequest { collection: c(), ids: vec!["a".into()], ..Default::default() };
+                let request = pb::BatchGetImagesRequest {
+                    collection: c(),
+                    ids: vec!["a".into()],
+                    ..Default::default()
+                };
                 images.batch_get_images(request).await.map(drop)
             }
             "DeleteImages" => {
-                let request = pb::DeleteImagesRequest { collection: c(), ids: vec!["a".into()], ..Default::default() };
+                let request = pb::DeleteImagesRequest {
+                    collection: c(),
+                    ids: vec!["a".into()],
+                    ..Default::default()
+                };
                 images.delete_images(request).await.map(drop)
             }
-            "ListImages" => {
-                images.list_images(pb::ListImagesRequest { collection: c(), ..Default::default() }).await.map(drop)
-            }
-            "CountImages" => {
-                images.count_images(pb::CountImagesRequest { collection: c(), ..Default::default() }).await.map(drop)
-            }
+            "ListImages" => images
+                .list_images(pb::ListImagesRequest {
+                    collection: c(),
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
+            "CountImages" => images
+                .count_images(pb::CountImagesRequest {
+                    collection: c(),
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
             "UpdateAttributes" => {
-                let request = pb::UpdateAttributesRequest { collection: c(), ..Default::default() };
+                let request = pb::UpdateAttributesRequest {
+                    collection: c(),
+                    ..Default::default()
+                };
                 images.update_attributes(request).await.map(drop)
             }
             "UpdateMatchingImages" => {
-                let request = pb::UpdateMatchingImagesRequest { collection: c(), ..Default::default() };
+                let request = pb::UpdateMatchingImagesRequest {
+                    collection: c(),
+                    ..Default::default()
+                };
                 images.update_matching_images(request).await.map(drop)
             }
             "DeleteMatchingImages" => {
-                let request = pb::DeleteMatchingImagesRequest { collection: c(), ..Default::default() };
+                let request = pb::DeleteMatchingImagesRequest {
+                    collection: c(),
+                    ..Default::default()
+                };
                 images.delete_matching_images(request).await.map(drop)
             }
-            "Search" => search.search(pb::SearchRequest { collection: c(), ..Default::default() }).await.map(drop),
-            "BatchSearch" => {
-                search.batch_search(pb::BatchSearchRequest { collection: c(), ..Default::default() }).await.map(drop)
-            }
+            "Search" => search
+                .search(pb::SearchRequest {
+                    collection: c(),
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
+            "BatchSearch" => search
+                .batch_search(pb::BatchSearchRequest {
+                    collection: c(),
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
             other => self.call_cluster_or_backup(other, collection).await,
         }
     }
@@ -103,40 +175,71 @@ impl As<'_> {
     /// Calls the method `rpc` of the services for the cluster and for backups.
     async fn call_cluster_or_backup(&self, rpc: &str, collection: &str) -> Result<(), Status> {
         let c = || collection.to_owned();
-        let (mut cluster, mut backup) = (ClusterServiceClient::new(self.link()), BackupServiceClient::new(self.link()));
+        let (mut cluster, mut backup) = (
+            ClusterServiceClient::new(self.link()),
+            BackupServiceClient::new(self.link()),
+        );
         match rpc {
-            "GetClusterStatus" => cluster.get_cluster_status(pb::GetClusterStatusRequest {}).await.map(drop),
+            "GetClusterStatus" => cluster
+                .get_cluster_status(pb::GetClusterStatusRequest {})
+                .await
+                .map(drop),
             // The node does not exist: a denied call must fail before the node is looked up.
-            "DrainNode" => {
-                cluster.drain_node(pb::DrainNodeRequest { node: "1:1".into(), ..Default::default() }).await.map(drop)
-            }
+            "DrainNode" => cluster
+                .drain_node(pb::DrainNodeRequest {
+                    node: "1:1".into(),
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
             "UndrainNode" => cluster
-                .undrain_node(pb::UndrainNodeRequest { node: "1:1".into(), ..Default::default() })
+                .undrain_node(pb::UndrainNodeRequest {
+                    node: "1:1".into(),
+                    ..Default::default()
+                })
                 .await
                 .map(drop),
             "RemoveNode" => {
-                let request = pb::RemoveNodeRequest { node: "1:1".into(), ..Default::default() };
+                let request = pb::RemoveNodeRequest {
+                    node: "1:1".into(),
+                    ..Default::default()
+                };
                 cluster.remove_node(request).await.map(drop)
             }
             "PauseMoves" => cluster.pause_moves(pb::PauseMovesRequest::default()).await.map(drop),
             "ResumeMoves" => cluster.resume_moves(pb::ResumeMovesRequest::default()).await.map(drop),
             "ListMoves" => cluster.list_moves(pb::ListMovesRequest::default()).await.map(drop),
             // Zero groups are invalid, so that an allowed call fails without an effect.
-            "SetGroupCount" => cluster.set_group_count(pb::SetGroupCountRequest::default()).await.map(drop),
+            "SetGroupCount" => cluster
+                .set_group_count(pb::SetGroupCountRequest::default())
+                .await
+                .map(drop),
             "BeginBackup" => {
-                let request = pb::BeginBackupRequest { collection: c(), ..Default::default() };
+                let request = pb::BeginBackupRequest {
+                    collection: c(),
+                    ..Default::default()
+                };
                 backup.begin_backup(request).await.map(drop)
             }
             "ReadBackup" => {
-                let request = pb::ReadBackupRequest { collection: c(), ..Default::default() };
+                let request = pb::ReadBackupRequest {
+                    collection: c(),
+                    ..Default::default()
+                };
                 backup.read_backup(request).await.map(drop)
             }
             "RestoreCollection" => {
-                let request = pb::RestoreCollectionRequest { collection: c(), ..Default::default() };
+                let request = pb::RestoreCollectionRequest {
+                    collection: c(),
+                    ..Default::default()
+                };
                 backup.restore_collection(request).await.map(drop)
             }
             "RestoreImages" => {
-                let request = pb::RestoreImagesRequest { collection: c(), ..Default::default() };
+                let request = pb::RestoreImagesRequest {
+                    collection: c(),
+                    ..Default::default()
+                };
                 backup.restore_images(request).await.map(drop)
             }
             other => self.call_fields_or_jobs(other, collection).await,
@@ -148,15 +251,33 @@ impl As<'_> {
         let (collection, mut fields) = (collection.to_owned(), CollectionServiceClient::new(self.link()));
         let (mut models, mut jobs) = (ModelServiceClient::new(self.link()), JobServiceClient::new(self.link()));
         match rpc {
-            "AddField" => fields.add_field(pb::AddFieldRequest { collection, ..Default::default() }).await.map(drop),
-            "DropField" => fields.drop_field(pb::DropFieldRequest { collection, ..Default::default() }).await.map(drop),
+            "AddField" => fields
+                .add_field(pb::AddFieldRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
+            "DropField" => fields
+                .drop_field(pb::DropFieldRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
             "ListModels" => models.list_models(pb::ListModelsRequest {}).await.map(drop),
-            "UploadModelFile" => models.upload_model_file(pb::UploadModelFileRequest::default()).await.map(drop),
+            "UploadModelFile" => models
+                .upload_model_file(pb::UploadModelFileRequest::default())
+                .await
+                .map(drop),
             "LoadModel" => models.load_model(pb::LoadModelRequest::default()).await.map(drop),
             "DeleteModel" => models.delete_model(pb::DeleteModelRequest::default()).await.map(drop),
             "ListJobs" => jobs.list_jobs(pb::ListJobsRequest { collection }).await.map(drop),
             "GetJob" => jobs.get_job(pb::GetJobRequest::default()).await.map(drop),
-            "ListSkippedImages" => jobs.list_skipped_images(pb::ListSkippedImagesRequest::default()).await.map(drop),
+            "ListSkippedImages" => jobs
+                .list_skipped_images(pb::ListSkippedImagesRequest::default())
+                .await
+                .map(drop),
             "PauseJob" => jobs.pause_job(pb::PauseJobRequest::default()).await.map(drop),
             "ResumeJob" => jobs.resume_job(pb::ResumeJobRequest::default()).await.map(drop),
             "CancelJob" => jobs.cancel_job(pb::CancelJobRequest::default()).await.map(drop),
@@ -167,20 +288,39 @@ impl As<'_> {
     async fn call_duplicates(&self, rpc: &str, collection: String) -> Result<(), Status> {
         let mut to = DuplicateServiceClient::new(self.link());
         match rpc {
-            "FindDuplicates" => {
-                to.find_duplicates(pb::FindDuplicatesRequest { collection, ..Default::default() }).await.map(drop)
-            }
-            "ListDuplicates" => {
-                to.list_duplicates(pb::ListDuplicatesRequest { collection, ..Default::default() }).await.map(drop)
-            }
-            "DecideDuplicates" => {
-                to.decide_duplicates(pb::DecideDuplicatesRequest { collection, ..Default::default() }).await.map(drop)
-            }
-            "SearchDuplicates" => {
-                to.search_duplicates(pb::SearchDuplicatesRequest { collection, ..Default::default() }).await.map(drop)
-            }
+            "FindDuplicates" => to
+                .find_duplicates(pb::FindDuplicatesRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
+            "ListDuplicates" => to
+                .list_duplicates(pb::ListDuplicatesRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
+            "DecideDuplicates" => to
+                .decide_duplicates(pb::DecideDuplicatesRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
+            "SearchDuplicates" => to
+                .search_duplicates(pb::SearchDuplicatesRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
             "CompareCollections" => to
-                .compare_collections(pb::CompareCollectionsRequest { collection, ..Default::default() })
+                .compare_collections(pb::CompareCollectionsRequest {
+                    collection,
+                    ..Default::default()
+                })
                 .await
                 .map(drop),
             other => self.call_learning_or_subscriptions(other, collection).await,
@@ -188,33 +328,75 @@ impl As<'_> {
     }
 
     async fn call_learning_or_subscriptions(&self, rpc: &str, collection: String) -> Result<(), Status> {
-        let (mut fields, mut search) =
-            (CollectionServiceClient::new(self.link()), SearchServiceClient::new(self.link()));
+        let (mut fields, mut search) = (
+            CollectionServiceClient::new(self.link()),
+            SearchServiceClient::new(self.link()),
+        );
         let mut to = SubscriptionServiceClient::new(self.link());
         match rpc {
-            "LearnProjection" => {
-                fields.learn_projection(pb::LearnProjectionRequest { collection, ..Default::default() }).await.map(drop)
-            }
-            "GetProjection" => {
-                fields.get_projection(pb::GetProjectionRequest { collection, ..Default::default() }).await.map(drop)
-            }
-            "Embed" => search.embed(pb::EmbedRequest { collection, ..Default::default() }).await.map(drop),
-            "Recommend" => search.recommend(pb::RecommendRequest { collection, ..Default::default() }).await.map(drop),
+            "LearnProjection" => fields
+                .learn_projection(pb::LearnProjectionRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
+            "GetProjection" => fields
+                .get_projection(pb::GetProjectionRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
+            "Embed" => search
+                .embed(pb::EmbedRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
+            "Recommend" => search
+                .recommend(pb::RecommendRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
             "CreateSubscription" => to
-                .create_subscription(pb::CreateSubscriptionRequest { collection, ..Default::default() })
+                .create_subscription(pb::CreateSubscriptionRequest {
+                    collection,
+                    ..Default::default()
+                })
                 .await
                 .map(drop),
-            "ListSubscriptions" => {
-                to.list_subscriptions(pb::ListSubscriptionsRequest { collection, ..Default::default() }).await.map(drop)
-            }
+            "ListSubscriptions" => to
+                .list_subscriptions(pb::ListSubscriptionsRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
             "DeleteSubscription" => to
-                .delete_subscription(pb::DeleteSubscriptionRequest { collection, ..Default::default() })
+                .delete_subscription(pb::DeleteSubscriptionRequest {
+                    collection,
+                    ..Default::default()
+                })
                 .await
                 .map(drop),
-            "ListEvents" => to.list_events(pb::ListEventsRequest { collection, ..Default::default() }).await.map(drop),
-            "FollowEvents" => {
-                to.follow_events(pb::FollowEventsRequest { collection, ..Default::default() }).await.map(drop)
-            }
+            "ListEvents" => to
+                .list_events(pb::ListEventsRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
+            "FollowEvents" => to
+                .follow_events(pb::FollowEventsRequest {
+                    collection,
+                    ..Default::default()
+                })
+                .await
+                .map(drop),
             other => panic!("{other} is new: add a call of it here"),
         }
     }

@@ -9,7 +9,12 @@ use crate::history::model::{Answer, Call, Effect};
 const MOST: usize = 100_000;
 
 fn done(start: u64, end: u64, call: Call, answer: Answer) -> Operation {
-    Operation { client: 0, call, start, outcome: Outcome::Done { end, answer } }
+    Operation {
+        client: 0,
+        call,
+        start,
+        outcome: Outcome::Done { end, answer },
+    }
 }
 
 fn put(start: u64, end: u64, value: u64, effect: Effect) -> Operation {
@@ -29,11 +34,21 @@ fn find(start: u64, end: u64, value: u64, found: bool) -> Operation {
 }
 
 fn unknown(start: u64, call: Call) -> Operation {
-    Operation { client: 0, call, start, outcome: Outcome::Unknown }
+    Operation {
+        client: 0,
+        call,
+        start,
+        outcome: Outcome::Unknown,
+    }
 }
 
 fn failed(start: u64, call: Call) -> Operation {
-    Operation { client: 0, call, start, outcome: Outcome::Failed }
+    Operation {
+        client: 0,
+        call,
+        start,
+        outcome: Outcome::Failed,
+    }
 }
 
 fn accepted(operations: &[Operation]) -> bool {
@@ -56,12 +71,22 @@ fn an_empty_history_and_an_absent_image_are_fine() {
 fn a_lost_write_is_rejected() {
     assert!(!accepted(&[put(0, 1, 7, Created), get(2, 3, None)]));
     assert!(!accepted(&[put(0, 1, 7, Created), find(2, 3, 7, false)]));
-    assert!(accepted(&[put(0, 1, 7, Created), get(2, 3, Some(7)), find(4, 5, 7, true)]));
+    assert!(accepted(&[
+        put(0, 1, 7, Created),
+        get(2, 3, Some(7)),
+        find(4, 5, 7, true)
+    ]));
 }
 
 #[test]
 fn a_stale_read_is_rejected_but_a_concurrent_one_is_not() {
-    let history = |read| [put(0, 1, 7, Created), put(2, 5, 8, Replaced), get(read, read + 1, Some(7))];
+    let history = |read| {
+        [
+            put(0, 1, 7, Created),
+            put(2, 5, 8, Replaced),
+            get(read, read + 1, Some(7)),
+        ]
+    };
     assert!(accepted(&history(3)));
     assert!(accepted(&history(5)), "times that touch overlap");
     assert!(!accepted(&history(6)));
@@ -69,23 +94,50 @@ fn a_stale_read_is_rejected_but_a_concurrent_one_is_not() {
 
 #[test]
 fn reads_never_go_back() {
-    let during = [put(0, 1, 7, Created), put(2, 9, 8, Replaced), get(3, 4, Some(8)), get(5, 6, Some(7))];
+    let during = [
+        put(0, 1, 7, Created),
+        put(2, 9, 8, Replaced),
+        get(3, 4, Some(8)),
+        get(5, 6, Some(7)),
+    ];
     assert!(!accepted(&during));
 }
 
 #[test]
 fn a_deleted_image_never_returns() {
-    assert!(accepted(&[put(0, 1, 7, Created), delete(2, 3, true), find(4, 5, 7, false)]));
-    assert!(!accepted(&[put(0, 1, 7, Created), delete(2, 3, true), find(4, 5, 7, true)]));
-    assert!(!accepted(&[put(0, 1, 7, Created), delete(2, 3, true), get(4, 5, Some(7))]));
+    assert!(accepted(&[
+        put(0, 1, 7, Created),
+        delete(2, 3, true),
+        find(4, 5, 7, false)
+    ]));
+    assert!(!accepted(&[
+        put(0, 1, 7, Created),
+        delete(2, 3, true),
+        find(4, 5, 7, true)
+    ]));
+    assert!(!accepted(&[
+        put(0, 1, 7, Created),
+        delete(2, 3, true),
+        get(4, 5, Some(7))
+    ]));
 }
 
 #[test]
 fn a_second_effect_of_one_put_is_rejected() {
     let once = [put(0, 1, 7, Created), put(2, 3, 8, Replaced)];
-    assert!(!accepted(&[once[0], once[1], get(4, 5, Some(7))]), "a retry applied again");
-    assert!(!accepted(&[put(0, 1, 7, Created), delete(2, 3, true), put(4, 5, 8, Replaced)]), "it came back between");
-    assert!(!accepted(&[put(0, 1, 7, Created), delete(2, 3, true), delete(4, 5, true)]));
+    assert!(
+        !accepted(&[once[0], once[1], get(4, 5, Some(7))]),
+        "a retry applied again"
+    );
+    assert!(
+        !accepted(&[put(0, 1, 7, Created), delete(2, 3, true), put(4, 5, 8, Replaced)]),
+        "it came back between"
+    );
+    assert!(!accepted(&[
+        put(0, 1, 7, Created),
+        delete(2, 3, true),
+        delete(4, 5, true)
+    ]));
 }
 
 #[test]
@@ -105,7 +157,10 @@ fn unknown_operations_may_happen_once_at_any_later_time_or_never() {
     assert!(then(&[get(3, 4, Some(7)), get(100, 101, Some(8))]));
     assert!(!then(&[get(3, 4, Some(8)), get(5, 6, Some(7))]));
     assert!(!then(&[put(3, 4, 9, Replaced), get(5, 6, Some(8)), get(7, 8, Some(9))]));
-    assert!(!accepted(&[get(0, 1, Some(8)), unknown(2, Call::Put(8))]), "before it began");
+    assert!(
+        !accepted(&[get(0, 1, Some(8)), unknown(2, Call::Put(8))]),
+        "before it began"
+    );
 }
 
 #[test]
@@ -130,7 +185,10 @@ fn honest(rng: &mut StdRng) -> Vec<Operation> {
     moments.sort_unstable();
     let (mut state, mut history) = (None, Vec::new());
     for (i, at) in moments.into_iter().enumerate() {
-        let (start, end) = (at.saturating_sub(rng.random_range(0..200)), at + rng.random_range(0..200));
+        let (start, end) = (
+            at.saturating_sub(rng.random_range(0..200)),
+            at + rng.random_range(0..200),
+        );
         let call = match rng.random_range(0..5) {
             0 | 1 => Call::Put(i as u64),
             2 => Call::Delete,
@@ -143,8 +201,17 @@ fn honest(rng: &mut StdRng) -> Vec<Operation> {
         if happens {
             state = next;
         }
-        let outcome = if lost { Outcome::Unknown } else { Outcome::Done { end, answer } };
-        history.push(Operation { client: i, call, start, outcome });
+        let outcome = if lost {
+            Outcome::Unknown
+        } else {
+            Outcome::Done { end, answer }
+        };
+        history.push(Operation {
+            client: i,
+            call,
+            start,
+            outcome,
+        });
     }
     history
 }
@@ -199,8 +266,17 @@ fn agrees_with_brute_force_on_random_histories() {
             let assumed = [None, Some(1), Some(2)][rng.random_range(0..3)];
             let (_, answer) = step(assumed, call);
             let end = start + rng.random_range(0..15);
-            let outcome = if rng.random_bool(0.2) { Outcome::Unknown } else { Outcome::Done { end, answer } };
-            Operation { client: 0, call, start, outcome }
+            let outcome = if rng.random_bool(0.2) {
+                Outcome::Unknown
+            } else {
+                Outcome::Done { end, answer }
+            };
+            Operation {
+                client: 0,
+                call,
+                start,
+                outcome,
+            }
         };
         let history: Vec<_> = (0..n).map(random).collect();
         let expected = by_brute_force(&history, &mut (0..history.len()).collect(), None);

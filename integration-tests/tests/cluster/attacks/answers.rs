@@ -13,16 +13,27 @@ pub(crate) async fn large_answers(client: &Client) -> Result<String> {
     let image = |n: usize, values: Vec<String>| {
         let list = attribute_value::Kind::StringListValue(StringList { values });
         let attributes = [("a".to_owned(), AttributeValue { kind: Some(list) })].into();
-        NewImage { attributes, ..vector_image(&format!("l{n}"), vec![1.0, n as f32]) }
+        NewImage {
+            attributes,
+            ..vector_image(&format!("l{n}"), vec![1.0, n as f32])
+        }
     };
     client.create("lists", Some(2)).await?;
-    let status = client.put("lists", vec![image(0, vec![String::new(); 32_000])]).await.err().context("taken")?;
+    let status = client
+        .put("lists", vec![image(0, vec![String::new(); 32_000])])
+        .await
+        .err()
+        .context("taken")?;
     ensure!(status.code() == Code::InvalidArgument, "{status:?}");
     for first in (0..1_000).step_by(100) {
         let images = (first..first + 100).map(|n| image(n, vec!["x".repeat(250); 256]));
         client.store("lists", images.collect(), Duration::from_secs(10)).await?;
     }
-    let query = Query { target: Some(by_vector(&[1.0, 0.5])), k: 1_000, ..Default::default() };
+    let query = Query {
+        target: Some(by_vector(&[1.0, 0.5])),
+        k: 1_000,
+        ..Default::default()
+    };
     let request = SearchRequest {
         collection: "lists".into(),
         query: Some(query),
@@ -36,7 +47,10 @@ pub(crate) async fn large_answers(client: &Client) -> Result<String> {
             async move { searches.search(request).await }
         });
         for answer in futures::future::join_all(searches).await {
-            if answer.as_ref().is_ok_and(|page| page.get_ref().truncated && page.get_ref().hits.len() < 64) {
+            if answer
+                .as_ref()
+                .is_ok_and(|page| page.get_ref().truncated && page.get_ref().hits.len() < 64)
+            {
                 refused += 1;
                 continue;
             }
@@ -58,7 +72,11 @@ pub(crate) const BATCHES: usize = 100;
 
 /// Sends [`BATCHES`] batches of searches for the images of [`large_answers`].
 pub(crate) async fn many_batches(client: &Client) -> Result<String> {
-    let query = Query { target: Some(by_vector(&[1.0, 0.5])), k: 20, ..Default::default() };
+    let query = Query {
+        target: Some(by_vector(&[1.0, 0.5])),
+        k: 20,
+        ..Default::default()
+    };
     let batch = BatchSearchRequest {
         collection: "lists".into(),
         queries: vec![query; 16],
@@ -68,7 +86,12 @@ pub(crate) async fn many_batches(client: &Client) -> Result<String> {
     let (answered, refused, late) = loop {
         let searches = (0..BATCHES).map(|_| {
             let (mut searches, batch) = (client.searches(), batch.clone());
-            async move { searches.batch_search(batch).await.map(|answer| answer.into_inner().results.len()) }
+            async move {
+                searches
+                    .batch_search(batch)
+                    .await
+                    .map(|answer| answer.into_inner().results.len())
+            }
         });
         let (mut answered, mut refused, mut late) = (0, 0, 0);
         for outcome in futures::future::join_all(searches).await {
@@ -86,5 +109,7 @@ pub(crate) async fn many_batches(client: &Client) -> Result<String> {
         }
     };
     ensure!(answered > 0 && refused > 0, "{answered} answered, {refused} refused");
-    Ok(format!("{answered} answered, {refused} refused with `RESOURCE_EXHAUSTED`, {late} with `DEADLINE_EXCEEDED`"))
+    Ok(format!(
+        "{answered} answered, {refused} refused with `RESOURCE_EXHAUSTED`, {late} with `DEADLINE_EXCEEDED`"
+    ))
 }

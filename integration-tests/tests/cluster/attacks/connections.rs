@@ -34,9 +34,17 @@ const QUIET: Duration = Duration::from_millis(500);
 /// Raises this process's limit of open files: each connection needs one.
 pub(crate) fn allow_many_connections() -> Result<()> {
     // Uses `prlimit`: std cannot change the limit, and this crate forbids unsafe code.
-    let command = format!("prlimit --pid {} --nofile={}:", std::process::id(), MOST_CONNECTIONS + 5_000);
+    let command = format!(
+        "prlimit --pid {} --nofile={}:",
+        std::process::id(),
+        MOST_CONNECTIONS + 5_000
+    );
     let raised = std::process::Command::new("sh").args(["-c", &command]).output()?;
-    ensure!(raised.status.success(), "cannot open enough files: {}", String::from_utf8_lossy(&raised.stderr));
+    ensure!(
+        raised.status.success(),
+        "cannot open enough files: {}",
+        String::from_utf8_lossy(&raised.stderr)
+    );
     Ok(())
 }
 
@@ -66,7 +74,8 @@ pub(crate) async fn unsolicited_pongs(cluster: &Cluster) -> Result<String> {
         tcp.write_all(&pong.repeat(1_000)).await?;
     }
     // The answer to this ping shows that the server has read everything before it.
-    tcp.write_all(&[&[0, 0, 8, 6, 0, 0, 0, 0, 0][..], b"are here"].concat()).await?;
+    tcp.write_all(&[&[0, 0, 8, 6, 0, 0, 0, 0, 0][..], b"are here"].concat())
+        .await?;
     let mut read = Vec::new();
     while !read.ends_with(b"are here") {
         ensure!(tcp.read_buf(&mut read).await? > 0, "the connection ended");
@@ -96,35 +105,60 @@ pub(crate) async fn full_streams(client: &Client) -> Result<String> {
         match answers.message().await {
             Ok(answer) => ensure!(answer.is_some(), "a stream ended well"),
             Err(status) => {
-                ensure!(metadata_of(&status, "limit_name").as_deref() == Some("request-memory-mib"), "{status:?}");
+                ensure!(
+                    metadata_of(&status, "limit_name").as_deref() == Some("request-memory-mib"),
+                    "{status:?}"
+                );
                 refused += 1;
                 continue;
             }
         }
-        streams
-            .push(tokio::spawn(async move { while answers.message().await.is_ok_and(|answer| answer.is_some()) {} }));
+        streams.push(tokio::spawn(async move {
+            while answers.message().await.is_ok_and(|answer| answer.is_some()) {}
+        }));
     }
     let alive = streams.iter().filter(|stream| !stream.is_finished()).count();
     // Ends the streams, so that their memory is free for the next attack.
     over.store(true, Ordering::Relaxed);
     futures::future::join_all(streams).await;
     ensure!(alive > 0 && refused > 0, "{alive} go on, {refused} refused");
-    Ok(format!("{refused} refused with `RESOURCE_EXHAUSTED`, as one client's share of {REQUEST_MEMORY} MiB"))
+    Ok(format!(
+        "{refused} refused with `RESOURCE_EXHAUSTED`, as one client's share of {REQUEST_MEMORY} MiB"
+    ))
 }
 
 /// Requests answers with many small parts, and reads none: the flow-control window of each stream is 0.
 pub(crate) async fn unread_answers(cluster: &Cluster, client: &Client) -> Result<String> {
     let image = |n: usize| {
-        let attributes = [("a".to_owned(), AttributeValue { kind: Some(Kind::IntegerValue(n as i64)) })].into();
-        NewImage { attributes, ..vector_image(&format!("v{n}"), vec![1.0, n as f32]) }
+        let attributes = [(
+            "a".to_owned(),
+            AttributeValue {
+                kind: Some(Kind::IntegerValue(n as i64)),
+            },
+        )]
+        .into();
+        NewImage {
+            attributes,
+            ..vector_image(&format!("v{n}"), vec![1.0, n as f32])
+        }
     };
     client.create("plane", Some(2)).await?;
     for first in (0..1_000).step_by(250) {
-        client.store("plane", (first..first + 250).map(image).collect(), Duration::from_secs(10)).await?;
+        client
+            .store(
+                "plane",
+                (first..first + 250).map(image).collect(),
+                Duration::from_secs(10),
+            )
+            .await?;
     }
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.address()?))?;
     let closed = endpoint.initial_stream_window_size(0).connect_lazy();
-    let query = Query { target: Some(by_vector(&[1.0, 0.5])), k: 1_000, ..Default::default() };
+    let query = Query {
+        target: Some(by_vector(&[1.0, 0.5])),
+        k: 1_000,
+        ..Default::default()
+    };
     let batch = BatchSearchRequest {
         collection: "plane".into(),
         queries: vec![query; 32],
@@ -155,10 +189,18 @@ pub(crate) async fn unread_streams(cluster: &Cluster) -> Result<String> {
     let channel = endpoint.initial_stream_window_size(1 << 10).connect_lazy();
     let mut streams = Vec::new();
     for _ in 0..50 {
-        let empty = || IngestImagesRequest { collection: COLLECTION.into(), ..Default::default() };
+        let empty = || IngestImagesRequest {
+            collection: COLLECTION.into(),
+            ..Default::default()
+        };
         // The requests of all streams together fit into the connection's window, so that no stream blocks another one.
         let images = tokio_stream::iter(std::iter::repeat_with(empty).take(1_000));
-        streams.push(ImageServiceClient::new(channel.clone()).ingest_images(images).await?.into_inner());
+        streams.push(
+            ImageServiceClient::new(channel.clone())
+                .ingest_images(images)
+                .await?
+                .into_inner(),
+        );
     }
     tokio::time::sleep(UNREAD).await;
     for stream in &mut streams {
@@ -181,9 +223,15 @@ pub(crate) async fn idle_connections(cluster: &Cluster, many: usize) -> Result<S
     // The server sends its settings on each connection, then closes most of them.
     let ended = open.into_iter().map(|mut tcp| async move {
         let mut bytes = Vec::new();
-        tokio::time::timeout(Duration::from_secs(5), tcp.read_to_end(&mut bytes)).await.is_ok()
+        tokio::time::timeout(Duration::from_secs(5), tcp.read_to_end(&mut bytes))
+            .await
+            .is_ok()
     });
-    let closed = futures::future::join_all(ended).await.into_iter().filter(|ended| *ended).count();
+    let closed = futures::future::join_all(ended)
+        .await
+        .into_iter()
+        .filter(|ended| *ended)
+        .count();
     ensure!(closed >= many - CONNECTIONS, "only {closed} were closed");
     Ok(format!("{closed} closed, to keep to {CONNECTIONS}"))
 }
@@ -192,7 +240,9 @@ pub(crate) async fn random_bytes(cluster: &Cluster) -> Result<String> {
     let mut closed = 0;
     for n in 0..5_000u32 {
         let mut tcp = TcpStream::connect(cluster.address()?).await?;
-        let bytes: Vec<u8> = (0..200).map(|i| (n.wrapping_mul(2_654_435_761).wrapping_add(i * 7) >> 8) as u8).collect();
+        let bytes: Vec<u8> = (0..200)
+            .map(|i| (n.wrapping_mul(2_654_435_761).wrapping_add(i * 7) >> 8) as u8)
+            .collect();
         let _ = tcp.write_all(&bytes).await;
         let mut answer = Vec::new();
         let read = tokio::time::timeout(Duration::from_secs(5), tcp.read_to_end(&mut answer)).await;

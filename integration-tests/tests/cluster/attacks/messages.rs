@@ -41,16 +41,27 @@ pub(crate) async fn endless_messages(cluster: &Cluster) -> Result<String> {
     }
     let begun = Instant::now();
     let ends = open.into_iter().map(|tcp| async move {
-        let answered = tokio::time::timeout(REQUEST_TIMEOUT * 2, answered(tcp)).await.unwrap_or(false);
+        let answered = tokio::time::timeout(REQUEST_TIMEOUT * 2, answered(tcp))
+            .await
+            .unwrap_or(false);
         (answered, begun.elapsed())
     });
     let ends = futures::future::join_all(ends).await;
-    ensure!(ends.iter().all(|(answered, _)| *answered), "not all were answered: {ends:?}");
+    ensure!(
+        ends.iter().all(|(answered, _)| *answered),
+        "not all were answered: {ends:?}"
+    );
     // Memory is reserved for the announced length, so most are refused at once. The measurement begins after the requests were sent, so
     // the others may take less than the limit.
     let waited = ends.iter().filter(|(_, after)| *after > REQUEST_TIMEOUT / 2).count();
-    ensure!((1..=REQUEST_MEMORY / 2 / 16 + 1).contains(&waited), "{waited} waited: {ends:?}");
-    Ok(format!("{} refused at once, {waited} ended after {REQUEST_TIMEOUT:?}, the limit here", ends.len() - waited))
+    ensure!(
+        (1..=REQUEST_MEMORY / 2 / 16 + 1).contains(&waited),
+        "{waited} waited: {ends:?}"
+    );
+    Ok(format!(
+        "{} refused at once, {waited} ended after {REQUEST_TIMEOUT:?}, the limit here",
+        ends.len() - waited
+    ))
 }
 
 /// Whether the headers of an answer arrive before the connection ends. RFC 9113, 4.1.
@@ -76,24 +87,46 @@ pub(crate) async fn incomplete_messages(cluster: &Cluster) -> Result<String> {
         let mut head = [&[0][..], &(30u32 << 20).to_be_bytes(), &[0x0A]].concat();
         prost::encoding::encode_varint(29 << 20, &mut head);
         let parts = [head, vec![0; 8 << 20]].map(|part| Ok::<_, Status>(Frame::data(Bytes::from(part))));
-        let body = Body::new(StreamBody::new(tokio_stream::iter(parts).chain(tokio_stream::pending())));
+        let body = Body::new(StreamBody::new(
+            tokio_stream::iter(parts).chain(tokio_stream::pending()),
+        ));
         let request = http::Request::post(format!("http://{}/omma.v1.ImageService/PutImages", cluster.address()?));
-        let request = request.header("content-type", "application/grpc").header("te", "trailers").body(body)?;
+        let request = request
+            .header("content-type", "application/grpc")
+            .header("te", "trailers")
+            .body(body)?;
         let mut channel = channel(cluster.address()?)?;
         Ok(async move {
             let called = async { channel.ready().await.ok()?.call(request).await.ok() };
-            tokio::time::timeout(Duration::from_secs(4), called).await.ok().flatten()
+            tokio::time::timeout(Duration::from_secs(4), called)
+                .await
+                .ok()
+                .flatten()
         })
     };
     let calls = (0..20).map(|_| half()).collect::<Result<Vec<_>>>()?;
     let answers = futures::future::join_all(calls).await;
     let code = |answer: &http::Response<Body>| {
-        answer.headers().get("grpc-status").map(|code| code.to_str().unwrap_or("?").to_owned())
+        answer
+            .headers()
+            .get("grpc-status")
+            .map(|code| code.to_str().unwrap_or("?").to_owned())
     };
-    let refused = answers.iter().flatten().filter(|answer| code(answer).as_deref() == Some("8")).count();
+    let refused = answers
+        .iter()
+        .flatten()
+        .filter(|answer| code(answer).as_deref() == Some("8"))
+        .count();
     // One client gets half of the memory.
-    ensure!(refused >= 20 - REQUEST_MEMORY / 2 / 8, "{refused} refused of {}", answers.len());
-    Ok(format!("{refused} refused with `RESOURCE_EXHAUSTED`, to keep to {} MiB", REQUEST_MEMORY / 2))
+    ensure!(
+        refused >= 20 - REQUEST_MEMORY / 2 / 8,
+        "{refused} refused of {}",
+        answers.len()
+    );
+    Ok(format!(
+        "{refused} refused with `RESOURCE_EXHAUSTED`, to keep to {} MiB",
+        REQUEST_MEMORY / 2
+    ))
 }
 
 /// Sends 40 complete messages of 15 MiB at once, as one client.
@@ -111,23 +144,34 @@ pub(crate) async fn concurrent_puts(client: &Client) -> Result<String> {
                 let limit = metadata_of(&status, "limit_name");
                 // The coordinator's share admits more than that of a node's encoder.
                 ensure!(
-                    matches!(limit.as_deref(), Some("request-memory-mib" | "bytes of waiting pictures")),
+                    matches!(
+                        limit.as_deref(),
+                        Some("request-memory-mib" | "bytes of waiting pictures")
+                    ),
                     "{status:?}"
                 );
                 refused += 1;
             }
         }
     }
-    ensure!(answered + refused == 40 && refused > 0 && answered > 0, "{answered} answered, {refused} refused");
-    Ok(format!("{refused} refused with `RESOURCE_EXHAUSTED`, as one client's share of {REQUEST_MEMORY} MiB"))
+    ensure!(
+        answered + refused == 40 && refused > 0 && answered > 0,
+        "{answered} answered, {refused} refused"
+    );
+    Ok(format!(
+        "{refused} refused with `RESOURCE_EXHAUSTED`, as one client's share of {REQUEST_MEMORY} MiB"
+    ))
 }
 
 /// Sends messages of 30 MiB that consist of empty parts, four of each kind at once.
 pub(crate) async fn tiny_parts(client: &Client) -> Result<String> {
     // Each message repeats an empty field 2. For a search it is in an InCondition, within SearchRequest.query (2), Query.filter
     // (6) and Filter.in (2).
-    let (search, batch, put) =
-        ("/omma.v1.SearchService/Search", "/omma.v1.SearchService/BatchSearch", "/omma.v1.ImageService/PutImages");
+    let (search, batch, put) = (
+        "/omma.v1.SearchService/Search",
+        "/omma.v1.SearchService/BatchSearch",
+        "/omma.v1.ImageService/PutImages",
+    );
     for (path, within) in [(batch, &[][..]), (search, &[0x12, 0x32, 0x12]), (put, &[])] {
         let mut message = [0x12, 0].repeat(15 << 20);
         for key in within {
@@ -140,7 +184,10 @@ pub(crate) async fn tiny_parts(client: &Client) -> Result<String> {
             async move {
                 grpc.ready().await?;
                 let path = http::uri::PathAndQuery::from_static(path);
-                grpc.unary(Request::new(message), path, Raw).await.err().context("taken")
+                grpc.unary(Request::new(message), path, Raw)
+                    .await
+                    .err()
+                    .context("taken")
             }
         });
         let mut too_large = 0;
@@ -159,19 +206,32 @@ pub(crate) async fn tiny_parts(client: &Client) -> Result<String> {
 
 pub(crate) async fn huge_headers(client: &Client) -> Result<String> {
     let mut request = Request::new(GetClusterStatusRequest {});
-    request.metadata_mut().insert("x-large", MetadataValue::try_from("x".repeat(1 << 20))?);
+    request
+        .metadata_mut()
+        .insert("x-large", MetadataValue::try_from("x".repeat(1 << 20))?);
     let mut cluster = ClusterServiceClient::new(client.channel());
-    let status = cluster.get_cluster_status(request).await.err().context("1 MiB of headers were taken")?;
+    let status = cluster
+        .get_cluster_status(request)
+        .await
+        .err()
+        .context("1 MiB of headers were taken")?;
     // The transport sends an error and closes the connection. A client that is still sending may notice that first.
-    ensure!(status.code() == Code::ResourceExhausted || broken_off(&status), "{status:?}");
+    ensure!(
+        status.code() == Code::ResourceExhausted || broken_off(&status),
+        "{status:?}"
+    );
     Ok("`RESOURCE_EXHAUSTED` from the transport, or the end of the connection".into())
 }
 
 /// Whether the connection closed while the client was sending.
 fn broken_off(status: &Status) -> bool {
     let causes = std::iter::successors(std::error::Error::source(status), |cause| cause.source());
-    let kinds = causes.filter_map(|cause| cause.downcast_ref::<std::io::Error>()).map(std::io::Error::kind);
-    kinds.into_iter().any(|kind| matches!(kind, ErrorKind::BrokenPipe | ErrorKind::ConnectionReset))
+    let kinds = causes
+        .filter_map(|cause| cause.downcast_ref::<std::io::Error>())
+        .map(std::io::Error::kind);
+    kinds
+        .into_iter()
+        .any(|kind| matches!(kind, ErrorKind::BrokenPipe | ErrorKind::ConnectionReset))
 }
 
 pub(crate) async fn reflection(client: &Client) -> Result<String> {
@@ -191,13 +251,20 @@ pub(crate) async fn reflection(client: &Client) -> Result<String> {
             Err(status) => break status,
         }
     };
-    ensure!(answered == 0 && outcome.code() == Code::NotFound, "after {answered} answers: {outcome:?}");
+    ensure!(
+        answered == 0 && outcome.code() == Code::NotFound,
+        "after {answered} answers: {outcome:?}"
+    );
     Ok("the stream ends with `NOT_FOUND`".into())
 }
 
 pub(crate) async fn oversize(client: &Client) -> Result<String> {
     let picture = vec![0xFF; 40 << 20];
-    let status = client.put(COLLECTION, vec![picture_image("a", picture.into())]).await.err().context("taken")?;
+    let status = client
+        .put(COLLECTION, vec![picture_image("a", picture.into())])
+        .await
+        .err()
+        .context("taken")?;
     ensure!(status.code() == Code::InvalidArgument, "{status:?}");
     ensure!(reason_of(&status) == Some(Reason::MessageTooLarge), "{status:?}");
     Ok("INVALID_ARGUMENT, MESSAGE_TOO_LARGE".into())
@@ -206,21 +273,31 @@ pub(crate) async fn oversize(client: &Client) -> Result<String> {
 pub(crate) async fn long_name(client: &Client) -> Result<String> {
     let named = |length: usize| {
         let mut image = vector_image("a", vec![1.0; 1280]);
-        let value = AttributeValue { kind: Some(attribute_value::Kind::BoolValue(true)) };
+        let value = AttributeValue {
+            kind: Some(attribute_value::Kind::BoolValue(true)),
+        };
         image.attributes.insert("n".repeat(length), value);
         image
     };
     for images in [vec![named(8 << 20)], vec![named(64 << 10); 200]] {
         let status = client.put(COLLECTION, images).await.err().context("taken")?;
         let said = status.message().len() + status.details().len();
-        ensure!(status.code() == Code::InvalidArgument && said < 6 << 10, "{said} bytes: {:?}", status.code());
+        ensure!(
+            status.code() == Code::InvalidArgument && said < 6 << 10,
+            "{said} bytes: {:?}",
+            status.code()
+        );
     }
     Ok("`INVALID_ARGUMENT`, in few words".into())
 }
 
 pub(crate) async fn many_queries(client: &Client) -> Result<String> {
     let queries = vec![Query::default(); 100_000];
-    let request = BatchSearchRequest { collection: COLLECTION.into(), queries, ..Default::default() };
+    let request = BatchSearchRequest {
+        collection: COLLECTION.into(),
+        queries,
+        ..Default::default()
+    };
     let status = client.searches().batch_search(request).await.err().context("taken")?;
     ensure!(status.code() == Code::InvalidArgument, "{status:?}");
     Ok("INVALID_ARGUMENT".into())
@@ -240,11 +317,19 @@ pub(crate) async fn deep_filters(cluster: &Cluster) -> Result<String> {
             prost::encoding::encode_varint(backwards.len() as u64, &mut head);
             backwards.extend(head.into_iter().rev());
         }
-        let name = SearchRequest { collection: COLLECTION.into(), ..Default::default() }.encode_to_vec();
+        let name = SearchRequest {
+            collection: COLLECTION.into(),
+            ..Default::default()
+        }
+        .encode_to_vec();
         let bytes: Vec<u8> = name.into_iter().chain(backwards.into_iter().rev()).collect();
         grpc.ready().await?;
         let path = http::uri::PathAndQuery::from_static("/omma.v1.SearchService/Search");
-        let answer = grpc.unary(Request::new(bytes), path, Raw).await.err().context("taken")?;
+        let answer = grpc
+            .unary(Request::new(bytes), path, Raw)
+            .await
+            .err()
+            .context("taken")?;
         ensure!(answer.code() == Code::InvalidArgument, "{depth} levels: {answer:?}");
         answers.push(answer);
     }
@@ -255,15 +340,25 @@ pub(crate) async fn deep_filters(cluster: &Cluster) -> Result<String> {
 pub(crate) async fn replay(client: &Client) -> Result<String> {
     let put = |ids: &[&str], request_id: &str| {
         let images = ids.iter().map(|id| vector_image(id, vec![1.0; 1280])).collect();
-        let request = PutImagesRequest { collection: COLLECTION.into(), images, request_id: request_id.into() };
+        let request = PutImagesRequest {
+            collection: COLLECTION.into(),
+            images,
+            request_id: request_id.into(),
+        };
         let mut images = client.images();
         async move { images.put_images(request).await.map(tonic::Response::into_inner) }
     };
     let id = "11111111-1111-4111-8111-111111111111";
     let first = put(&["r1"], id).await?;
     let again = put(&["r1"], id).await?;
-    ensure!(first.results[0].effect == again.results[0].effect, "{first:?} {again:?}");
-    let other = put(&["r1", "r2"], id).await.err().context("a used request id was taken for other images")?;
+    ensure!(
+        first.results[0].effect == again.results[0].effect,
+        "{first:?} {again:?}"
+    );
+    let other = put(&["r1", "r2"], id)
+        .await
+        .err()
+        .context("a used request id was taken for other images")?;
     ensure!(other.code() == Code::InvalidArgument, "{other:?}");
     Ok("the first answer again; for other images INVALID_ARGUMENT".into())
 }

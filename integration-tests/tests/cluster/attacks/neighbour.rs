@@ -26,7 +26,9 @@ pub(crate) async fn prepared(cluster: &Cluster) -> Result<Client> {
     let client = cluster.client()?;
     client.create(COLLECTION, None).await?;
     let known = jpeg(&draw(1, 200, 200), 90)?;
-    client.store(COLLECTION, vec![picture_image("known", known)], PATIENCE).await?;
+    client
+        .store(COLLECTION, vec![picture_image("known", known)], PATIENCE)
+        .await?;
     note!(
         "| attack | what was sent | what came back | time | memory at peak, coordinator and node | neighbour's slowest search |"
     );
@@ -50,7 +52,9 @@ pub(crate) async fn attack(
     let attacking = async {
         let outcome = tokio::time::timeout(Duration::from_secs(60), work).await;
         stop.store(true, Ordering::Relaxed);
-        outcome.with_context(|| format!("{name}: the attack hung"))?.with_context(|| name.to_owned())
+        outcome
+            .with_context(|| format!("{name}: the attack hung"))?
+            .with_context(|| name.to_owned())
     };
     let neighbour = async {
         let (mut slowest, picture) = (Duration::ZERO, jpeg(&draw(1, 200, 200), 90)?);
@@ -66,10 +70,20 @@ pub(crate) async fn attack(
     };
     let (outcome, slowest) = tokio::join!(attacking, neighbour);
     let (outcome, slowest, took) = (outcome?, slowest?, begin.elapsed());
-    let (coordinator, node) = (cluster.coordinator_process(0)?.memory()?, cluster.shard_process(0)?.memory()?);
+    let (coordinator, node) = (
+        cluster.coordinator_process(0)?.memory()?,
+        cluster.shard_process(0)?.memory()?,
+    );
     let peak = (coordinator.peak >> 20, node.peak >> 20);
-    note!("| {name} | {sent} | {outcome} | {took:.1?} | {} and {} MiB | {slowest:.0?} |", peak.0, peak.1);
+    note!(
+        "| {name} | {sent} | {outcome} | {took:.1?} | {} and {} MiB | {slowest:.0?} |",
+        peak.0,
+        peak.1
+    );
     ensure!(slowest < MOST_WAIT, "{name}: the neighbour waited {slowest:?}");
-    ensure!(peak.0 < COORDINATOR_MEMORY && peak.1 < NODE_MEMORY, "{name}: {peak:?} MiB");
+    ensure!(
+        peak.0 < COORDINATOR_MEMORY && peak.1 < NODE_MEMORY,
+        "{name}: {peak:?} MiB"
+    );
     Ok(())
 }

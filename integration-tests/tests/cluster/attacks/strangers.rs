@@ -34,16 +34,30 @@ pub(crate) async fn peer_port(cluster: &Cluster) -> Result<String> {
     let (secured, node) = (cluster.secured()?, cluster.shard_address(0)?);
     let begin = Instant::now();
     for n in 0..300 {
-        let channel = if n % 2 == 0 { channel(node)? } else { secured.channel(node)? };
+        let channel = if n % 2 == 0 {
+            channel(node)?
+        } else {
+            secured.channel(node)?
+        };
         let answer = MetadataServiceClient::new(channel).discover(DiscoverRequest {}).await;
-        ensure!(answer.as_ref().is_err_and(|e| reason_of(e).is_none()), "a client was served: {answer:?}");
+        ensure!(
+            answer.as_ref().is_err_and(|e| reason_of(e).is_none()),
+            "a client was served: {answer:?}"
+        );
     }
     // The log has lines for some of the handshakes, and the number of skipped lines.
     let log = cluster.shard_process(0)?.log()?;
-    let lines: Vec<_> = log.lines().filter(|line| line.contains("its TLS handshake failed")).collect();
+    let lines: Vec<_> = log
+        .lines()
+        .filter(|line| line.contains("its TLS handshake failed"))
+        .collect();
     // 20 lines per second, and some from the start of the cluster.
     let most = 30 + (20.0 * begin.elapsed().as_secs_f64()) as usize;
-    ensure!((10..=most).contains(&lines.len()), "{} lines where {most} may be", lines.len());
+    ensure!(
+        (10..=most).contains(&lines.len()),
+        "{} lines where {most} may be",
+        lines.len()
+    );
     Ok("the handshake fails".into())
 }
 
@@ -54,7 +68,10 @@ pub(crate) async fn expired(cluster: &Cluster) -> Result<String> {
     for _ in 0..100 {
         let channel = secured.peer_channel("expired", cluster.shard_address(0)?)?;
         let answer = MetadataServiceClient::new(channel).discover(DiscoverRequest {}).await;
-        ensure!(answer.as_ref().is_err_and(|e| reason_of(e).is_none()), "an expired certificate was taken: {answer:?}");
+        ensure!(
+            answer.as_ref().is_err_and(|e| reason_of(e).is_none()),
+            "an expired certificate was taken: {answer:?}"
+        );
     }
     Ok("the handshake fails".into())
 }
@@ -66,7 +83,11 @@ pub(crate) async fn wrong_name(cluster: &Cluster) -> Result<String> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?.to_string();
     let security = Security::Peers(secured.peer("other").watch()?);
-    let limits = ConnectionLimits { max_connections: 4096, handshake_seconds: 10, max_connection_age_seconds: 3600 };
+    let limits = ConnectionLimits {
+        max_connections: 4096,
+        handshake_seconds: 10,
+        max_connection_age_seconds: 3600,
+    };
     let mut incoming = listen(listener, security, limits);
     let served = async {
         let _ = incoming.next().await;
@@ -109,7 +130,10 @@ pub(crate) async fn without_credentials(cluster: &Cluster) -> Result<String> {
     let secured = cluster.secured()?;
     let stranger = || Client::with_key(secured.channel(cluster.address()?)?, "");
     let strangers = (0..30).map(|_| stranger()).collect::<Result<Vec<_>>>()?;
-    let at_once: Vec<_> = strangers.iter().flat_map(|one| std::iter::repeat_n(one.clone(), 50)).collect();
+    let at_once: Vec<_> = strangers
+        .iter()
+        .flat_map(|one| std::iter::repeat_n(one.clone(), 50))
+        .collect();
     refused(&at_once, 20_000).await
 }
 
@@ -117,7 +141,10 @@ pub(crate) async fn without_credentials(cluster: &Cluster) -> Result<String> {
 async fn refused(clients: &[Client], calls: usize) -> Result<String> {
     let each = calls / clients.len();
     // Separate tasks, so that they do not delay the neighbour, which runs in this one.
-    let callers = clients.iter().cloned().map(|client| tokio::spawn(refusals(client, each)));
+    let callers = clients
+        .iter()
+        .cloned()
+        .map(|client| tokio::spawn(refusals(client, each)));
     let (mut said, mut ended) = (0, 0);
     for counts in futures::future::try_join_all(callers).await? {
         let (told, cut_off) = counts?;
@@ -125,7 +152,9 @@ async fn refused(clients: &[Client], calls: usize) -> Result<String> {
         ended += cut_off;
     }
     ensure!(said > clients.len(), "{said} were told, {ended} were not");
-    Ok(format!("{said} × `UNAUTHENTICATED`; {ended} × the end of the connection"))
+    Ok(format!(
+        "{said} × `UNAUTHENTICATED`; {ended} × the end of the connection"
+    ))
 }
 
 /// Makes `calls` calls. Returns how many got `UNAUTHENTICATED`, and how many only a closed connection.

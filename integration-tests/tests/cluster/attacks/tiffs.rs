@@ -32,7 +32,11 @@ fn tiff(data: &[u8], tags: &[(u16, u32)]) -> Result<Bytes> {
     bytes.extend(u16::try_from(tags.len())?.to_le_bytes());
     for (tag, value) in tags {
         // Type of the value: 3 for 16 bits, 4 for 32 bits.
-        let kind: u16 = if [BITS, COMPRESSION, COLOURS].contains(tag) { 3 } else { 4 };
+        let kind: u16 = if [BITS, COMPRESSION, COLOURS].contains(tag) {
+            3
+        } else {
+            4
+        };
         bytes.extend([tag.to_le_bytes(), kind.to_le_bytes()].concat());
         bytes.extend([1u32.to_le_bytes(), value.to_le_bytes()].concat());
     }
@@ -43,8 +47,13 @@ fn tiff(data: &[u8], tags: &[(u16, u32)]) -> Result<Bytes> {
 /// A TIFF of 8 × 8 pixels with a JPEG inside whose header says 16,384 × 16,384.
 fn lying_jpeg() -> Result<Bytes> {
     let mut jpeg = Vec::new();
-    DynamicImage::from(draw(1, 8, 8)).to_luma8().write_with_encoder(JpegEncoder::new(&mut jpeg))?;
-    let frame = jpeg.windows(2).position(|marker| marker == [0xFF, 0xC0]).context("a JPEG without a frame")?;
+    DynamicImage::from(draw(1, 8, 8))
+        .to_luma8()
+        .write_with_encoder(JpegEncoder::new(&mut jpeg))?;
+    let frame = jpeg
+        .windows(2)
+        .position(|marker| marker == [0xFF, 0xC0])
+        .context("a JPEG without a frame")?;
     // After the marker: length, bits per sample, height, width.
     jpeg[frame + 5..frame + 9].copy_from_slice(&[0x40, 0, 0x40, 0]);
     let [offset, rows, length] = STRIPS;
@@ -60,8 +69,21 @@ fn wide_tile() -> Result<Bytes> {
     let packed = packed.finish()?;
     let [width, height, offset, length] = TILES;
     let size = u32::try_from(packed.len())?;
-    let tags = [(WIDTH, 8), (HEIGHT, 4096), (BITS, 8), (COMPRESSION, DEFLATE), (COLOURS, 1)];
-    tiff(&packed, &[&tags[..], &[(width, 1 << 16), (height, 4096), (offset, 8), (length, size)]].concat())
+    let tags = [
+        (WIDTH, 8),
+        (HEIGHT, 4096),
+        (BITS, 8),
+        (COMPRESSION, DEFLATE),
+        (COLOURS, 1),
+    ];
+    tiff(
+        &packed,
+        &[
+            &tags[..],
+            &[(width, 1 << 16), (height, 4096), (offset, 8), (length, size)],
+        ]
+        .concat(),
+    )
 }
 
 pub(crate) async fn lying_tiffs(client: &Client) -> Result<String> {

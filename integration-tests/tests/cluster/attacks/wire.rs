@@ -17,8 +17,12 @@ pub(crate) fn call(stream: u32, path: &str, more: &[(&str, &[u8])], ends: Ends) 
     const END_HEADERS: u8 = 4;
     // `:method: POST`, `:scheme: http`. RFC 7541, appendix A.
     let mut headers = vec![0x83, 0x86];
-    let usual: [(&str, &[u8]); 4] =
-        [(":path", path.as_bytes()), (":authority", b"x"), ("content-type", b"application/grpc"), ("te", b"trailers")];
+    let usual: [(&str, &[u8]); 4] = [
+        (":path", path.as_bytes()),
+        (":authority", b"x"),
+        ("content-type", b"application/grpc"),
+        ("te", b"trailers"),
+    ];
     for (name, value) in usual.iter().chain(more) {
         // A literal header that is not added to the table. RFC 7541, 6.2.2.
         headers.push(0);

@@ -30,7 +30,13 @@ const SHAPES: [Shape; 9] = [
     // A client may use the name of an attribute that files know.
     |rng, _| largest([("width".to_owned(), value(rng))].into()),
     |_, until| [(until.to_owned(), timestamp(SystemTime::now().into()))].into(),
-    |_, until| [(until.to_owned(), timestamp((SystemTime::now() + Duration::from_secs(86_400)).into()))].into(),
+    |_, until| {
+        [(
+            until.to_owned(),
+            timestamp((SystemTime::now() + Duration::from_secs(86_400)).into()),
+        )]
+        .into()
+    },
     |_, until| [(until.to_owned(), string("2001-01-01T00:00:00Z"))].into(),
 ];
 
@@ -62,29 +68,44 @@ fn value(rng: &mut StdRng) -> AttributeValue {
 }
 
 fn some(rng: &mut StdRng, count: usize) -> Attributes {
-    (0..count).map(|n| (format!("{n}{}", text(rng, 12)), value(rng))).collect()
+    (0..count)
+        .map(|n| (format!("{n}{}", text(rng, 12)), value(rng)))
+        .collect()
 }
 
 /// Adds a text with which the attributes have the most bytes allowed.
 fn largest(mut attributes: Attributes) -> Attributes {
     // The name of the text, its tag and its length.
     const OVERHEAD: usize = 4 + 1 + 3;
-    let bytes: usize = attributes.iter().map(|(name, value)| name.len() + value.encoded_len()).sum();
-    attributes.insert("text".to_owned(), string("x".repeat(MAX_ATTRIBUTE_BYTES - bytes - OVERHEAD)));
+    let bytes: usize = attributes
+        .iter()
+        .map(|(name, value)| name.len() + value.encoded_len())
+        .sum();
+    attributes.insert(
+        "text".to_owned(),
+        string("x".repeat(MAX_ATTRIBUTE_BYTES - bytes - OVERHEAD)),
+    );
     attributes
 }
 
 /// The settings of collection number `n`. The first has all settings, and the second is for pictures.
 pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
     let [without_thumbnails, links, expires, quantized] = [(); 4].map(|()| n == 0 || rng.random());
-    let space = VectorSpace { id: format!("space-{n}"), dimension: one_of(rng, [1, 3, 64, MAX_DIMENSION]) };
+    let space = VectorSpace {
+        id: format!("space-{n}"),
+        dimension: one_of(rng, [1, 3, 64, MAX_DIMENSION]),
+    };
     let quantization = one_of(rng, [Quantization::I8, Quantization::I16]);
     let picture_url = format!("https://pictures.example/{{id}}?{}", text(rng, 990));
     CollectionOptions {
         tenant: ["", "acme"][rng.random_range(0..2)].to_owned(),
         vector_space: (n > 1).then_some(space),
         fields: Vec::new(),
-        quantization: if quantized { quantization } else { Quantization::Unspecified },
+        quantization: if quantized {
+            quantization
+        } else {
+            Quantization::Unspecified
+        },
         without_thumbnails: without_thumbnails && n != 1,
         keep_gps: links,
         text_attributes: Vec::from_iter(links.then(|| "brand".to_owned())),
@@ -96,8 +117,15 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
 
 /// One image for each shape of attributes: pictures, or embeddings.
 pub(super) fn images(rng: &mut StdRng, collection: &Collection, pictures: bool) -> Result<Vec<NewImage>> {
-    let dimension = collection.vector_space.as_ref().map_or(0, |space| space.dimension as usize);
-    let until = if collection.expiry_attribute.is_empty() { "until" } else { &collection.expiry_attribute };
+    let dimension = collection
+        .vector_space
+        .as_ref()
+        .map_or(0, |space| space.dimension as usize);
+    let until = if collection.expiry_attribute.is_empty() {
+        "until"
+    } else {
+        &collection.expiry_attribute
+    };
     let image = |(n, shape): (usize, &Shape)| {
         let bytes = one_of(rng, [0, 20, MAX_ID_BYTES - 1]);
         let id = format!("{n}{}", text(rng, bytes));
@@ -105,7 +133,10 @@ pub(super) fn images(rng: &mut StdRng, collection: &Collection, pictures: bool) 
             true => picture_image(&id, png(&draw(rng.random(), 64, 48))?),
             false => vector_image(&id, unit_vector(rng, dimension)),
         };
-        Ok(NewImage { attributes: shape(rng, until), ..image })
+        Ok(NewImage {
+            attributes: shape(rng, until),
+            ..image
+        })
     };
     SHAPES.iter().enumerate().map(image).collect()
 }

@@ -18,36 +18,69 @@ async fn a_series_in_a_folder_keeps_its_newest_backups() -> Result<()> {
 async fn a_series_in_an_object_store_keeps_its_newest_backups() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let store = Some(ObjectStore::start(folder.path(), false).await?);
-    series(&Backups { folder: folder.path().to_owned(), store }, "keep_objects").await
+    series(
+        &Backups {
+            folder: folder.path().to_owned(),
+            store,
+        },
+        "keep_objects",
+    )
+    .await
 }
 
 async fn series(backups: &Backups, name: &str) -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single(name)).await?;
     let (omma, place) = (connect(&cluster).await?, backups.place("series")?);
     let back_up = async |what: &str, keep: &str| -> Result<String> {
-        let taken = backups.succeed(&cluster, &["backup", what, "--to", &place, "--keep", keep]).await?;
-        Ok(taken["location"].as_str().and_then(|path| path.rsplit('/').next()).context("no location")?.to_owned())
+        let taken = backups
+            .succeed(&cluster, &["backup", what, "--to", &place, "--keep", keep])
+            .await?;
+        Ok(taken["location"]
+            .as_str()
+            .and_then(|path| path.rsplit('/').next())
+            .context("no location")?
+            .to_owned())
     };
     let file = |backup: &str, name: &str| -> PathBuf { backups.folder("series").join(backup).join(name) };
-    let exists = |backup: &String| ["origin.json", "manifest.json"].iter().any(|name| file(backup, name).exists());
+    let exists = |backup: &String| {
+        ["origin.json", "manifest.json"]
+            .iter()
+            .any(|name| file(backup, name).exists())
+    };
 
     create(&cluster, "a", &["1"]).await?;
     let of_deleted = back_up("a", "1").await?;
     omma.delete_collection("a").await?;
-    backups.fail(&cluster, &["backup", "a", "--to", &place, "--keep", "1"], "\"a\"").await?;
+    backups
+        .fail(&cluster, &["backup", "a", "--to", &place, "--keep", "1"], "\"a\"")
+        .await?;
     create(&cluster, "a", &["2"]).await?;
     let of_one = [back_up("a", "1").await?, back_up("a", "1").await?];
-    let of_all = [back_up("--all", "2").await?, back_up("--all", "2").await?, back_up("--all", "2").await?];
+    let of_all = [
+        back_up("--all", "2").await?,
+        back_up("--all", "2").await?,
+        back_up("--all", "2").await?,
+    ];
     ensure!(exists(&of_deleted) && of_one.each_ref().map(exists) == [false, true]);
     ensure!(of_all.each_ref().map(exists) == [false, true, true]);
     let has_parts = |backup: &String| parts(&file(backup, "collections/a")).is_ok_and(|parts| !parts.is_empty());
     ensure!(of_all.each_ref().map(has_parts) == [false, true, true]);
 
     std::fs::remove_file(file(&of_all[2], "manifest.json"))?;
-    backups.fail(&cluster, &["restore", "--from", &place], &format!("--from {place}/{}", of_all[1])).await?;
+    backups
+        .fail(
+            &cluster,
+            &["restore", "--from", &place],
+            &format!("--from {place}/{}", of_all[1]),
+        )
+        .await?;
     let unfinished = format!("{place}/{}", of_all[2]);
-    backups.fail(&cluster, &["backup", "a", "--to", &unfinished], "of other collections").await?;
-    backups.succeed(&cluster, &["backup", "--all", "--to", &unfinished]).await?;
+    backups
+        .fail(&cluster, &["backup", "a", "--to", &unfinished], "of other collections")
+        .await?;
+    backups
+        .succeed(&cluster, &["backup", "--all", "--to", &unfinished])
+        .await?;
     omma.delete_collection("a").await?;
     backups.succeed(&cluster, &["restore", "--from", &unfinished]).await?;
     ensure!(cluster.client()?.get("a", "2").await?.is_some());

@@ -37,11 +37,16 @@ pub(crate) struct Backups {
 
 impl Backups {
     pub(crate) fn in_folder(folder: &Path) -> Self {
-        Self { folder: folder.to_owned(), store: None }
+        Self {
+            folder: folder.to_owned(),
+            store: None,
+        }
     }
 
     pub(crate) fn folder(&self, name: &str) -> PathBuf {
-        self.store.as_ref().map_or_else(|| self.folder.join(name), |store| store.folder(name))
+        self.store
+            .as_ref()
+            .map_or_else(|| self.folder.join(name), |store| store.folder(name))
     }
 
     /// The backup's location for the command line.
@@ -54,12 +59,18 @@ impl Backups {
 
     /// Name of a file of the backup `name` in error messages.
     fn shown(&self, name: &str, file: &Path) -> Result<String> {
-        Ok(format!("{}/{}", self.place(name)?, text(Path::new(file.file_name().context("no name")?))?))
+        Ok(format!(
+            "{}/{}",
+            self.place(name)?,
+            text(Path::new(file.file_name().context("no name")?))?
+        ))
     }
 
     pub(crate) fn omma(&self, cluster: &Cluster, arguments: &[&str]) -> Result<Command> {
         let mut command = Command::new(binary("omma")?);
-        command.args(["--json", "--endpoint", &format!("http://{}", cluster.address()?)]).args(arguments);
+        command
+            .args(["--json", "--endpoint", &format!("http://{}", cluster.address()?)])
+            .args(arguments);
         command.envs(self.store.iter().flat_map(ObjectStore::environment));
         Ok(command)
     }
@@ -83,7 +94,11 @@ impl Backups {
 
 fn failed(output: &Output, expected: &str) -> Result<()> {
     let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(!output.status.success() && said.contains(expected), "{}, and not {expected:?}: {said}", output.status);
+    ensure!(
+        !output.status.success() && said.contains(expected),
+        "{}, and not {expected:?}: {said}",
+        output.status
+    );
     Ok(())
 }
 
@@ -95,7 +110,13 @@ async fn connect(cluster: &Cluster) -> Result<Omma> {
 async fn create(cluster: &Cluster, name: &str, ids: &[&str]) -> Result<()> {
     let client = cluster.client()?;
     client.create(name, Some(2)).await?;
-    client.store(name, ids.iter().map(|id| vector_image(id, vec![1.0, 0.0])).collect(), PATIENCE).await?;
+    client
+        .store(
+            name,
+            ids.iter().map(|id| vector_image(id, vec![1.0, 0.0])).collect(),
+            PATIENCE,
+        )
+        .await?;
     Ok(())
 }
 
@@ -108,8 +129,13 @@ fn text(path: &Path) -> Result<&str> {
 }
 
 fn parts(folder: &Path) -> Result<Vec<PathBuf>> {
-    let entries = std::fs::read_dir(folder)?.map(|e| Ok(e?.path())).collect::<Result<Vec<_>>>()?;
-    let mut parts: Vec<_> = entries.into_iter().filter(|p| p.extension().is_some_and(|e| e == "part")).collect();
+    let entries = std::fs::read_dir(folder)?
+        .map(|e| Ok(e?.path()))
+        .collect::<Result<Vec<_>>>()?;
+    let mut parts: Vec<_> = entries
+        .into_iter()
+        .filter(|p| p.extension().is_some_and(|e| e == "part"))
+        .collect();
     parts.sort();
     Ok(parts)
 }
@@ -123,7 +149,9 @@ fn flip(file: &Path) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_in_a_folder_is_restored_into_another_cluster() -> Result<()> {
-    let folder = target_folder()?.join("cluster-data").join(format!("backup-{}", std::process::id()));
+    let folder = target_folder()?
+        .join("cluster-data")
+        .join(format!("backup-{}", std::process::id()));
     round_trip(&Backups::in_folder(&folder), "folder").await?;
     Ok(std::fs::remove_dir_all(folder)?)
 }
@@ -131,8 +159,13 @@ async fn a_backup_in_a_folder_is_restored_into_another_cluster() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: needs the object store"]
 async fn a_backup_in_an_object_store_is_restored_into_another_cluster() -> Result<()> {
-    let folder = target_folder()?.join("cluster-data").join(format!("backup-s3-{}", std::process::id()));
-    let backups = Backups { store: Some(ObjectStore::start(&folder, true).await?), folder: folder.clone() };
+    let folder = target_folder()?
+        .join("cluster-data")
+        .join(format!("backup-s3-{}", std::process::id()));
+    let backups = Backups {
+        store: Some(ObjectStore::start(&folder, true).await?),
+        folder: folder.clone(),
+    };
     round_trip(&backups, "objects").await?;
     Ok(std::fs::remove_dir_all(folder)?)
 }
@@ -154,7 +187,9 @@ async fn fill(source: &Cluster, seed: u64) -> Result<()> {
     for batch in 0..8 {
         let image = |i| {
             let mut image = vector_image(&format!("fixed-{batch}-{i}"), unit_vector(&mut rng, DIMENSION));
-            let value = AttributeValue { kind: Some(Kind::IntegerValue(i64::from(i))) };
+            let value = AttributeValue {
+                kind: Some(Kind::IntegerValue(i64::from(i))),
+            };
             image.attributes = [("n".to_owned(), value)].into();
             image
         };
@@ -166,7 +201,12 @@ async fn fill(source: &Cluster, seed: u64) -> Result<()> {
 /// Makes the backup "first" while images are added and older ones are deleted. Returns the command's output.
 async fn back_up_while_everything_changes(backups: &Backups, source: &Cluster, seed: u64) -> Result<Value> {
     let client = source.client()?;
-    let options = IngestOptions { collection: COLLECTION.to_owned(), dimension: DIMENSION, writers: 4, seed };
+    let options = IngestOptions {
+        collection: COLLECTION.to_owned(),
+        dimension: DIMENSION,
+        writers: 4,
+        seed,
+    };
     let ingest = Ingest::begin(&client, &options);
     ingest.wait_for(200, PATIENCE).await?;
     let deleting = tokio::spawn(async move {
@@ -179,11 +219,20 @@ async fn back_up_while_everything_changes(backups: &Backups, source: &Cluster, s
         Ok::<_, tonic::Status>(())
     });
     let before = ingest.count();
-    let taken = backups.succeed(source, &["backup", COLLECTION, "--to", &backups.place("first")?]).await?;
+    let taken = backups
+        .succeed(source, &["backup", COLLECTION, "--to", &backups.place("first")?])
+        .await?;
     let images = taken["images"].as_u64().context("no count")?;
     deleting.await??;
-    ensure!(images >= before, "{images} images, and {before} were acknowledged before");
-    note!("{images} images while {before} became {}, groups {}", ingest.count(), taken["groups"]);
+    ensure!(
+        images >= before,
+        "{images} images, and {before} were acknowledged before"
+    );
+    note!(
+        "{images} images while {before} became {}, groups {}",
+        ingest.count(),
+        taken["groups"]
+    );
     ingest.finish().await?;
     Ok(taken)
 }
@@ -217,7 +266,12 @@ async fn interrupt(backups: &Backups, source: &Cluster) -> Result<()> {
     ensure!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("not finished"));
     std::fs::remove_file(quiet.join("group-2.json"))?;
     let third = std::fs::read_to_string(quiet.join("group-3.json"))?;
-    let damaged = quiet.join(third.split('"').find(|word| word.starts_with("group-3-")).context("no part")?);
+    let damaged = quiet.join(
+        third
+            .split('"')
+            .find(|word| word.starts_with("group-3-"))
+            .context("no part")?,
+    );
     flip(&damaged)?;
     let unfinished = quiet.join("group-2-00000.part#1");
     if backups.store.is_none() {
@@ -225,7 +279,10 @@ async fn interrupt(backups: &Backups, source: &Cluster) -> Result<()> {
     }
     let resumed = backups.run(source, &backup).await?;
     let said = String::from_utf8_lossy(&resumed.stderr).into_owned();
-    ensure!(resumed.status.success() && said.contains("group 1: ") && said.contains("are there already"), "{said}");
+    ensure!(
+        resumed.status.success() && said.contains("group 1: ") && said.contains("are there already"),
+        "{said}"
+    );
     ensure!(said.contains(&backups.shown("quiet", &damaged)?), "{said}");
     ensure!(!said.contains("group 2: ") && !said.contains("group 3: "), "{said}");
     ensure!(!unfinished.exists());
@@ -238,14 +295,25 @@ async fn interrupt(backups: &Backups, source: &Cluster) -> Result<()> {
 async fn restore_elsewhere(backups: &Backups, name: &str, taken: &Value) -> Result<()> {
     let images = taken["images"].as_u64().context("no count")?;
     let named = ClusterOptions::named(&format!("backup_target_{name}"));
-    let target = Cluster::start(ClusterOptions { shard_nodes: 1, groups: 5, replication: 1, ..named }).await?;
+    let target = Cluster::start(ClusterOptions {
+        shard_nodes: 1,
+        groups: 5,
+        replication: 1,
+        ..named
+    })
+    .await?;
     let place = backups.place("first")?;
     let part = parts(&backups.folder("first"))?.pop().context("no part")?;
     flip(&part)?;
-    let refused = backups.run(&target, &["restore", "--from", &place, "--as", "damaged"]).await?;
+    let refused = backups
+        .run(&target, &["restore", "--from", &place, "--as", "damaged"])
+        .await?;
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
     let shown = backups.shown("first", &part)?;
-    ensure!(!refused.status.success() && said.contains(&shown) && said.contains("damaged"), "{said}");
+    ensure!(
+        !refused.status.success() && said.contains(&shown) && said.contains("damaged"),
+        "{said}"
+    );
     flip(&part)?;
 
     let restore = ["restore", "--from", &place, "--as", "again"];
@@ -256,12 +324,23 @@ async fn restore_elsewhere(backups: &Backups, name: &str, taken: &Value) -> Resu
     let resume = ["restore", "--from", &place, "--as", "again", "--resume"];
     let restored = backups.succeed(&target, &resume).await?;
     ensure!(restored["images"].as_u64() == Some(images));
-    let other = backups.succeed(&target, &["backup", "again", "--to", &backups.place("again")?]).await?;
-    ensure!(other["digest"] == taken["digest"] && other["images"] == taken["images"], "{other} {taken}");
-    ensure!(other["groups"].as_array().is_some_and(|groups| groups.len() == 5), "{other}");
+    let other = backups
+        .succeed(&target, &["backup", "again", "--to", &backups.place("again")?])
+        .await?;
+    ensure!(
+        other["digest"] == taken["digest"] && other["images"] == taken["images"],
+        "{other} {taken}"
+    );
+    ensure!(
+        other["groups"].as_array().is_some_and(|groups| groups.len() == 5),
+        "{other}"
+    );
     ensure!(target.client()?.count("again").await? == images);
     changes_are_kept(backups, &target, &restore, images).await?;
-    note!("{name}: restored {images} images into 5 groups on one node: digest {}", taken["digest"]);
+    note!(
+        "{name}: restored {images} images into 5 groups on one node: digest {}",
+        taken["digest"]
+    );
     Ok(())
 }
 
@@ -270,15 +349,23 @@ async fn changes_are_kept(backups: &Backups, target: &Cluster, restore: &[&str],
     let client = target.client()?;
     let vector = unit_vector(&mut generator(seed("backup_live"), 1), DIMENSION);
     let first = client.search("again", by_vector(&vector), 2).await?;
-    let [deleted, changed] = ids(&first)[..] else { bail!("{first:?}") };
+    let [deleted, changed] = ids(&first)[..] else {
+        bail!("{first:?}")
+    };
     client.delete("again", &[deleted]).await?;
     client.put("again", vec![vector_image(changed, vector.clone())]).await?;
     let refused = backups.run(target, restore).await?;
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-    ensure!(refused.status.code() == Some(1) && said.contains("--as") && said.contains("--resume"), "{said}");
+    ensure!(
+        refused.status.code() == Some(1) && said.contains("--as") && said.contains("--resume"),
+        "{said}"
+    );
     ensure!(client.count("again").await? == images - 1, "a deleted image is back");
     let now = client.search("again", by_vector(&vector), 1).await?;
-    ensure!(ids(&now) == [changed] && now.hits[0].score > 0.999, "a changed image is as before: {now:?}");
+    ensure!(
+        ids(&now) == [changed] && now.hits[0].score > 0.999,
+        "a changed image is as before: {now:?}"
+    );
     Ok(())
 }
 
@@ -288,33 +375,83 @@ type Case<'a> = (&'a str, &'a ObjectStore, &'a [(&'a str, &'a str)], i32, &'a st
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: needs the object store"]
 async fn an_object_store_that_does_not_do_it_is_a_clear_error() -> Result<()> {
-    let folder = target_folder()?.join("cluster-data").join(format!("backup-errors-{}", std::process::id()));
+    let folder = target_folder()?
+        .join("cluster-data")
+        .join(format!("backup-errors-{}", std::process::id()));
     let (plain, secure) = (folder.join("plain"), folder.join("secure"));
-    let (store, secure) = (ObjectStore::start(&plain, false).await?, ObjectStore::start(&secure, true).await?);
+    let (store, secure) = (
+        ObjectStore::start(&plain, false).await?,
+        ObjectStore::start(&secure, true).await?,
+    );
     let (here, there) = ("s3://backups/x", "s3://missing/x");
     let nobody = format!("http://127.0.0.1:{}", free_port()?);
     let cases: [Case<'_>; 9] = [
-        (here, &store, &[], 1, "s3://backups/x/manifest.json: the place is wrong, or the backup was not finished"),
-        (there, &store, &[], 1, "there is no bucket \"missing\" at http://127.0.0.1:"),
-        (here, &store, &[("AWS_SECRET_ACCESS_KEY", "other")], 1, "(SignatureDoesNotMatch): check AWS_ACCESS_KEY_ID"),
-        (here, &store, &[("AWS_ACCESS_KEY_ID", "other")], 1, "(NotSignedUp): check AWS_ACCESS_KEY_ID"),
+        (
+            here,
+            &store,
+            &[],
+            1,
+            "s3://backups/x/manifest.json: the place is wrong, or the backup was not finished",
+        ),
+        (
+            there,
+            &store,
+            &[],
+            1,
+            "there is no bucket \"missing\" at http://127.0.0.1:",
+        ),
+        (
+            here,
+            &store,
+            &[("AWS_SECRET_ACCESS_KEY", "other")],
+            1,
+            "(SignatureDoesNotMatch): check AWS_ACCESS_KEY_ID",
+        ),
+        (
+            here,
+            &store,
+            &[("AWS_ACCESS_KEY_ID", "other")],
+            1,
+            "(NotSignedUp): check AWS_ACCESS_KEY_ID",
+        ),
         (here, &store, &[("AWS_SECRET_ACCESS_KEY", "")], 1, "SecretAccessKey"),
-        (here, &store, &[("AWS_ENDPOINT_URL", nobody.as_str())], 3, "cannot be reached: Connection refused"),
-        (here, &store, &[("AWS_ENDPOINT_URL", "http://192.0.2.1:9000")], 1, "AWS_ALLOW_HTTP=true"),
+        (
+            here,
+            &store,
+            &[("AWS_ENDPOINT_URL", nobody.as_str())],
+            3,
+            "cannot be reached: Connection refused",
+        ),
+        (
+            here,
+            &store,
+            &[("AWS_ENDPOINT_URL", "http://192.0.2.1:9000")],
+            1,
+            "AWS_ALLOW_HTTP=true",
+        ),
         (here, &secure, &[("AWS_CA_BUNDLE", "")], 3, "certificate"),
         ("gs://backups/x", &store, &[], 2, "s3://BUCKET/PREFIX"),
     ];
     for (place, store, variables, code, hint) in cases {
-        for arguments in [["restore", "--from", place, "--as", "y"], ["backup", "y", "--to", place, "--json"]] {
+        for arguments in [
+            ["restore", "--from", place, "--as", "y"],
+            ["backup", "y", "--to", place, "--json"],
+        ] {
             // A new backup may be made at a location without one.
             if hint.contains("not finished") && arguments[0] == "backup" {
                 continue;
             }
             let mut command = Command::new(binary("omma")?);
-            command.args(arguments).envs(store.environment()).envs(variables.iter().copied());
+            command
+                .args(arguments)
+                .envs(store.environment())
+                .envs(variables.iter().copied());
             let output = output(command).await?;
             let said = String::from_utf8_lossy(&output.stderr);
-            ensure!(output.status.code() == Some(code) && said.contains(hint), "{arguments:?} {variables:?}: {said}");
+            ensure!(
+                output.status.code() == Some(code) && said.contains(hint),
+                "{arguments:?} {variables:?}: {said}"
+            );
         }
     }
     Ok(std::fs::remove_dir_all(folder)?)

@@ -24,8 +24,12 @@ const COLLECTION: &str = "bounds";
 const BYTES: usize = 100_000;
 const ENTRIES: usize = 5_000;
 /// The fields that may have more, which get twelve times as much.
-const LARGE_FIELDS: [&str; 4] =
-    ["picture", "omma.v1.BackupValue.value", "session_tokens", "omma.v1.SessionToken.value"];
+const LARGE_FIELDS: [&str; 4] = [
+    "picture",
+    "omma.v1.BackupValue.value",
+    "session_tokens",
+    "omma.v1.SessionToken.value",
+];
 
 fn too_many(field: &FieldDescriptor, usually: usize, within: &[&str]) -> usize {
     match field.full_name() {
@@ -95,15 +99,19 @@ fn sample(kind: &MessageDescriptor) -> DynamicMessage {
     ];
     // The collection of a backup's metadata is a message.
     let fits = |(field, value): &(&str, Value)| {
-        kind.get_field_by_name(field).is_some_and(|own| value.is_valid_for_field(&own))
+        kind.get_field_by_name(field)
+            .is_some_and(|own| value.is_valid_for_field(&own))
     };
     let common = common.into_iter().filter(fits);
-    common.chain(values).for_each(|(field, value)| message.set_field_by_name(field, value));
+    common
+        .chain(values)
+        .for_each(|(field, value)| message.set_field_by_name(field, value));
     message
 }
 
 fn nested(kind: &MessageDescriptor, field: &str) -> Value {
-    kind.get_field_by_name(field).map_or(Value::Bool(false), |field| valid(&field.kind()))
+    kind.get_field_by_name(field)
+        .map_or(Value::Bool(false), |field| valid(&field.kind()))
 }
 
 /// A valid value, or entry of a list.
@@ -125,7 +133,8 @@ fn oversized(field: &FieldDescriptor, within: &[&str]) -> Vec<(String, Value)> {
         Kind::Bytes => vec![(String::new(), Value::Bytes(vec![1; bytes].into()))],
         Kind::Message(kind) if !within.contains(&kind.name()) => {
             let all = oversized_messages(&kind, within).into_iter();
-            all.map(|(path, message)| (format!(".{path}"), Value::Message(message))).collect()
+            all.map(|(path, message)| (format!(".{path}"), Value::Message(message)))
+                .collect()
         }
         _ => Vec::new(),
     }
@@ -136,14 +145,19 @@ fn oversized_messages(kind: &MessageDescriptor, within: &[&str]) -> Vec<(String,
     let mut all = Vec::new();
     for field in kind.fields() {
         let values = match field.kind() {
-            Kind::Message(entry) if field.is_map() => {
-                oversized_maps(&entry.map_entry_value_field(), too_many(&field, ENTRIES, &within), &within)
-            }
+            Kind::Message(entry) if field.is_map() => oversized_maps(
+                &entry.map_entry_value_field(),
+                too_many(&field, ENTRIES, &within),
+                &within,
+            ),
             kind if field.is_list() => {
                 let entries = oversized(&field, &within).into_iter();
                 let entries = entries.map(|(path, entry)| (format!("[0]{path}"), Value::List(vec![entry])));
                 entries
-                    .chain([(String::new(), Value::List(vec![valid(&kind); too_many(&field, ENTRIES, &within)]))])
+                    .chain([(
+                        String::new(),
+                        Value::List(vec![valid(&kind); too_many(&field, ENTRIES, &within)]),
+                    )])
                     .collect()
             }
             _ => oversized(&field, &within),
@@ -167,7 +181,10 @@ fn oversized_maps(values: &FieldDescriptor, entries: usize, within: &[&str]) -> 
     let map = |key: String, value| Value::Map(HashMap::from([(MapKey::String(key), value)]));
     let many = (0..entries).map(|i| (MapKey::String(i.to_string()), valid(&values.kind())));
     let mut all = vec![(String::new(), Value::Map(many.collect()))];
-    all.push(("[key]".to_owned(), map("0".repeat(too_many(values, BYTES, within)), valid(&values.kind()))));
+    all.push((
+        "[key]".to_owned(),
+        map("0".repeat(too_many(values, BYTES, within)), valid(&values.kind())),
+    ));
     // The name of the collection's field.
     let entry = |(path, value)| (format!("[\"default\"]{path}"), map("default".into(), value));
     all.extend(oversized(values, within).into_iter().map(entry));
@@ -199,7 +216,9 @@ impl Decoder for Dynamic {
 
     fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<DynamicMessage>, Status> {
         let bytes = from.copy_to_bytes(from.remaining());
-        DynamicMessage::decode(self.0.clone(), bytes).map(Some).map_err(|e| Status::internal(e.to_string()))
+        DynamicMessage::decode(self.0.clone(), bytes)
+            .map(Some)
+            .map_err(|e| Status::internal(e.to_string()))
     }
 }
 
@@ -208,17 +227,28 @@ async fn refusal(channel: &Channel, rpc: &MethodDescriptor, request: &DynamicMes
     let path = format!("/{}/{}", rpc.parent_service().full_name(), rpc.name()).try_into()?;
     let mut client = tonic::client::Grpc::new(channel.clone());
     client.ready().await?;
-    Ok(match client.unary(tonic::Request::new(request.encode_to_vec()), path, Dynamic(rpc.output())).await {
-        Ok(answer) => error_in(answer.get_ref()),
-        Err(status) => Some(RpcStatus::decode(status.details())?),
-    })
+    Ok(
+        match client
+            .unary(
+                tonic::Request::new(request.encode_to_vec()),
+                path,
+                Dynamic(rpc.output()),
+            )
+            .await
+        {
+            Ok(answer) => error_in(answer.get_ref()),
+            Err(status) => Some(RpcStatus::decode(status.details())?),
+        },
+    )
 }
 
 fn error_in(message: &DynamicMessage) -> Option<RpcStatus> {
     if message.descriptor().full_name() == "omma.v1.Status" {
         return message.transcode_to().ok();
     }
-    let mut values = message.fields().flat_map(|(_, value)| value.as_list().unwrap_or(std::slice::from_ref(value)));
+    let mut values = message
+        .fields()
+        .flat_map(|(_, value)| value.as_list().unwrap_or(std::slice::from_ref(value)));
     values.find_map(|value| error_in(value.as_message()?))
 }
 
@@ -226,11 +256,23 @@ fn error_in(message: &DynamicMessage) -> Option<RpcStatus> {
 fn check(refusal: Option<RpcStatus>, path: &str) -> Result<()> {
     let refusal = refusal.context("was accepted")?;
     let (details, message) = (refusal.get_error_details(), &refusal.message);
-    ensure!(refusal.code == Code::InvalidArgument as i32, "has the code {:?}: {message}", Code::from(refusal.code));
-    let named = details.bad_request().and_then(|bad| bad.field_violations.first()).map_or("?", |bad| &bad.field);
+    ensure!(
+        refusal.code == Code::InvalidArgument as i32,
+        "has the code {:?}: {message}",
+        Code::from(refusal.code)
+    );
+    let named = details
+        .bad_request()
+        .and_then(|bad| bad.field_violations.first())
+        .map_or("?", |bad| &bad.field);
     // A filter and the attributes of an image have one limit for all that is in them.
-    let names_it = path.strip_prefix(named).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
-    ensure!(names_it && message.starts_with(named), "is not the field that the error names: {message}");
+    let names_it = path
+        .strip_prefix(named)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
+    ensure!(
+        names_it && message.starts_with(named),
+        "is not the field that the error names: {message}"
+    );
     let info = details.error_info().context("has no ErrorInfo")?;
     // The limit of an embedding is its collection's dimension.
     let has_limit = info.metadata.contains_key("limit") || info.reason == "INVALID_EMBEDDING";
@@ -255,9 +297,20 @@ async fn every_string_bytes_list_and_map_of_every_request_has_a_bound() -> Resul
             }
         }
     }
-    ensure!(unbounded.is_empty(), "{} of {tried} fields:\n{}", unbounded.len(), unbounded.join("\n"));
+    ensure!(
+        unbounded.is_empty(),
+        "{} of {tried} fields:\n{}",
+        unbounded.len(),
+        unbounded.join("\n")
+    );
     ensure!(tried > 200, "only {tried} fields were found");
-    let listed = client.collections().list_collections(pb::ListCollectionsRequest::default()).await?;
-    ensure!(listed.get_ref().collections.len() == 1 && client.count(COLLECTION).await? == 0, "{listed:?}");
+    let listed = client
+        .collections()
+        .list_collections(pb::ListCollectionsRequest::default())
+        .await?;
+    ensure!(
+        listed.get_ref().collections.len() == 1 && client.count(COLLECTION).await? == 0,
+        "{listed:?}"
+    );
     Ok(())
 }

@@ -30,8 +30,14 @@ fn bad(image: NewImage, reason: Reason, field: &'static str) -> Bad {
 }
 
 fn with_attributes(attributes: impl IntoIterator<Item = (String, Option<Kind>)>) -> NewImage {
-    let attributes = attributes.into_iter().map(|(k, kind)| (k, AttributeValue { kind })).collect::<BTreeMap<_, _>>();
-    NewImage { attributes, ..vector_image("bad", vec![1.0, 0.0, 0.0, 0.0]) }
+    let attributes = attributes
+        .into_iter()
+        .map(|(k, kind)| (k, AttributeValue { kind }))
+        .collect::<BTreeMap<_, _>>();
+    NewImage {
+        attributes,
+        ..vector_image("bad", vec![1.0, 0.0, 0.0, 0.0])
+    }
 }
 
 /// Invalid images for a collection with dimension 4.
@@ -46,23 +52,57 @@ fn bad_images() -> Vec<Bad> {
         bad(vector(&[1.0, 0.0, 0.0, 0.0, 0.0]), InvalidEmbedding, ".embedding"),
         bad(vector(&[f32::NAN, 0.0, 0.0, 1.0]), InvalidEmbedding, ".embedding"),
         bad(vector(&[f32::INFINITY, 0.0, 0.0, 1.0]), InvalidEmbedding, ".embedding"),
-        bad(vector(&[1.0, f32::NEG_INFINITY, 0.0, 1.0]), InvalidEmbedding, ".embedding"),
-        bad(vector(&[0.0; 4]), InvalidEmbedding, ".embedding"),
-        bad(NewImage { content: None, ..vector(&[]) }, InvalidArgument, ""),
         bad(
-            NewImage { update_mask: vec!["default".into()], if_absent: true, ..id("bad") },
+            vector(&[1.0, f32::NEG_INFINITY, 0.0, 1.0]),
+            InvalidEmbedding,
+            ".embedding",
+        ),
+        bad(vector(&[0.0; 4]), InvalidEmbedding, ".embedding"),
+        bad(
+            NewImage {
+                content: None,
+                ..vector(&[])
+            },
+            InvalidArgument,
+            "",
+        ),
+        bad(
+            NewImage {
+                update_mask: vec!["default".into()],
+                if_absent: true,
+                ..id("bad")
+            },
             InvalidArgument,
             ".update_mask",
         ),
-        bad(NewImage { carry_over: vec![0xff], ..id("bad") }, InvalidArgument, ".carry_over"),
-        bad(one("omma.colours", Some(Kind::BoolValue(true))), InvalidArgument, ".attributes"),
+        bad(
+            NewImage {
+                carry_over: vec![0xff],
+                ..id("bad")
+            },
+            InvalidArgument,
+            ".carry_over",
+        ),
+        bad(
+            one("omma.colours", Some(Kind::BoolValue(true))),
+            InvalidArgument,
+            ".attributes",
+        ),
         bad(id(""), InvalidArgument, ".id"),
         bad(id(&"x".repeat(257)), InvalidArgument, ".id"),
         bad(id(&"é".repeat(129)), InvalidArgument, ".id"),
         bad(one("", Some(Kind::BoolValue(true))), InvalidArgument, ".attributes"),
         bad(one("nothing", None), InvalidArgument, ".attributes"),
-        bad(one("nan", Some(Kind::FloatValue(f64::NAN))), InvalidArgument, ".attributes"),
-        bad(one("large", Some(Kind::StringValue("x".repeat(65 << 10)))), InvalidArgument, ".attributes"),
+        bad(
+            one("nan", Some(Kind::FloatValue(f64::NAN))),
+            InvalidArgument,
+            ".attributes",
+        ),
+        bad(
+            one("large", Some(Kind::StringValue("x".repeat(65 << 10)))),
+            InvalidArgument,
+            ".attributes",
+        ),
         bad(
             with_attributes((0..65).map(|i| (format!("a{i}"), Some(Kind::BoolValue(true))))),
             InvalidArgument,
@@ -86,12 +126,19 @@ async fn a_bad_image_is_refused_and_nothing_of_it_is_stored() -> Result<()> {
         let beside = vector_image("beside", vec![0.0, 0.0, 1.0, 0.0]);
         let outcome = client.put("bad-images", vec![beside, row.image.clone()]).await;
         let refusal = Refusal::of_call(outcome).with_context(|| what.to_owned())?;
-        refusal.is(row.reason, &format!("images[1]{}", row.field)).with_context(|| what.to_owned())?;
+        refusal
+            .is(row.reason, &format!("images[1]{}", row.field))
+            .with_context(|| what.to_owned())?;
         ensure!(!refusal.retry, "a retry cannot help: {refusal:?}");
         // In a stream, only the invalid image fails.
         let (error, next) = in_stream(&client, "bad-images", row.image, good()).await?;
-        Refusal::of_part(error.as_ref())?.is(row.reason, &format!("image{}", row.field)).context(what.to_owned())?;
-        ensure!(next.error.is_none_or(|e| e.code == 0), "{what}: the next image failed too");
+        Refusal::of_part(error.as_ref())?
+            .is(row.reason, &format!("image{}", row.field))
+            .context(what.to_owned())?;
+        ensure!(
+            next.error.is_none_or(|e| e.code == 0),
+            "{what}: the next image failed too"
+        );
     }
     ensure!(client.count("bad-images").await? == 1);
     for id in ["bad", "beside"] {
@@ -108,18 +155,28 @@ async fn in_stream(
     good: NewImage,
 ) -> Result<(Option<omma_proto::RpcStatus>, PutResult)> {
     let collection = collection.to_owned();
-    let requests = [bad, good].into_iter().enumerate().map(move |(i, image)| IngestImagesRequest {
-        collection: collection.clone(),
-        sequence: i as u64,
-        image: Some(image),
-        request_id: request_id(),
-        ..Default::default()
-    });
-    let answers = client.images().ingest_images(tokio_stream::iter(requests)).await?.into_inner();
+    let requests = [bad, good]
+        .into_iter()
+        .enumerate()
+        .map(move |(i, image)| IngestImagesRequest {
+            collection: collection.clone(),
+            sequence: i as u64,
+            image: Some(image),
+            request_id: request_id(),
+            ..Default::default()
+        });
+    let answers = client
+        .images()
+        .ingest_images(tokio_stream::iter(requests))
+        .await?
+        .into_inner();
     let mut answers: Vec<_> = answers.collect::<Result<_, Status>>().await?;
     answers.sort_by_key(|a| a.sequence);
     let mut results = answers.into_iter().filter_map(|a| a.result);
-    let (first, second) = (results.next().context("no answer")?, results.next().context("no second answer")?);
+    let (first, second) = (
+        results.next().context("no answer")?,
+        results.next().context("no second answer")?,
+    );
     Ok((first.error, second))
 }
 
@@ -131,21 +188,44 @@ async fn a_bad_picture_fails_alone() -> Result<()> {
     let photoshop = Bytes::from_static(b"8BPS\0\x01");
     let rows = [
         ("truncated JPEG", whole.slice(..whole.len() / 2), Reason::InvalidPicture),
-        ("truncated PNG", png(&draw(2, 300, 200))?.slice(..2000), Reason::InvalidPicture),
-        ("text", Bytes::from_static(b"this is no picture at all"), Reason::InvalidPicture),
-        ("PNG that claims 50000 x 40000", lying_png(50_000, 40_000)?, Reason::PictureTooLarge),
-        ("PNG that claims 300 x 300", lying_png(300, 300)?, Reason::InvalidPicture),
+        (
+            "truncated PNG",
+            png(&draw(2, 300, 200))?.slice(..2000),
+            Reason::InvalidPicture,
+        ),
+        (
+            "text",
+            Bytes::from_static(b"this is no picture at all"),
+            Reason::InvalidPicture,
+        ),
+        (
+            "PNG that claims 50000 x 40000",
+            lying_png(50_000, 40_000)?,
+            Reason::PictureTooLarge,
+        ),
+        (
+            "PNG that claims 300 x 300",
+            lying_png(300, 300)?,
+            Reason::InvalidPicture,
+        ),
         ("Photoshop", photoshop, Reason::UnsupportedPicture),
     ];
     let bad_ids: Vec<_> = rows.iter().map(|row| format!("bad {}", row.0)).collect();
     for (i, (what, bytes, reason)) in rows.into_iter().enumerate() {
         let good = picture_image(&format!("good-{i}"), png(&draw(10 + i as u64, 100, 100))?);
-        let answer =
-            client.put("bad-pictures", vec![good, picture_image(&format!("bad {what}"), bytes.clone())]).await?;
+        let answer = client
+            .put(
+                "bad-pictures",
+                vec![good, picture_image(&format!("bad {what}"), bytes.clone())],
+            )
+            .await?;
         ensure!(answer.results[0].effect() == PutEffect::Created, "{what}: {answer:?}");
         let refusal = Refusal::of_part(answer.results[1].error.as_ref()).context(what)?;
         refusal.is(reason, "").context(what)?;
-        ensure!(!refusal.retry && answer.results[1].effect() == PutEffect::Unspecified, "{what}: {answer:?}");
+        ensure!(
+            !refusal.retry && answer.results[1].effect() == PutEffect::Unspecified,
+            "{what}: {answer:?}"
+        );
         // The same picture as a query.
         let refusal = Refusal::of_call(client.search("bad-pictures", Target::Picture(bytes), 1).await).context(what)?;
         refusal.is(reason, "").context(what)?;
@@ -153,7 +233,9 @@ async fn a_bad_picture_fails_alone() -> Result<()> {
     // Too large or empty pictures are noticed without decoding, so the whole call fails.
     let large = Bytes::from(vec![0; DEFAULT_MAX_PICTURE_BYTES + 1]);
     for (bytes, reason) in [(large, Reason::PictureTooLarge), (Bytes::new(), Reason::InvalidPicture)] {
-        let put = client.put("bad-pictures", vec![picture_image("bad", bytes.clone())]).await;
+        let put = client
+            .put("bad-pictures", vec![picture_image("bad", bytes.clone())])
+            .await;
         Refusal::of_call(put)?.is(reason, "images[0].picture")?;
         Refusal::of_call(client.search("bad-pictures", Target::Picture(bytes), 1).await)?
             .is(reason, "query.picture")?;
@@ -173,10 +255,17 @@ async fn odd_but_allowed_ids_are_kept_byte_by_byte() -> Result<()> {
     let longest = "x".repeat(256);
     let odd = ["é", "e\u{301}", "👁️‍🗨️", "\u{202e}abc", " ", "a/b\\c", &longest];
     let vector = |i: usize| (0..8).map(|j| if i == j { 1.0 } else { 0.0 }).collect::<Vec<f32>>();
-    let images = odd.iter().enumerate().map(|(i, id)| vector_image(id, vector(i))).collect();
+    let images = odd
+        .iter()
+        .enumerate()
+        .map(|(i, id)| vector_image(id, vector(i)))
+        .collect();
     client.store("odd-ids", images, PATIENCE).await?;
     for (i, id) in odd.iter().enumerate() {
-        ensure!(ids(&client.search("odd-ids", by_vector(&vector(i)), 1).await?) == [*id], "{id:?}");
+        ensure!(
+            ids(&client.search("odd-ids", by_vector(&vector(i)), 1).await?) == [*id],
+            "{id:?}"
+        );
         ensure!(client.get("odd-ids", id).await?.context("get")?.id == *id);
     }
     ensure!(client.delete("odd-ids", &["é"]).await?.deleted_count == 1);

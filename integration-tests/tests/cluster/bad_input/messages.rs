@@ -60,7 +60,10 @@ async fn a_stream_that_stops_half_way_leaves_nothing_half_written() -> Result<()
         for i in 0..64 {
             let id = format!("i{i}");
             let stored = client.get("half-way", &id).await?;
-            ensure!(stored.is_some() || !acknowledged.contains(&id), "{id} was acknowledged and is not there");
+            ensure!(
+                stored.is_some() || !acknowledged.contains(&id),
+                "{id} was acknowledged and is not there"
+            );
             let hits = client.search("half-way", by_vector(&vector(i)), 1).await?;
             let found = ids(&hits).first() == Some(&id.as_str());
             there += u64::from(found);
@@ -71,7 +74,10 @@ async fn a_stream_that_stops_half_way_leaves_nothing_half_written() -> Result<()
         if count == there && half_there.is_empty() {
             return Ok(());
         }
-        ensure!(begin.elapsed() < PATIENCE, "{count} images counted, {there} found, half there: {half_there:?}");
+        ensure!(
+            begin.elapsed() < PATIENCE,
+            "{count} images counted, {there} found, half there: {half_there:?}"
+        );
     }
 }
 
@@ -93,9 +99,14 @@ async fn frames_that_are_no_messages_end_their_call_alone() -> Result<()> {
     let noise = frame(&[0xff; 100], None);
     for (what, tail) in [("cut off", cut), ("noise", noise)] {
         let bytes = [whole.clone(), tail].concat();
-        let code = raw_call(&client, "/omma.v1.ImageService/IngestImages", bytes).await.context(what)?;
+        let code = raw_call(&client, "/omma.v1.ImageService/IngestImages", bytes)
+            .await
+            .context(what)?;
         ensure!(code != Code::Ok, "{what}: {code:?}");
-        ensure!(client.get("frames", "whole").await?.is_some(), "{what}: the image before it is lost");
+        ensure!(
+            client.get("frames", "whole").await?.is_some(),
+            "{what}: the image before it is lost"
+        );
     }
     ensure!(client.count("frames").await? == 1);
     Ok(())
@@ -106,7 +117,9 @@ async fn frames_that_are_no_messages_end_their_call_alone() -> Result<()> {
 async fn an_answer_that_is_too_large_is_told_as_such() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("large-answers", Some(2)).await?;
-    let text = AttributeValue { kind: Some(Kind::StringValue("x".repeat(60_000))) };
+    let text = AttributeValue {
+        kind: Some(Kind::StringValue("x".repeat(60_000))),
+    };
     let images = (0..700).map(|i| {
         let (sine, cosine) = (std::f32::consts::TAU * i as f32 / 700.0).sin_cos();
         NewImage {
@@ -117,7 +130,11 @@ async fn an_answer_that_is_too_large_is_told_as_such() -> Result<()> {
     for batch in images.collect::<Vec<_>>().chunks(200) {
         client.store("large-answers", batch.to_vec(), PATIENCE).await?;
     }
-    let query = |k| Query { target: Some(by_vector(&[1.0, 1.0])), k, ..Default::default() };
+    let query = |k| Query {
+        target: Some(by_vector(&[1.0, 1.0])),
+        k,
+        ..Default::default()
+    };
     let search = |k, include_attributes| SearchRequest {
         collection: "large-answers".to_owned(),
         query: Some(query(k)),
@@ -131,11 +148,47 @@ async fn an_answer_that_is_too_large_is_told_as_such() -> Result<()> {
         ..Default::default()
     };
     // Each group's part of it is too large.
-    let refusal = Refusal::of(&client.searches().batch_search(batch).await.err().context("a batch of 168 MB")?)?;
-    ensure!(refusal.reason == Reason::MessageTooLarge.name() && !refusal.retry, "{refusal:?}");
-    ensure!(client.searches().search(search(700, true)).await?.into_inner().truncated, "a search of 42 MB");
-    ensure!(client.searches().search(search(700, false)).await?.into_inner().hits.len() > 600);
-    ensure!(client.searches().search(search(50, true)).await?.into_inner().hits.len() == 50);
+    let refusal = Refusal::of(
+        &client
+            .searches()
+            .batch_search(batch)
+            .await
+            .err()
+            .context("a batch of 168 MB")?,
+    )?;
+    ensure!(
+        refusal.reason == Reason::MessageTooLarge.name() && !refusal.retry,
+        "{refusal:?}"
+    );
+    ensure!(
+        client
+            .searches()
+            .search(search(700, true))
+            .await?
+            .into_inner()
+            .truncated,
+        "a search of 42 MB"
+    );
+    ensure!(
+        client
+            .searches()
+            .search(search(700, false))
+            .await?
+            .into_inner()
+            .hits
+            .len()
+            > 600
+    );
+    ensure!(
+        client
+            .searches()
+            .search(search(50, true))
+            .await?
+            .into_inner()
+            .hits
+            .len()
+            == 50
+    );
     Ok(())
 }
 

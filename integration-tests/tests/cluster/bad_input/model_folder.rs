@@ -7,7 +7,9 @@ use omma_integration_tests::ports::free_port;
 /// If the model folder lacks a file, the node names it and exits.
 #[test]
 fn an_incomplete_model_folder_ends_the_node_with_a_message() -> Result<()> {
-    let folder = target_folder()?.join("cluster-data").join(format!("model-{}", std::process::id()));
+    let folder = target_folder()?
+        .join("cluster-data")
+        .join(format!("model-{}", std::process::id()));
     let model = folder.join("model");
     std::fs::create_dir_all(&model)?;
     let address = format!("127.0.0.1:{}", free_port()?);

@@ -14,13 +14,37 @@ async fn an_unknown_collection_is_not_found_by_any_call() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     let name = "no-such-collection".to_owned();
     let vector = || vector_image("a", vec![1.0, 0.0]);
-    let get = GetImageRequest { collection: name.clone(), id: "a".to_owned(), ..Default::default() };
-    let batch = BatchGetImagesRequest { collection: name.clone(), ids: vec!["a".to_owned()], ..Default::default() };
-    let query = Query { target: Some(by_vector(&[1.0, 0.0])), k: 1, ..Default::default() };
-    let queries = BatchSearchRequest { collection: name.clone(), queries: vec![query], ..Default::default() };
-    let message = IngestImagesRequest { collection: name.clone(), image: Some(vector()), ..Default::default() };
+    let get = GetImageRequest {
+        collection: name.clone(),
+        id: "a".to_owned(),
+        ..Default::default()
+    };
+    let batch = BatchGetImagesRequest {
+        collection: name.clone(),
+        ids: vec!["a".to_owned()],
+        ..Default::default()
+    };
+    let query = Query {
+        target: Some(by_vector(&[1.0, 0.0])),
+        k: 1,
+        ..Default::default()
+    };
+    let queries = BatchSearchRequest {
+        collection: name.clone(),
+        queries: vec![query],
+        ..Default::default()
+    };
+    let message = IngestImagesRequest {
+        collection: name.clone(),
+        image: Some(vector()),
+        ..Default::default()
+    };
     let stream = async {
-        let answers = client.images().ingest_images(tokio_stream::iter([message])).await?.into_inner();
+        let answers = client
+            .images()
+            .ingest_images(tokio_stream::iter([message]))
+            .await?
+            .into_inner();
         answers.collect::<Result<Vec<_>, Status>>().await
     };
     let refusals = [
@@ -31,18 +55,33 @@ async fn an_unknown_collection_is_not_found_by_any_call() -> Result<()> {
         Refusal::of_call(client.images().batch_get_images(batch).await),
         Refusal::of_call(client.delete(&name, &["a"]).await),
         Refusal::of_call(stream.await),
-        Refusal::of_call(client.collections().get_collection(GetCollectionRequest { collection: name.clone() }).await),
         Refusal::of_call(
             client
                 .collections()
-                .delete_collection(DeleteCollectionRequest { collection: name.clone(), ..Default::default() })
+                .get_collection(GetCollectionRequest {
+                    collection: name.clone(),
+                })
+                .await,
+        ),
+        Refusal::of_call(
+            client
+                .collections()
+                .delete_collection(DeleteCollectionRequest {
+                    collection: name.clone(),
+                    ..Default::default()
+                })
                 .await,
         ),
     ];
     for (i, refusal) in refusals.into_iter().enumerate() {
         let refusal = refusal.with_context(|| format!("call {i}"))?;
-        refusal.is(Reason::CollectionNotFound, "").with_context(|| format!("call {i}"))?;
-        ensure!(refusal.message.contains(&name), "call {i}: the message does not name it: {refusal:?}");
+        refusal
+            .is(Reason::CollectionNotFound, "")
+            .with_context(|| format!("call {i}"))?;
+        ensure!(
+            refusal.message.contains(&name),
+            "call {i}: the message does not name it: {refusal:?}"
+        );
     }
     Ok(())
 }
@@ -65,15 +104,30 @@ async fn bad_requests_are_refused_by_field() -> Result<()> {
         (put(many, ""), "images"),
         (put(vec![vector("a"), vector("b"), vector("a")], ""), "images[2].id"),
         (put(vec![vector("a")], "not a request id"), "request_id"),
-        (PutImagesRequest { collection: "No Name".to_owned(), ..put(vec![vector("a")], "") }, "collection"),
-        (PutImagesRequest { collection: String::new(), ..put(vec![vector("a")], "") }, "collection"),
+        (
+            PutImagesRequest {
+                collection: "No Name".to_owned(),
+                ..put(vec![vector("a")], "")
+            },
+            "collection",
+        ),
+        (
+            PutImagesRequest {
+                collection: String::new(),
+                ..put(vec![vector("a")], "")
+            },
+            "collection",
+        ),
     ] {
         Refusal::of_call(images.put_images(request).await)?.is(InvalidArgument, field)?;
     }
     Refusal::of_call(client.delete("bad-requests", &[]).await)?.is(InvalidArgument, "ids")?;
     Refusal::of_call(client.delete("bad-requests", &["ok", ""]).await)?.is(InvalidArgument, "ids[1]")?;
     Refusal::of_call(client.delete("bad-requests", &["a"; 1001]).await)?.is(InvalidArgument, "ids")?;
-    let nameless = IngestImagesRequest { image: Some(vector("a")), ..Default::default() };
+    let nameless = IngestImagesRequest {
+        image: Some(vector("a")),
+        ..Default::default()
+    };
     let answers = images.ingest_images(tokio_stream::iter([nameless])).await?.into_inner();
     Refusal::of_call(answers.collect::<Result<Vec<_>, Status>>().await)?.is(InvalidArgument, "collection")?;
     ensure!(client.count("bad-requests").await? == 0);
@@ -84,18 +138,34 @@ async fn bad_requests_are_refused_by_field() -> Result<()> {
 async fn bad_collections_are_refused_by_field() -> Result<()> {
     use Reason::InvalidArgument;
     let client = Cluster::shared().await?.client()?;
-    let space = |id: &str, dimension| Some(VectorSpace { id: id.to_owned(), dimension });
+    let space = |id: &str, dimension| {
+        Some(VectorSpace {
+            id: id.to_owned(),
+            dimension,
+        })
+    };
     let create = |name: &str, vector_space| CreateCollectionRequest {
         collection: name.to_owned(),
         vector_space,
         ..CreateCollectionRequest::default()
     };
     let mut collections = client.collections();
-    for name in ["", "-a", "_a", "Upper", "white space", "ümlaut", &"a".repeat(65), "../etc"] {
+    for name in [
+        "",
+        "-a",
+        "_a",
+        "Upper",
+        "white space",
+        "ümlaut",
+        &"a".repeat(65),
+        "../etc",
+    ] {
         Refusal::of_call(collections.create_collection(create(name, None)).await)?.is(InvalidArgument, "collection")?;
     }
     for dimension in [0, 8193] {
-        let outcome = collections.create_collection(create("dimension", space("s", dimension))).await;
+        let outcome = collections
+            .create_collection(create("dimension", space("s", dimension)))
+            .await;
         Refusal::of_call(outcome)?.is(InvalidArgument, "vector_space.dimension")?;
     }
     let outcome = collections.create_collection(create("space", space("", 4))).await;
@@ -103,8 +173,14 @@ async fn bad_collections_are_refused_by_field() -> Result<()> {
     client.create("taken", Some(4)).await?;
     Refusal::of_call(collections.create_collection(create("taken", space("s", 4))).await)?
         .is(Reason::CollectionExists, "")?;
-    let request = ListCollectionsRequest { page_size: -1, page_token: String::new() };
+    let request = ListCollectionsRequest {
+        page_size: -1,
+        page_token: String::new(),
+    };
     Refusal::of_call(collections.list_collections(request).await)?.is(InvalidArgument, "page_size")?;
-    let request = ListCollectionsRequest { page_size: 0, page_token: "\u{1f6ab} no token".to_owned() };
+    let request = ListCollectionsRequest {
+        page_size: 0,
+        page_token: "\u{1f6ab} no token".to_owned(),
+    };
     Refusal::of_call(collections.list_collections(request).await)?.is(InvalidArgument, "page_token")
 }

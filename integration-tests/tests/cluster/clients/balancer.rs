@@ -41,7 +41,12 @@ impl Balancer {
                 }
             }
         });
-        Ok(Self { address, is_lossy, answered_bytes, _accepting: accepting })
+        Ok(Self {
+            address,
+            is_lossy,
+            answered_bytes,
+            _accepting: accepting,
+        })
     }
 
     /// Cuts all connections, so that the next ones go to the first coordinator again.

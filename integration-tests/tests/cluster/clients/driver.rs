@@ -34,12 +34,28 @@ impl Driver {
     pub(super) fn start(kind: &Kind, address: &str, ca: &Path, key: &str) -> Result<Self> {
         if let Kind::Program(path) = kind {
             let mut command = Command::new(path);
-            command.env("OMMA_ADDRESS", address).env("OMMA_CA", ca).env("OMMA_API_KEY", key);
-            let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn();
-            return Ok(Self::Program(Box::new(child.with_context(|| format!("cannot start {}", path.display()))?)));
+            command
+                .env("OMMA_ADDRESS", address)
+                .env("OMMA_CA", ca)
+                .env("OMMA_API_KEY", key);
+            let child = command
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .kill_on_drop(true)
+                .spawn();
+            return Ok(Self::Program(Box::new(
+                child.with_context(|| format!("cannot start {}", path.display()))?,
+            )));
         }
-        let builder = Omma::builder(format!("https://{address}")).ca(ca).api_key(key).timeout(PATIENCE);
-        let builder = if *kind == Kind::Doubling { builder.retries(0) } else { builder };
+        let builder = Omma::builder(format!("https://{address}"))
+            .ca(ca)
+            .api_key(key)
+            .timeout(PATIENCE);
+        let builder = if *kind == Kind::Doubling {
+            builder.retries(0)
+        } else {
+            builder
+        };
         Ok(Self::Rust(Box::new(builder.connect_lazily()?), kind.clone()))
     }
 
@@ -60,8 +76,16 @@ impl Driver {
                 }
             },
         };
-        child.stdin.as_mut().context("no input")?.write_all(format!("{command}\n").as_bytes()).await?;
-        let line = BufReader::new(child.stdout.as_mut().context("no output")?).lines().next_line().await?;
+        child
+            .stdin
+            .as_mut()
+            .context("no input")?
+            .write_all(format!("{command}\n").as_bytes())
+            .await?;
+        let line = BufReader::new(child.stdout.as_mut().context("no output")?)
+            .lines()
+            .next_line()
+            .await?;
         Ok(serde_json::from_str(&line.context("the driver has ended")?)?)
     }
 }

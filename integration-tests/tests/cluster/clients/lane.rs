@@ -30,7 +30,16 @@ pub(super) struct Lane {
 impl Lane {
     pub(super) fn new(name: &str, balancer: Balancer, rival: Omma) -> Self {
         let (images, written, read, answers, findings) = Default::default();
-        Self { name: name.to_owned(), balancer, rival, images, written, read, answers, findings }
+        Self {
+            name: name.to_owned(),
+            balancer,
+            rival,
+            images,
+            written,
+            read,
+            answers,
+            findings,
+        }
     }
 
     /// Notes what the scenario will write, and returns its command for this client.
@@ -42,10 +51,16 @@ impl Lane {
             self.note_write(id, &json!({ "rival": true }));
             self.balancer.reset(matches!(scenario.fault, Fault::AfterWriteOf(_)));
         }
-        self.answers.insert("unread".into(), self.written.len().saturating_sub(self.read.len()).into());
+        self.answers.insert(
+            "unread".into(),
+            self.written.len().saturating_sub(self.read.len()).into(),
+        );
         let mut command = scenario.command.clone();
         for value in command.as_object_mut().into_iter().flat_map(Map::values_mut) {
-            if let Some(earlier) = value.as_str().and_then(|text| self.answers.get(text.strip_prefix('$')?)) {
+            if let Some(earlier) = value
+                .as_str()
+                .and_then(|text| self.answers.get(text.strip_prefix('$')?))
+            {
                 *value = earlier.clone();
             }
         }
@@ -64,14 +79,22 @@ impl Lane {
 
     /// The attributes of a stored image; null if there is none.
     pub(super) async fn stored(&self, id: &str) -> Result<Value> {
-        let images = self.rival.batch_get_images(&self.name, vec![id.to_owned()], &ReadOptions::default()).await?;
+        let images = self
+            .rival
+            .batch_get_images(&self.name, vec![id.to_owned()], &ReadOptions::default())
+            .await?;
         Ok(json!(images.first().map(|image| &image.attributes)))
     }
 
     pub(super) async fn rival_writes(&self, id: &str) -> Result<()> {
         let mut image = image_from_embedding(id, vec![0.0, 1.0]);
         image.attributes.insert("rival".into(), boolean(true));
-        self.rival.put_images(&self.name, vec![image]).await?.pop().context("no outcome")?.result?;
+        self.rival
+            .put_images(&self.name, vec![image])
+            .await?
+            .pop()
+            .context("no outcome")?
+            .result?;
         Ok(())
     }
 
@@ -80,17 +103,37 @@ impl Lane {
         if let Some(effects) = answer["effects"].as_object() {
             answer["created"] = effects.values().filter(|effect| *effect == "created").count().into();
         }
-        let mut keys = scenario.answer.as_object().into_iter().flat_map(Map::keys).map(String::as_str).chain(["error"]);
+        let mut keys = scenario
+            .answer
+            .as_object()
+            .into_iter()
+            .flat_map(Map::keys)
+            .map(String::as_str)
+            .chain(["error"]);
         if keys.any(|key| answer[key] != scenario.answer[key]) {
-            self.findings.push(format!("{}: {:.500} is not {}", scenario.name, answer.to_string(), scenario.answer));
+            self.findings.push(format!(
+                "{}: {:.500} is not {}",
+                scenario.name,
+                answer.to_string(),
+                scenario.answer
+            ));
         }
         if scenario.command["op"] == "events" {
-            self.read
-                .extend(answer["ids"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned));
+            self.read.extend(
+                answer["ids"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .filter_map(Value::as_str)
+                    .map(str::to_owned),
+            );
         }
-        self.answers.append(answer.as_object_mut().context("the answer is no object")?);
+        self.answers
+            .append(answer.as_object_mut().context("the answer is no object")?);
         if scenario.name == "create" {
-            self.subscribe().await.with_context(|| format!("{}: {:?}", self.name, self.findings))?;
+            self.subscribe()
+                .await
+                .with_context(|| format!("{}: {:?}", self.name, self.findings))?;
         }
         if scenario.writes != json!({}) {
             self.check_images(scenario.name).await?;
@@ -116,13 +159,22 @@ impl Lane {
     }
 
     pub(super) async fn check_images(&mut self, when: &str) -> Result<()> {
-        let options = ListOptions { page_size: 1000, ..Default::default() };
+        let options = ListOptions {
+            page_size: 1000,
+            ..Default::default()
+        };
         let page = self.rival.list_images(&self.name, &options, "").await?;
-        let stored: Map<_, _> = page.images.into_iter().map(|image| (image.id, json!(image.attributes))).collect();
+        let stored: Map<_, _> = page
+            .images
+            .into_iter()
+            .map(|image| (image.id, json!(image.attributes)))
+            .collect();
         let ids = stored.keys().chain(self.images.keys());
         let wrong: BTreeSet<_> = ids.filter(|id| stored.get(*id) != self.images.get(*id)).collect();
         if !wrong.is_empty() {
-            self.findings.push(format!("{when}: the images {wrong:?} are not as they were last written"));
+            self.findings.push(format!(
+                "{when}: the images {wrong:?} are not as they were last written"
+            ));
         }
         Ok(())
     }
@@ -130,7 +182,11 @@ impl Lane {
     /// Each write must have made one event, and the client must have read each once.
     pub(super) async fn check_events(&mut self) -> Result<()> {
         let (collection, subscription) = (self.name.clone(), "all".to_owned());
-        let mut request = ListEventsRequest { collection, subscription, ..Default::default() };
+        let mut request = ListEventsRequest {
+            collection,
+            subscription,
+            ..Default::default()
+        };
         let mut made = Vec::new();
         loop {
             let page = self.rival.list_events(request.clone()).await?;

@@ -41,55 +41,97 @@ struct Run {
 
 impl Run {
     async fn start() -> Result<Self> {
-        let cluster =
-            Cluster::start(ClusterOptions { coordinators: 2, ..ClusterOptions::named("clients").secured() }).await?;
+        let cluster = Cluster::start(ClusterOptions {
+            coordinators: 2,
+            ..ClusterOptions::named("clients").secured()
+        })
+        .await?;
         let http = [free_port()?, free_port()?].map(|port| format!("127.0.0.1:{port}"));
         for (i, address) in http.iter().enumerate() {
             cluster.coordinator_process(i)?.kill();
             cluster.coordinator_process(i)?.start_with(&["--http", address])?;
         }
         cluster.wait_ready(PATIENCE).await?;
-        Ok(Self { cluster, http, lanes: Vec::new(), drivers: Vec::new() })
+        Ok(Self {
+            cluster,
+            http,
+            lanes: Vec::new(),
+            drivers: Vec::new(),
+        })
     }
 
     /// Lets a client take part, once it has reported a wrong key.
     async fn add(&mut self, name: &str, kind: Kind) -> Result<()> {
         let (secured, grpc) = (self.cluster.secured()?, |i| self.cluster.coordinator_address(i));
-        let address =
-            |i: usize| if name == "typescript" { Ok(self.http[i].clone()) } else { grpc(i).map(str::to_owned) };
-        let (balancer, ca) = (Balancer::start(address(VICTIM)?, address(SURVIVOR)?).await?, secured.file("ca.pem"));
+        let address = |i: usize| {
+            if name == "typescript" {
+                Ok(self.http[i].clone())
+            } else {
+                grpc(i).map(str::to_owned)
+            }
+        };
+        let (balancer, ca) = (
+            Balancer::start(address(VICTIM)?, address(SURVIVOR)?).await?,
+            secured.file("ca.pem"),
+        );
         let mut stranger = Driver::start(&kind, &balancer.address, &ca, "wrong")?;
-        let refusal = stranger.ask(json!({ "op": "get", "collection": name, "id": "a" })).await?;
-        ensure!(refusal["error"] == "UNAUTHENTICATED", "{name} with a wrong key: {refusal}");
+        let refusal = stranger
+            .ask(json!({ "op": "get", "collection": name, "id": "a" }))
+            .await?;
+        ensure!(
+            refusal["error"] == "UNAUTHENTICATED",
+            "{name} with a wrong key: {refusal}"
+        );
 
-        let rival = Omma::builder(format!("https://{}", grpc(SURVIVOR)?)).ca(&ca).api_key(secured.other_key());
-        self.drivers.push(Driver::start(&kind, &balancer.address, &ca, secured.key())?);
-        self.lanes.push(Lane::new(name, balancer, rival.connect().await?.with_unlimited_retries(PATIENCE)));
+        let rival = Omma::builder(format!("https://{}", grpc(SURVIVOR)?))
+            .ca(&ca)
+            .api_key(secured.other_key());
+        self.drivers
+            .push(Driver::start(&kind, &balancer.address, &ca, secured.key())?);
+        self.lanes.push(Lane::new(
+            name,
+            balancer,
+            rival.connect().await?.with_unlimited_retries(PATIENCE),
+        ));
         Ok(())
     }
 
     async fn play(&mut self, scenario: &Scenario) -> Result<()> {
         let commands: Vec<_> = self.lanes.iter_mut().map(|lane| lane.begin(scenario)).collect();
         let killed = &Cell::new(None);
-        let calls = self.drivers.iter_mut().zip(commands).map(|(driver, command)| async move {
-            let name = command["collection"].to_string();
-            let answer = tokio::time::timeout(PATIENCE, driver.ask(command))
-                .await
-                .context(name.clone())?
-                .context(name.clone())?;
-            ensure!(
-                scenario.fault == Fault::None || killed.get().is_some(),
-                "{name} has answered before the kills: {answer}"
-            );
-            Ok(answer)
-        });
-        let (answers, ()) =
-            tokio::try_join!(try_join_all(calls), inject(&self.cluster, &self.lanes, scenario, killed))?;
-        try_join_all(self.lanes.iter_mut().zip(answers).map(|(lane, answer)| lane.end(scenario, answer))).await?;
+        let calls = self
+            .drivers
+            .iter_mut()
+            .zip(commands)
+            .map(|(driver, command)| async move {
+                let name = command["collection"].to_string();
+                let answer = tokio::time::timeout(PATIENCE, driver.ask(command))
+                    .await
+                    .context(name.clone())?
+                    .context(name.clone())?;
+                ensure!(
+                    scenario.fault == Fault::None || killed.get().is_some(),
+                    "{name} has answered before the kills: {answer}"
+                );
+                Ok(answer)
+            });
+        let (answers, ()) = tokio::try_join!(
+            try_join_all(calls),
+            inject(&self.cluster, &self.lanes, scenario, killed)
+        )?;
+        try_join_all(
+            self.lanes
+                .iter_mut()
+                .zip(answers)
+                .map(|(lane, answer)| lane.end(scenario, answer)),
+        )
+        .await?;
         if let Some(node) = killed.get() {
             self.lanes.iter().for_each(|lane| lane.balancer.reset(false));
             self.cluster.restart(node)?;
-            self.cluster.coordinator_process(VICTIM)?.start_with(&["--http", &self.http[VICTIM]])?;
+            self.cluster
+                .coordinator_process(VICTIM)?
+                .start_with(&["--http", &self.http[VICTIM]])?;
             self.cluster.wait_ready(PATIENCE).await?;
             self.cluster.wait_caught_up(PATIENCE).await?;
         }
@@ -101,7 +143,11 @@ impl Run {
         let (mut lane, _) = self.lanes.pop().zip(self.drivers.pop()).context("no client")?;
         lane.check_events().await?;
         for text in expected {
-            ensure!(lane.findings.iter().any(|found| found.starts_with(text)), "{text} is not in {:#?}", lane.findings);
+            ensure!(
+                lane.findings.iter().any(|found| found.starts_with(text)),
+                "{text} is not in {:#?}",
+                lane.findings
+            );
         }
         Ok(())
     }
@@ -129,7 +175,10 @@ async fn inject(cluster: &Cluster, lanes: &[Lane], scenario: &Scenario, killed: 
     }
     let leader = cluster.wait_until("led", PATIENCE, async |cluster, status| {
         let mut shard_groups = status.groups.iter().filter(|group| group.group_id != 0).cycle();
-        cluster.node_by_id(&status, shard_groups.nth(cluster.kills()).context("no groups")?.leader_node_id)
+        cluster.node_by_id(
+            &status,
+            shard_groups.nth(cluster.kills()).context("no groups")?.leader_node_id,
+        )
     });
     let node = leader.await?;
     cluster.kill(node)?;
@@ -176,7 +225,10 @@ async fn no_client_loses_or_doubles_a_write() -> Result<()> {
         lane.check_events().await?;
     }
     let (names, findings): (Vec<_>, Vec<_>) = run.lanes.iter().map(|lane| (&*lane.name, &lane.findings)).unzip();
-    ensure!(findings.iter().all(|found| found.is_empty()), "{names:?}: {findings:#?}");
+    ensure!(
+        findings.iter().all(|found| found.is_empty()),
+        "{names:?}: {findings:#?}"
+    );
     note!(
         "{} scenarios and {} kills of a coordinator and a shard node: {}",
         scenarios.len(),

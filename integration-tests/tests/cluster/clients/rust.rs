@@ -31,16 +31,26 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
     Ok(match text("op") {
         "create" => {
             let dimension: Option<u32> = given!(command.dimension);
-            let space = dimension.map(|dimension| VectorSpace { id: "scenarios".into(), dimension });
+            let space = dimension.map(|dimension| VectorSpace {
+                id: "scenarios".into(),
+                dimension,
+            });
             json!(omma.create_collection(collection, space).await?)
         }
         "put" => {
-            let image = NewImage { if_absent: given!(command.if_absent), ..image(&command["image"])? };
+            let image = NewImage {
+                if_absent: given!(command.if_absent),
+                ..image(&command["image"])?
+            };
             json!({ "effect": omma.put_images(collection, vec![image]).await?.remove(0).result? })
         }
         "upload" => {
-            let images: Vec<_> =
-                command["images"].as_array().context("no images")?.iter().map(image).collect::<Result<_>>()?;
+            let images: Vec<_> = command["images"]
+                .as_array()
+                .context("no images")?
+                .iter()
+                .map(image)
+                .collect::<Result<_>>()?;
             let outcomes = omma.ingest(collection, stream::iter(images), IngestOptions::default());
             let effects: Vec<_> = outcomes.map(|outcome| outcome?.result).try_collect().await?;
             let created = effects.iter().filter(|effect| **effect == PutEffect::Created).count();
@@ -49,14 +59,25 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
         "get" => json!(omma.get_image(collection, text("id"), &ReadOptions::default()).await?),
         "update" => {
             let (set, remove, if_match) = (given!(command.set), given!(command.remove), given!(command.if_match));
-            let update = AttributeUpdate { id: given!(command.id), set, remove, if_match, ..Default::default() };
+            let update = AttributeUpdate {
+                id: given!(command.id),
+                set,
+                remove,
+                if_match,
+                ..Default::default()
+            };
             json!({ "effect": omma.update_attributes(collection, vec![update]).await?.remove(0).result? })
         }
         "delete" => json!({ "deleted_count": omma.delete_images(collection, given!(command.ids)).await? }),
         "search" => json!({ "ids": search(omma, collection, command).await? }),
         "list" => {
-            let (options, mut ids) =
-                (ListOptions { page_size: given!(command.page_size), ..Default::default() }, Vec::new());
+            let (options, mut ids) = (
+                ListOptions {
+                    page_size: given!(command.page_size),
+                    ..Default::default()
+                },
+                Vec::new(),
+            );
             omma.each_image(collection, &options, |image| {
                 ids.push(image.id);
                 true
@@ -66,9 +87,15 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
         }
         "events" => {
             let (subscription, cursor) = (given!(command.subscription), given!(command.cursor));
-            let request =
-                ListEventsRequest { collection: collection.into(), subscription, cursor, ..Default::default() };
-            let pages = omma.follow_events(request).map_ok(|page| stream::iter(page.events).map(Ok::<_, ClientError>));
+            let request = ListEventsRequest {
+                collection: collection.into(),
+                subscription,
+                cursor,
+                ..Default::default()
+            };
+            let pages = omma
+                .follow_events(request)
+                .map_ok(|page| stream::iter(page.events).map(Ok::<_, ClientError>));
             let events: Vec<_> = pages.try_flatten().take(given!(command.count)).try_collect().await?;
             let ids: Vec<_> = events.iter().map(|event| &event.image_id).collect();
             json!({ "ids": ids, "cursor": events.last().map(|event| &event.cursor) })
@@ -83,7 +110,10 @@ fn image(image: &Value) -> Result<NewImage> {
         Some(path) => image_from_picture(id, std::fs::read(path)?),
         None => image_from_embedding(id, given!(image.embedding)),
     };
-    Ok(NewImage { attributes: given!(image.attributes), ..bare })
+    Ok(NewImage {
+        attributes: given!(image.attributes),
+        ..bare
+    })
 }
 
 async fn search(omma: &Omma, collection: &str, command: &Value) -> Result<Vec<String>> {
@@ -94,7 +124,9 @@ async fn search(omma: &Omma, collection: &str, command: &Value) -> Result<Vec<St
     query.filter = from_value(json!({ "text": command["filter"], "parameters": command["parameters"] }))?;
     let (mut token, mut ids) = (String::new(), Vec::new());
     for _ in 0_u32..given!(command.pages) {
-        let page = omma.search_page(collection, query.clone(), &SearchOptions::default(), &token).await?;
+        let page = omma
+            .search_page(collection, query.clone(), &SearchOptions::default(), &token)
+            .await?;
         ids.extend(page.hits.into_iter().map(|hit| hit.id));
         if page.next_page_token.is_empty() {
             break;

@@ -31,7 +31,13 @@ pub(super) struct Scenario {
 }
 
 fn scenario(name: &'static str, command: Value, answer: Value) -> Scenario {
-    Scenario { name, command, answer, writes: json!({}), fault: Fault::None }
+    Scenario {
+        name,
+        command,
+        answer,
+        writes: json!({}),
+        fault: Fault::None,
+    }
 }
 
 impl Scenario {
@@ -69,28 +75,46 @@ fn uploaded(n: usize) -> String {
 
 /// `pictures` is a folder with `cat.jpg`, `cup.jpg` and `make.py`.
 pub(super) fn all(pictures: &Path) -> Vec<Scenario> {
-    [single_images(), lost_answers(), reads(), of_pictures(pictures)].into_iter().flatten().collect()
+    [single_images(), lost_answers(), reads(), of_pictures(pictures)]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 fn single_images() -> Vec<Scenario> {
     let id = "a/é ?#%.jpg";
     let before = json!({ "brand": "Levi's", "price": 9.5, "stock": 3, "sale": true, "tags": ["x", "y"] });
     let after = json!({ "brand": "Levi's", "price": 7.5, "stock": 3, "tags": ["x", "y"] });
-    let (create, get) = (json!({ "op": "create", "dimension": 2 }), json!({ "op": "get", "id": id }));
+    let (create, get) = (
+        json!({ "op": "create", "dimension": 2 }),
+        json!({ "op": "get", "id": id }),
+    );
     let cheaper = update(id, &json!({ "price": 7.5 }), &["sale"], "$etag");
     vec![
         scenario("get without a collection", get.clone(), error("COLLECTION_NOT_FOUND")),
         scenario("create", create, json!({})),
         scenario("put", put(id, &before, true), json!({ "effect": "created" })).writes(json!({ id: before })),
-        scenario("put the same", put(id, &before, false), json!({ "effect": "unchanged" })),
+        scenario(
+            "put the same",
+            put(id, &before, false),
+            json!({ "effect": "unchanged" }),
+        ),
         scenario("put if absent", put(id, &after, true), error("IMAGE_CHANGED")),
         scenario("get", get.clone(), json!({ "attributes": before })),
         scenario("update", cheaper.clone(), json!({})).writes(json!({ id: after })),
         scenario("update with an old etag", cheaper, error("IMAGE_CHANGED")),
-        scenario("delete", json!({ "op": "delete", "ids": [id] }), json!({ "deleted_count": 1 }))
-            .writes(json!({ id: null })),
+        scenario(
+            "delete",
+            json!({ "op": "delete", "ids": [id] }),
+            json!({ "deleted_count": 1 }),
+        )
+        .writes(json!({ id: null })),
         scenario("get what is deleted", get, error("IMAGE_NOT_FOUND")),
-        scenario("update what is deleted", update(id, &after, &[], ""), error("IMAGE_NOT_FOUND")),
+        scenario(
+            "update what is deleted",
+            update(id, &after, &[], ""),
+            error("IMAGE_NOT_FOUND"),
+        ),
     ]
 }
 
@@ -100,18 +124,32 @@ fn lost_answers() -> Vec<Scenario> {
     let long = json!({ "padding": padding });
     let ids = [padding, vec!["x".to_owned()]].concat();
     let brands = ["Levi's", "Lee"];
-    let attributes = |n: usize| if n == 5 { long.clone() } else { json!({ "n": n, "brand": brands[n % 2] }) };
+    let attributes = |n: usize| {
+        if n == 5 {
+            long.clone()
+        } else {
+            json!({ "n": n, "brand": brands[n % 2] })
+        }
+    };
     let images: Vec<_> = (0..UPLOADED).map(|n| image(&uploaded(n), n, &attributes(n))).collect();
     vec![
-        scenario("put during kills", put("x", &long, false), json!({ "effect": "created" }))
-            .writes(json!({ "x": long }))
-            .killing(Fault::AfterWriteOf("x")),
+        scenario(
+            "put during kills",
+            put("x", &long, false),
+            json!({ "effect": "created" }),
+        )
+        .writes(json!({ "x": long }))
+        .killing(Fault::AfterWriteOf("x")),
         scenario("update during kills", update("x", &long, &["rival"], ""), json!({}))
             .writes(json!({ "x": long }))
             .killing(Fault::AfterWriteOf("x")),
-        scenario("delete during kills", json!({ "op": "delete", "ids": ids }), json!({ "deleted_count": 1 }))
-            .writes(json!({ "x": null }))
-            .killing(Fault::AfterWriteOf("x")),
+        scenario(
+            "delete during kills",
+            json!({ "op": "delete", "ids": ids }),
+            json!({ "deleted_count": 1 }),
+        )
+        .writes(json!({ "x": null }))
+        .killing(Fault::AfterWriteOf("x")),
         scenario(
             "upload during kills",
             json!({ "op": "upload", "images": images }),
@@ -152,7 +190,11 @@ fn of_pictures(folder: &Path) -> Vec<Scenario> {
         "k": 1, "pages": 2, "filter": "price < $most", "parameters": { "most": 5.5 },
     });
     vec![
-        scenario("create with a model", json!({ "op": "create", "collection": "pictures" }), json!({})),
+        scenario(
+            "create with a model",
+            json!({ "op": "create", "collection": "pictures" }),
+            json!({}),
+        ),
         scenario("put a picture", put("cat.jpg"), json!({ "effect": "created" })),
         scenario("put another picture", put("cup.jpg"), json!({ "effect": "created" })),
         scenario("put what is no picture", put("make.py"), error("INVALID_PICTURE")),

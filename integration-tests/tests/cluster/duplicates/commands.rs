@@ -13,7 +13,9 @@ use crate::home::Home;
 async fn start(name: &str) -> Result<Home> {
     let home = Home::start(name).await?;
     std::fs::create_dir(home.folder.join("shots"))?;
-    let alone = [2, 3].into_iter().map(|seed| Ok((format!("{seed}.jpg"), jpeg(&scene(seed), 95)?)));
+    let alone = [2, 3]
+        .into_iter()
+        .map(|seed| Ok((format!("{seed}.jpg"), jpeg(&scene(seed), 95)?)));
     for file in family(1)?.map(anyhow::Ok).into_iter().chain(alone) {
         let (name, bytes) = file?;
         std::fs::write(home.folder.join("shots").join(name), bytes)?;
@@ -23,7 +25,11 @@ async fn start(name: &str) -> Result<Home> {
 }
 
 pub(super) fn all(list: &Value, field: &str) -> Vec<Value> {
-    list.as_array().into_iter().flatten().map(|item| item.pointer(field).cloned().unwrap_or_default()).collect()
+    list.as_array()
+        .into_iter()
+        .flatten()
+        .map(|item| item.pointer(field).cloned().unwrap_or_default())
+        .collect()
 }
 
 fn hits(home: &Home, flags: &str) -> Result<usize> {
@@ -37,12 +43,32 @@ async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
     let groups = home.json("duplicates")?["groups"].take();
     let images = &groups[0]["images"];
     ensure!(all(&groups, "/group_id") == ["1.jpg"], "{groups}");
-    ensure!(all(images, "/relation/kind")[1..] == ["identical", "same_picture", "same_picture", "part_of"], "{images}");
-    ensure!(all(images, "/reason")[1..] == ["first_id", "unspecified", "more_pixels", "not_cropped"], "{images}");
-    ensure!(all(images, "/verdict") == ["keep", "spare", "look", "spare", "look"], "{images}");
-    ensure!(images[4]["relation"]["box"]["left"].as_f64().is_some_and(|left| (left - 0.15).abs() < 0.02), "{images}");
-    ensure!(home.json("get 1-small.jpg")? == before, "marks are no attributes, and no part of the etag");
-    home.says("duplicates list --csv", "1.jpg,1-mirrored.jpg,true,,,same_picture,,,mirrored")?;
+    ensure!(
+        all(images, "/relation/kind")[1..] == ["identical", "same_picture", "same_picture", "part_of"],
+        "{images}"
+    );
+    ensure!(
+        all(images, "/reason")[1..] == ["first_id", "unspecified", "more_pixels", "not_cropped"],
+        "{images}"
+    );
+    ensure!(
+        all(images, "/verdict") == ["keep", "spare", "look", "spare", "look"],
+        "{images}"
+    );
+    ensure!(
+        images[4]["relation"]["box"]["left"]
+            .as_f64()
+            .is_some_and(|left| (left - 0.15).abs() < 0.02),
+        "{images}"
+    );
+    ensure!(
+        home.json("get 1-small.jpg")? == before,
+        "marks are no attributes, and no part of the etag"
+    );
+    home.says(
+        "duplicates list --csv",
+        "1.jpg,1-mirrored.jpg,true,,,same_picture,,,mirrored",
+    )?;
     ensure!((hits(&home, "")?, hits(&home, " --distinct")?) == (6, 2));
 
     home.says("duplicates keep 1-small.jpg", "1 image")?;
@@ -56,13 +82,22 @@ async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
     home.says("collection delete photos", "")?;
     home.says("restore --from backups", "")?;
     let groups = home.json("duplicates")?["groups"].take();
-    ensure!(all(&groups[0]["images"], "/decision") == ["hidden", "hidden", "hidden", "kept"], "{groups}");
+    ensure!(
+        all(&groups[0]["images"], "/decision") == ["hidden", "hidden", "hidden", "kept"],
+        "{groups}"
+    );
     ensure!((hits(&home, "")?, hits(&home, " --hidden")?) == (3, 6));
 
     home.says("delete 1-small.jpg", "")?;
-    ensure!(hits(&home, "")? == 5, "nothing stands in for the hidden ones until the next job");
+    ensure!(
+        hits(&home, "")? == 5,
+        "nothing stands in for the hidden ones until the next job"
+    );
     home.says("duplicates", "")?;
-    ensure!(hits(&home, "")? == 3, "a picture is shown again once its kept copy is gone");
+    ensure!(
+        hits(&home, "")? == 3,
+        "a picture is shown again once its kept copy is gone"
+    );
     home.says("delete 1.jpg", "")?;
     home.says("duplicates unhide --all", "2 images")?;
     home.says("duplicates", "")?;
@@ -77,28 +112,57 @@ async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
 async fn copies_are_found_at_the_door_and_in_other_collections() -> Result<()> {
     let home = start("copies").await?;
     let found = home.json("search --copies shots/1-part.jpg")?["duplicates"].take();
-    ensure!(all(&found, "/relation/kind") == ["identical", "part_of", "part_of", "part_of", "part_of"], "{found}");
+    ensure!(
+        all(&found, "/relation/kind") == ["identical", "part_of", "part_of", "part_of", "part_of"],
+        "{found}"
+    );
     ensure!(found[1]["relation"]["is_whole"] == true, "{found}");
     home.says("search --copies --id 2.jpg", "no copy")?;
     home.fails("search --copies --text dog", "one picture")?;
 
     let omma = home.client().await?;
-    let asking =
-        |id, seed| anyhow::Ok(NewImage { find_duplicates: true, ..image_from_picture(id, jpeg(&scene(seed), 40)?) });
-    let put = omma.put_images("photos", vec![asking("known", 2)?, asking("unknown", 4)?]).await?;
-    let kinds =
-        |at: usize| put[at].duplicates.iter().map(|c| (c.id.as_str(), c.relation.clone().unwrap_or_default().kind()));
-    ensure!(kinds(0).eq([("2.jpg", DuplicateKind::SamePicture)]) && kinds(1).count() == 0, "{put:?}");
+    let asking = |id, seed| {
+        anyhow::Ok(NewImage {
+            find_duplicates: true,
+            ..image_from_picture(id, jpeg(&scene(seed), 40)?)
+        })
+    };
+    let put = omma
+        .put_images("photos", vec![asking("known", 2)?, asking("unknown", 4)?])
+        .await?;
+    let kinds = |at: usize| {
+        put[at]
+            .duplicates
+            .iter()
+            .map(|c| (c.id.as_str(), c.relation.clone().unwrap_or_default().kind()))
+    };
+    ensure!(
+        kinds(0).eq([("2.jpg", DuplicateKind::SamePicture)]) && kinds(1).count() == 0,
+        "{put:?}"
+    );
 
     home.says("model add tiny/dinov2", "")?;
     home.says("collection create test --model dinov2", "")?;
-    omma.put_images("test", vec![asking("leaked", 3)?, asking("fresh", 5)?]).await?;
+    omma.put_images("test", vec![asking("leaked", 3)?, asking("fresh", 5)?])
+        .await?;
     let leaks = home.json("duplicates -c test --in photos")?;
-    ensure!((all(&leaks["images"], "/id"), &leaks["checked_count"]) == (vec![json!("leaked")], &json!(2)), "{leaks}");
+    ensure!(
+        (all(&leaks["images"], "/id"), &leaks["checked_count"]) == (vec![json!("leaked")], &json!(2)),
+        "{leaks}"
+    );
 
-    let options = ReadOptions { include_embeddings: true, ..ReadOptions::default() };
-    let values = omma.get_image("photos", "3.jpg", &options).await?.embeddings["efficientnet-lite0"].values.clone();
-    omma.put_images("photos", ["a", "b"].map(|id| image_from_embedding(id, values.clone())).into()).await?;
+    let options = ReadOptions {
+        include_embeddings: true,
+        ..ReadOptions::default()
+    };
+    let values = omma.get_image("photos", "3.jpg", &options).await?.embeddings["efficientnet-lite0"]
+        .values
+        .clone();
+    omma.put_images(
+        "photos",
+        ["a", "b"].map(|id| image_from_embedding(id, values.clone())).into(),
+    )
+    .await?;
     home.says("duplicates --kind identical --csv", "a,b,false,first_id,,identical")?;
     Ok(())
 }

@@ -23,7 +23,10 @@ const OTHERS: u64 = 100;
 
 async fn store(omma: &Omma, images: &[NewImage]) -> Result<()> {
     for some in images.chunks(16) {
-        omma.put_images("photos", some.to_vec()).await?.into_iter().try_for_each(|put| put.result.map(drop))?;
+        omma.put_images("photos", some.to_vec())
+            .await?
+            .into_iter()
+            .try_for_each(|put| put.result.map(drop))?;
     }
     Ok(())
 }
@@ -33,12 +36,17 @@ async fn groups(omma: &Omma) -> Result<Vec<DuplicateGroup>> {
     let job_id = omma.find_duplicates("photos").await?.job_id;
     let job = tokio::time::timeout(PATIENCE, omma.wait_for_job(job_id, |_| {})).await??;
     ensure!(job.state() == JobState::Done, "{job:?}");
-    Ok(omma.list_duplicates("photos", DuplicateKind::Unspecified, String::new()).await?.groups)
+    Ok(omma
+        .list_duplicates("photos", DuplicateKind::Unspecified, String::new())
+        .await?
+        .groups)
 }
 
 async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
     let cluster = Cluster::start(options).await?;
-    let omma = Omma::connect(cluster.address()?).await?.with_unlimited_retries(PATIENCE);
+    let omma = Omma::connect(cluster.address()?)
+        .await?
+        .with_unlimited_retries(PATIENCE);
     omma.create_collection("photos", None).await?;
     Ok((cluster, omma))
 }
@@ -46,16 +54,27 @@ async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: a minute"]
 async fn any_cluster_finds_the_same_groups() -> Result<()> {
-    let files = (0..SCENES).map(family).collect::<Result<Vec<_>>>()?.into_iter().flatten();
+    let files = (0..SCENES)
+        .map(family)
+        .collect::<Result<Vec<_>>>()?
+        .into_iter()
+        .flatten();
     let mut images: Vec<_> = files.map(|(id, bytes)| image_from_picture(id, bytes)).collect();
     for n in 0..OTHERS {
-        images.push(image_from_picture(format!("other-{n}"), jpeg(&draw(1000 + n, 120, 90), 90)?));
+        images.push(image_from_picture(
+            format!("other-{n}"),
+            jpeg(&draw(1000 + n, 120, 90), 90)?,
+        ));
     }
     let (single, omma) = start(ClusterOptions::single("duplicates_single")).await?;
     store(&omma, &images).await?;
     let expected = groups(&omma).await?;
     let sizes: Vec<_> = expected.iter().map(|group| group.images.len()).collect();
-    let ids: Vec<_> = expected.iter().flat_map(|group| &group.images).map(|image| &image.id).collect();
+    let ids: Vec<_> = expected
+        .iter()
+        .flat_map(|group| &group.images)
+        .map(|image| &image.id)
+        .collect();
     ensure!(sizes == [5; SCENES as usize], "{ids:?}");
     retries_have_no_second_effect(&single, &omma).await?;
     drop(single);
@@ -83,30 +102,67 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
     };
     cluster.wait_until("a fourth group", PATIENCE, has_moved).await?;
     ensure!(
-        omma.list_duplicates("photos", DuplicateKind::Unspecified, String::new()).await?.groups == expected,
+        omma.list_duplicates("photos", DuplicateKind::Unspecified, String::new())
+            .await?
+            .groups
+            == expected,
         "after a move"
     );
     ensure!(groups(&omma).await? == expected, "once more");
     let are_equal = async |cluster: &Cluster, status| {
-        not_converged(&status, Shape { groups: 4, ..cluster.shape() }).map_or(Ok(()), |why| Err(anyhow!(why)))
+        not_converged(
+            &status,
+            Shape {
+                groups: 4,
+                ..cluster.shape()
+            },
+        )
+        .map_or(Ok(()), |why| Err(anyhow!(why)))
     };
     cluster.wait_until("equal replicas", PATIENCE, are_equal).await
 }
 
 async fn retries_have_no_second_effect(cluster: &Cluster, omma: &Omma) -> Result<()> {
     let mut raw = DuplicateServiceClient::new(cluster.client()?.link());
-    let find = FindDuplicatesRequest { collection: "photos".into(), request_id: request_id() };
-    let first = raw.find_duplicates(find.clone()).await?.into_inner().job.unwrap_or_default();
+    let find = FindDuplicatesRequest {
+        collection: "photos".into(),
+        request_id: request_id(),
+    };
+    let first = raw
+        .find_duplicates(find.clone())
+        .await?
+        .into_inner()
+        .job
+        .unwrap_or_default();
     omma.wait_for_job(first.job_id, |_| {}).await?;
-    ensure!(raw.find_duplicates(find).await?.into_inner().job.is_some_and(|job| job.job_id == first.job_id));
+    ensure!(
+        raw.find_duplicates(find)
+            .await?
+            .into_inner()
+            .job
+            .is_some_and(|job| job.job_id == first.job_id)
+    );
 
-    let (ids, about) =
-        (vec!["0-small.jpg".to_owned()], DecideDuplicatesRequest { collection: "photos".into(), ..Default::default() });
-    let hide = DecideDuplicatesRequest { hide: ids.clone(), request_id: request_id(), ..about.clone() };
+    let (ids, about) = (
+        vec!["0-small.jpg".to_owned()],
+        DecideDuplicatesRequest {
+            collection: "photos".into(),
+            ..Default::default()
+        },
+    );
+    let hide = DecideDuplicatesRequest {
+        hide: ids.clone(),
+        request_id: request_id(),
+        ..about.clone()
+    };
     raw.decide_duplicates(hide.clone()).await?;
-    omma.decide_duplicates(DecideDuplicatesRequest { unhide: ids, ..about }).await?;
+    omma.decide_duplicates(DecideDuplicatesRequest { unhide: ids, ..about })
+        .await?;
     raw.decide_duplicates(hide).await?;
-    let counts = omma.list_duplicates("photos", DuplicateKind::Unspecified, String::new()).await?.counts;
+    let counts = omma
+        .list_duplicates("photos", DuplicateKind::Unspecified, String::new())
+        .await?
+        .counts;
     ensure!(counts.iter().all(|count| count.hidden_count == 0), "{counts:?}");
     Ok(())
 }

@@ -23,11 +23,17 @@ fn content(folder: &Path) -> Result<Content> {
     for entry in std::fs::read_dir(folder).into_iter().flatten() {
         let path = entry?.path();
         if path.is_symlink() {
-            all.insert(path.clone(), (blake3::hash(path.read_link()?.as_os_str().as_encoded_bytes()), None));
+            all.insert(
+                path.clone(),
+                (blake3::hash(path.read_link()?.as_os_str().as_encoded_bytes()), None),
+            );
         } else if path.is_dir() {
             all.extend(content(&path)?);
         } else {
-            all.insert(path.clone(), (blake3::hash(&std::fs::read(&path)?), Some(path.metadata()?.modified()?)));
+            all.insert(
+                path.clone(),
+                (blake3::hash(&std::fs::read(&path)?), Some(path.metadata()?.modified()?)),
+            );
         }
     }
     Ok(all)
@@ -45,9 +51,15 @@ fn image_count(home: &Home) -> Result<usize> {
 #[tokio::test(flavor = "multi_thread")]
 async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes() -> Result<()> {
     let home = Home::start("freeing").await?;
-    let (folder, large) = (home.folder.join("photos"), resize(&scene(2), 1000, 750, FilterType::Nearest));
+    let (folder, large) = (
+        home.folder.join("photos"),
+        resize(&scene(2), 1000, 750, FilterType::Nearest),
+    );
     // No thumbnail shows this.
-    let (mut signed, ink) = (large.clone(), Rgb([if large[(501, 401)][1] < 128 { 220 } else { 30 }; 3]));
+    let (mut signed, ink) = (
+        large.clone(),
+        Rgb([if large[(501, 401)][1] < 128 { 220 } else { 30 }; 3]),
+    );
     (0..6).for_each(|n| signed[(500 + n % 2, 400 + n / 2)] = ink);
     for (name, bytes) in [
         ("a.jpg", jpeg(&scene(1), 92)?),
@@ -93,7 +105,10 @@ async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes(
 
     home.says("duplicates hide old/signed.jpg", "")?;
     home.says("duplicates free --hidden --yes", "No file can go")?;
-    home.says("duplicates free --hidden --even-if-different --to spare --yes", "Moved 1 file")?;
+    home.says(
+        "duplicates free --hidden --even-if-different --to spare --yes",
+        "Moved 1 file",
+    )?;
     ensure!(home.folder.join("spare/old/signed.jpg").exists());
     std::fs::remove_dir_all(home.folder.join("spare"))?;
     home.fails("duplicates free --undo", "has been deleted since")?;
@@ -144,7 +159,13 @@ async fn freeing_a_backup_leaves_the_librarys_images_and_undoing_gives_it_its_ow
         write(&home.folder.join(name), jpeg(&scene(1), 90)?)?;
     }
     write(&home.folder.join("backup/b.jpg"), jpeg(&scene(2), 90)?)?;
-    for words in ["index library", "index backup", "delete b.jpg", "index backup --prefix backup/", "duplicates"] {
+    for words in [
+        "index library",
+        "index backup",
+        "delete b.jpg",
+        "index backup --prefix backup/",
+        "duplicates",
+    ] {
         home.says(words, "")?;
     }
     home.fails("duplicates free --to library/spare --yes", "inside an indexed folder")?;

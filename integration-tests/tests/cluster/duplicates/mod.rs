@@ -18,6 +18,9 @@ fn family(seed: u64) -> Result<[(String, Bytes); 5]> {
         (name("-again"), jpeg(&picture, 95)?),
         (name("-mirrored"), jpeg(&flip_horizontal(&picture), 70)?),
         (name("-part"), jpeg(&crop(&picture, 0.7), 90)?),
-        (name("-small"), jpeg(&resize(&picture, 300, 225, FilterType::Lanczos3), 80)?),
+        (
+            name("-small"),
+            jpeg(&resize(&picture, 300, 225, FilterType::Lanczos3), 80)?,
+        ),
     ])
 }

@@ -31,7 +31,10 @@ struct World {
 impl World {
     async fn new(cluster: &Cluster) -> Result<Self> {
         let pictures = (0..PICTURES as u64).map(|n| pictures::jpeg(&pictures::draw(n, 64, 64), 80));
-        let world = Self { client: cluster.client()?, pictures: pictures.collect::<Result<_>>()? };
+        let world = Self {
+            client: cluster.client()?,
+            pictures: pictures.collect::<Result<_>>()?,
+        };
         world.client.create(NAME, None).await?;
         world.put("", PICTURES).await.map(|()| world)
     }
@@ -43,7 +46,9 @@ impl World {
             ..picture_image(&format!("{prefix}{n}"), self.pictures[n % PICTURES].clone())
         };
         let results = self.client.put(NAME, (0..count).map(image).collect()).await?.results;
-        results.into_iter().try_for_each(|result| result.error.map_or(Ok(()), |error| anyhow::bail!("{error:?}")))
+        results
+            .into_iter()
+            .try_for_each(|result| result.error.map_or(Ok(()), |error| anyhow::bail!("{error:?}")))
     }
 
     /// Two writers and a searcher work until `until` ends. No call may fail.
@@ -58,7 +63,10 @@ impl World {
         };
         let search = async {
             for n in rounds().map(|round: usize| round % PICTURES) {
-                let found = self.client.search(NAME, Target::Picture(self.pictures[n].clone()), 1).await?;
+                let found = self
+                    .client
+                    .search(NAME, Target::Picture(self.pictures[n].clone()), 1)
+                    .await?;
                 ensure!(found.hits.first().is_some_and(|hit| hit.score > 0.999), "{found:?}");
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
@@ -74,7 +82,10 @@ impl World {
         let embedding = |image: &Image| image.embeddings.values().next().cloned().unwrap_or_default().values;
         for image in &images {
             let picture = (image.id.rsplit('-').next().unwrap_or_default().parse::<usize>()? % PICTURES).to_string();
-            let right = images.iter().find(|other| other.id == picture).context("no reference")?;
+            let right = images
+                .iter()
+                .find(|other| other.id == picture)
+                .context("no reference")?;
             let cosine = values::dot(&embedding(image), &embedding(right));
             ensure!(cosine > 0.9999, "{} has a cosine of {cosine}", image.id);
         }
@@ -105,7 +116,11 @@ async fn wait_for_work(cluster: &Cluster, pictures: u64) -> Result<GetClusterSta
     let has_worked = async |_: &Cluster, status| {
         let now = encoded(&status).0;
         least.set(least.get().min(now));
-        if now >= least.get() + pictures { Ok(status) } else { anyhow::bail!("it has embedded {now}") }
+        if now >= least.get() + pictures {
+            Ok(status)
+        } else {
+            anyhow::bail!("it has embedded {now}")
+        }
     };
     cluster.wait_until("the encoder node works", PATIENCE, has_worked).await
 }
@@ -113,7 +128,11 @@ async fn wait_for_work(cluster: &Cluster, pictures: u64) -> Result<GetClusterSta
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: a minute"]
 async fn a_fast_encoder_node_gets_work_and_may_vanish_at_any_moment() -> Result<()> {
-    let cluster = Cluster::start(ClusterOptions { proxied: true, ..ClusterOptions::named("encoder_node") }).await?;
+    let cluster = Cluster::start(ClusterOptions {
+        proxied: true,
+        ..ClusterOptions::named("encoder_node")
+    })
+    .await?;
     let (world, encoder) = (World::new(&cluster).await?, cluster.start_encoder(0, GPU)?);
     let work = async {
         // Its share depends on what else the machine does, so `gpu_feed` measures that.
@@ -131,22 +150,38 @@ async fn an_encoder_node_gets_all_models_from_a_secured_cluster() -> Result<()> 
     let options = ClusterOptions::single("encoder_models").secured();
     let cluster = Cluster::start(options.shard_flags(&["--model", &models::tiny("clip").to_string_lossy()])).await?;
     let encoder = cluster.start_encoder(0, "")?;
-    let added = LoadModelRequest { model: "efficientnet-lite0-512".into(), ..Default::default() };
+    let added = LoadModelRequest {
+        model: "efficientnet-lite0-512".into(),
+        ..Default::default()
+    };
     let has_both = async |_: &Cluster, status: GetClusterStatusResponse| {
         cluster.client()?.models().load_model(added.clone()).await?;
         let node = status.encoder_nodes.first().context("none has joined")?;
         let is_running = |model: &&ModelStatus| model.device == "cpu" && model.pictures_per_second > 0.0;
         // The test picture is the first one.
-        let tested = node.models.iter().filter(is_running).filter(|model| model.images_encoded > 0);
-        ensure!(node.name == "encoder-0" && tested.count() == 2 && status.nodes.len() == 1, "{node:?}");
+        let tested = node
+            .models
+            .iter()
+            .filter(is_running)
+            .filter(|model| model.images_encoded > 0);
+        ensure!(
+            node.name == "encoder-0" && tested.count() == 2 && status.nodes.len() == 1,
+            "{node:?}"
+        );
         Ok(())
     };
     cluster.wait_until("it runs both models", PATIENCE, has_both).await?;
 
     let channel = cluster.secured()?.peer_channel("encoder", cluster.shard_address(0)?)?;
     let mut node = omma_proto::internal::v1::shard_service_client::ShardServiceClient::new(channel);
-    let refused = node.get_images(omma_proto::internal::v1::GetImagesRequest::default()).await.map(drop);
-    assert_eq!(refused.map_err(|status| status.code()), Err(tonic::Code::PermissionDenied));
+    let refused = node
+        .get_images(omma_proto::internal::v1::GetImagesRequest::default())
+        .await
+        .map(drop);
+    assert_eq!(
+        refused.map_err(|status| status.code()),
+        Err(tonic::Code::PermissionDenied)
+    );
 
     encoder.terminate(PATIENCE)?;
     let has_left = async |_: &Cluster, status: GetClusterStatusResponse| {
@@ -158,7 +193,11 @@ async fn an_encoder_node_gets_all_models_from_a_secured_cluster() -> Result<()> 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_shard_node_with_a_gpu_serves_the_others() -> Result<()> {
     let environment = vec![("OMMA_SIMULATED_GPU".to_owned(), GPU.to_owned())];
-    let cluster = Cluster::start(ClusterOptions { environment, ..ClusterOptions::named("one_gpu") }).await?;
+    let cluster = Cluster::start(ClusterOptions {
+        environment,
+        ..ClusterOptions::named("one_gpu")
+    })
+    .await?;
     let world = World::new(&cluster).await?;
     cluster.kill(0)?;
     cluster.shard_process(0)?.start_with(&["--device", "auto"])?;
@@ -166,10 +205,17 @@ async fn one_shard_node_with_a_gpu_serves_the_others() -> Result<()> {
     let before = offloaded(&cluster).await?;
     let does_most = async |_: &Cluster, status: GetClusterStatusResponse| {
         let encoders = status.nodes.iter().filter_map(|node| node.encoder.as_ref());
-        let on_gpu: u64 = encoders.filter(|own| own.device == "cuda:0").map(|own| own.images_encoded).sum();
+        let on_gpu: u64 = encoders
+            .filter(|own| own.device == "cuda:0")
+            .map(|own| own.images_encoded)
+            .sum();
         ensure!(2 * on_gpu > encoded(&status).1, "{on_gpu} of {}", encoded(&status).1);
-        (offloaded(&cluster).await? > before + 200.0).then_some(()).context("few have come from others")
+        (offloaded(&cluster).await? > before + 200.0)
+            .then_some(())
+            .context("few have come from others")
     };
-    world.under_load(cluster.wait_until("the GPU does most of the work", PATIENCE, does_most)).await?;
+    world
+        .under_load(cluster.wait_until("the GPU does most of the work", PATIENCE, does_most))
+        .await?;
     world.check().await
 }

@@ -15,9 +15,18 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
     home.fails("collection add-field photos map", "which no image has")?;
     home.says("index pictures -c photos", "")?;
     home.fails("collection add-field photos tags", "must name the tags")?;
-    home.fails("collection add-field photos tags --words dog,xqzzy", "\"xqzzy\", which the model")?;
-    home.fails("collection add-field photos sharpness --words dog", "does not fit this field")?;
-    home.fails("collection add-field photos mislabelled --labels kind", "which no image has")?;
+    home.fails(
+        "collection add-field photos tags --words dog,xqzzy",
+        "\"xqzzy\", which the model",
+    )?;
+    home.fails(
+        "collection add-field photos sharpness --words dog",
+        "does not fit this field",
+    )?;
+    home.fails(
+        "collection add-field photos mislabelled --labels kind",
+        "which no image has",
+    )?;
     for again in [
         "tags --words dog,boat --min-score -1",
         "tags --words dog,boat",
@@ -28,38 +37,64 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
         home.says(&format!("collection add-field photos {again}"), "has seen every image")?;
     }
     home.fails("collection add-field photos tags --words dog,cat", "")?;
-    home.says("collection add-field photos none --source tags --words dog --min-score 1", "")?;
+    home.says(
+        "collection add-field photos none --source tags --words dog --min-score 1",
+        "",
+    )?;
     let count =
         |filter: &str| anyhow::Ok(home.json(&format!("count -c photos --where {filter}"))?["image_count"].clone());
     ensure!([count("tags!='cat'")?, count("map.x>0")?, count("none='dog'")?] == [PICTURES, PICTURES, 0]);
     let tags = home.json("count -c photos --by tags")?["attributes"]["tags"]["values"].clone();
     ensure!(
-        tags.as_array().into_iter().flatten().filter_map(|one| one["image_count"].as_u64()).sum::<u64>() == PICTURES
+        tags.as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|one| one["image_count"].as_u64())
+            .sum::<u64>()
+            == PICTURES
     );
 
     let (_, paths, _) = home.run("search pictures/3.jpg -c photos -k 1 --paths")?;
-    ensure!(paths == format!("{}\n", home.folder.join("pictures/3.jpg").canonicalize()?.display()), "{paths}");
+    ensure!(
+        paths == format!("{}\n", home.folder.join("pictures/3.jpg").canonicalize()?.display()),
+        "{paths}"
+    );
     let [by_id, sample] = ["", " --shuffled"].map(|order| home.run(&format!("list -c photos --paths{order}")));
     let (by_id, sample) = (by_id?.1, sample?.1);
     ensure!(by_id != sample && by_id.len() == sample.len() && by_id.lines().all(|path| sample.contains(path)));
 
     std::fs::copy(home.folder.join("pictures/4.jpg"), home.folder.join("pictures/5.jpg"))?;
     let (_, paths, note) = home.run("list -c photos --paths")?;
-    ensure!(!paths.contains("5.jpg") && note.contains("left out 1 image"), "a file with another picture: {paths}");
+    ensure!(
+        !paths.contains("5.jpg") && note.contains("left out 1 image"),
+        "a file with another picture: {paths}"
+    );
 
     let omma = home.client().await?;
-    for (id, time) in
-        [("0.jpg", "2024-02-29T23:00:00Z"), ("1.jpg", "2024-02-01T00:00:00Z"), ("2.jpg", "2024-03-01T00:00:00Z")]
-    {
+    for (id, time) in [
+        ("0.jpg", "2024-02-29T23:00:00Z"),
+        ("1.jpg", "2024-02-01T00:00:00Z"),
+        ("2.jpg", "2024-03-01T00:00:00Z"),
+    ] {
         let set = [("seen".to_owned(), omma_client::attributes::timestamp(time.parse()?))].into();
         omma.update_attributes(
             "photos",
-            vec![omma_proto::v1::AttributeUpdate { id: id.into(), set, ..Default::default() }],
+            vec![omma_proto::v1::AttributeUpdate {
+                id: id.into(),
+                set,
+                ..Default::default()
+            }],
         )
         .await?;
     }
     let months = home.json("count -c photos --by seen --per month")?["attributes"]["seen"]["values"].clone();
-    ensure!(months[0]["image_count"] == 2 && months[1]["image_count"] == 1 && months[2] == json!(null), "{months}");
-    ensure!(months[0]["value"].to_string().contains("2024-02-01T00:00:00Z"), "{months}");
+    ensure!(
+        months[0]["image_count"] == 2 && months[1]["image_count"] == 1 && months[2] == json!(null),
+        "{months}"
+    );
+    ensure!(
+        months[0]["value"].to_string().contains("2024-02-01T00:00:00Z"),
+        "{months}"
+    );
     home.says("count -c photos --by seen --per month", "2024-03 ").map(drop)
 }

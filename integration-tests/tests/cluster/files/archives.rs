@@ -48,9 +48,23 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
     let home = Home::start("archives").await?;
     let [one, two, three] = [picture(1)?, picture(2)?, picture(3)?];
     let about = br#"{"likes": 3, "tags": ["a"], "nothing": null, "omma.file": 1}"#;
-    let shard = tar(&[("1.json", about), ("1.jpg", &one), ("1.txt", b"A cat\n"), ("2.jpg", &two), ("2.cls", b"7")])?;
+    let shard = tar(&[
+        ("1.json", about),
+        ("1.jpg", &one),
+        ("1.txt", b"A cat\n"),
+        ("2.jpg", &two),
+        ("2.cls", b"7"),
+    ])?;
     home.write("in/0.tar.gz", gzip(&shard)?)?;
-    home.write("in/a.zip", zip(&[("x/3.jpg", &three), ("__MACOSX/._3.jpg", b""), ("../up", &one), ("in.zip", b"")])?)?;
+    home.write(
+        "in/a.zip",
+        zip(&[
+            ("x/3.jpg", &three),
+            ("__MACOSX/._3.jpg", b""),
+            ("../up", &one),
+            ("in.zip", b""),
+        ])?,
+    )?;
     home.write("in/scan.tif", tiff(&[1, 2, 3])?)?;
     home.write("in/single.tif", tiff(&[4])?)?;
     home.says("index in", "All 8 pictures are in photos: 8 new")?;
@@ -82,7 +96,14 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
     home.says("index in --prune", "All 6 pictures")?;
     let left = home.ids("").await?;
     ensure!(
-        left == ["0.tar.gz#2.jpg", "b.zip#../up", "b.zip#x/3.jpg", "scan.tif", "single.tif", "single.tif#page=2"],
+        left == [
+            "0.tar.gz#2.jpg",
+            "b.zip#../up",
+            "b.zip#x/3.jpg",
+            "scan.tif",
+            "single.tif",
+            "single.tif#page=2"
+        ],
         "{left:?}"
     );
     ensure!(home.ids("archive = 'b.zip'").await?.len() == 2);
@@ -106,7 +127,10 @@ async fn members_get_their_own_descriptions_and_are_left_out_like_files() -> Res
     ];
     home.write("in/t.tar", tar(&members)?)?;
     let told = home.says("index in --exclude private", "All 4 pictures")?;
-    ensure!(told.contains("pages after the first") && !told.contains("matches nothing"), "{told}");
+    ensure!(
+        told.contains("pages after the first") && !told.contains("matches nothing"),
+        "{told}"
+    );
     ensure!(
         home.ids("exists(caption)").await? == ["t.tar#at 10.00.jpg"]
             && home.ids("year = 2024").await? == ["t.tar#b(1).jpg"]
@@ -122,11 +146,20 @@ async fn a_bomb_costs_one_error() -> Result<()> {
     header.set_size(1 << 40);
     header.set_path("zeros.bin")?;
     header.set_cksum();
-    home.write("pictures/data.tgz", [gzip(header.as_bytes())?, gzip(&[0; 1 << 20])?.repeat(500)].concat())?;
+    home.write(
+        "pictures/data.tgz",
+        [gzip(header.as_bytes())?, gzip(&[0; 1 << 20])?.repeat(500)].concat(),
+    )?;
     header.set_entry_type(tar::EntryType::GNULongName);
     header.set_cksum();
-    home.write("pictures/name.tgz", [gzip(header.as_bytes())?, gzip(&[b'a'; 1 << 20])?.repeat(500)].concat())?;
+    home.write(
+        "pictures/name.tgz",
+        [gzip(header.as_bytes())?, gzip(&[b'a'; 1 << 20])?.repeat(500)].concat(),
+    )?;
     let told = home.fails("index pictures", "6 new, 2 failed")?;
-    ensure!(told.contains("2 pictures, such as data.tgz: cannot be read as an archive: it unpacks"), "{told}");
+    ensure!(
+        told.contains("2 pictures, such as data.tgz: cannot be read as an archive: it unpacks"),
+        "{told}"
+    );
     Ok(())
 }

@@ -18,9 +18,19 @@ fn xmp(properties: &str) -> String {
 /// A JPEG that was taken in Munich.
 fn photo(n: u64, year: u32) -> Result<Vec<u8>> {
     let place = r#"exif:GPSLatitude="48,8.2N" exif:GPSLongitude="11,34.5E" tiff:Model="Box""#;
-    let packet = format!("http://ns.adobe.com/xap/1.0/\0{}", xmp(&format!(r#"xmp:CreateDate="{year}-05-01" {place}"#)));
+    let packet = format!(
+        "http://ns.adobe.com/xap/1.0/\0{}",
+        xmp(&format!(r#"xmp:CreateDate="{year}-05-01" {place}"#))
+    );
     let plain = picture(n)?;
-    Ok([&plain[..2], b"\xFF\xE1", &(packet.len() as u16 + 2).to_be_bytes(), packet.as_bytes(), &plain[2..]].concat())
+    Ok([
+        &plain[..2],
+        b"\xFF\xE1",
+        &(packet.len() as u16 + 2).to_be_bytes(),
+        packet.as_bytes(),
+        &plain[2..],
+    ]
+    .concat())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -30,7 +40,10 @@ async fn the_users_attributes_win_and_the_files_follow_the_picture() -> Result<(
     let omma = home.client().await?;
     let put = async |picture: Vec<u8>, own: &[&str]| {
         let attributes = own.iter().map(|name| ((*name).to_owned(), string("mine"))).collect();
-        let image = NewImage { attributes, ..image_from_picture("a", picture) };
+        let image = NewImage {
+            attributes,
+            ..image_from_picture("a", picture)
+        };
         anyhow::Ok(omma.put_images("photos", vec![image]).await?.remove(0).result?)
     };
     put(photo(1, 2019)?, &["camera"]).await?;
@@ -39,8 +52,15 @@ async fn the_users_attributes_win_and_the_files_follow_the_picture() -> Result<(
         image["attributes"] == json!({ "camera": "mine" }) && image["file_attributes"]["camera"] == "Box",
         "{image}"
     );
-    ensure!(home.ids("camera = 'mine' and year = 2019 and width = 120 and format = 'JPEG'").await? == ["a"]);
-    ensure!(home.ids(&format!("camera = 'Box' or {MUNICH}")).await?.is_empty(), "no place is kept unasked");
+    ensure!(
+        home.ids("camera = 'mine' and year = 2019 and width = 120 and format = 'JPEG'")
+            .await?
+            == ["a"]
+    );
+    ensure!(
+        home.ids(&format!("camera = 'Box' or {MUNICH}")).await?.is_empty(),
+        "no place is kept unasked"
+    );
     put(photo(1, 2019)?, &[]).await?;
     ensure!(home.ids("camera = 'Box' and taken = 2019-05-01").await? == ["a"]);
     put(picture(2)?, &[]).await?;
@@ -48,12 +68,18 @@ async fn the_users_attributes_win_and_the_files_follow_the_picture() -> Result<(
     ensure!(put(picture(2)?, &["omma.file"]).await.is_err());
 
     // A file's date never lets an image expire.
-    home.fails("collection update photos --expiry-attribute taken", "choose another name")?;
+    home.fails(
+        "collection update photos --expiry-attribute taken",
+        "choose another name",
+    )?;
     home.says("collection update photos --keep-gps", "keeps where")?;
     put(photo(3, 2019)?, &["camera"]).await?;
     ensure!(home.ids(MUNICH).await? == ["a"] && home.ids("place within 5 km of (48.2, 11.58)").await?.is_empty());
     let hit = &home.json("search pictures/0.jpg")?["hits"][0];
-    ensure!(hit["attributes"] == json!({ "camera": "mine" }) && hit["file_attributes"]["height"] == 90, "{hit}");
+    ensure!(
+        hit["attributes"] == json!({ "camera": "mine" }) && hit["file_attributes"]["height"] == 90,
+        "{hit}"
+    );
 
     let (before, backup) = (home.image("a")?, home.json("backup photos --to first")?);
     home.says("collection delete photos", "Deleted")?;
@@ -74,7 +100,11 @@ async fn index_adds_folders_and_sidecars() -> Result<()> {
     home.write("in/b.jpg.supplemental-metadata.json", takeout.to_string())?;
     home.says("index in", "2 new")?;
     ensure!(home.ids("rating = 4 and folder = 'trip' and year = 2019").await? == ["trip/a.jpg"]);
-    ensure!(home.ids("year = 2024 and not exists(folder) and not exists(place.latitude)").await? == ["b.jpg"]);
+    ensure!(
+        home.ids("year = 2024 and not exists(folder) and not exists(place.latitude)")
+            .await?
+            == ["b.jpg"]
+    );
     ensure!(home.json("index in --check-all")?["bytes_sent"] == 0);
 
     home.write("in/trip/a.xmp", xmp(r#"xmp:Rating="5""#))?;
@@ -87,7 +117,11 @@ async fn index_adds_folders_and_sidecars() -> Result<()> {
     std::fs::rename(home.folder.join("in/trip"), home.folder.join("in/moved"))?;
     home.says("collection update photos --keep-gps", "photos")?;
     home.says("index in --prune --reencode", "1 new")?;
-    ensure!(home.ids(&format!("rating = 5 and folder = 'moved' and {MUNICH}")).await? == ["moved/a.jpg"]);
+    ensure!(
+        home.ids(&format!("rating = 5 and folder = 'moved' and {MUNICH}"))
+            .await?
+            == ["moved/a.jpg"]
+    );
     ensure!(home.ids("place within 1 m of (1.5, 2.5)").await? == ["b.jpg"]);
 
     home.write("none/notes.txt", "")?;

@@ -13,17 +13,27 @@ const PICTURES: [Case; 8] = [
     ("cr3-portrait-on-its-side", "IMG_0001.JPG", &[("IMG_0001.CR3", 0.97)]),
     ("jpeg-with-a-damaged-spot", "cup-whole.jpg", &[("cup.jpg", 0.95)]),
     ("pages-after-the-first", "cup.jpg", &[("three-pages.tif#page=3", 0.9)]),
-    ("webp-orientation-ignored", "upright.jpg", &[("exif-with-prefix.webp", 0.96), ("plain-exif.webp", 0.96)]),
+    (
+        "webp-orientation-ignored",
+        "upright.jpg",
+        &[("exif-with-prefix.webp", 0.96), ("plain-exif.webp", 0.96)],
+    ),
     // These need libheif.
     ("avif-and-jpeg-xl", "cup.jpg", &[("cup.avif", 0.97)]),
-    ("heic-422-and-444-called-damaged", "cup.jpg", &[("camera-422.hif", 0.97)]),
+    (
+        "heic-422-and-444-called-damaged",
+        "cup.jpg",
+        &[("camera-422.hif", 0.97)],
+    ),
     ("heic-contrast-too-high", "cup.jpg", &[("cup.heic", 0.99)]),
     ("heic-mirrored-upside-down", "upright.jpg", &[("selfie.heic", 0.97)]),
 ];
 
 /// A home in which `cases` has them all.
 async fn home(name: &str) -> Result<Option<Home>> {
-    let Some(cases) = shared_data("../cases/files") else { return Ok(None) };
+    let Some(cases) = shared_data("../cases/files") else {
+        return Ok(None);
+    };
     let home = Home::start(name).await?;
     std::os::unix::fs::symlink(cases, home.folder.join("cases"))?;
     Ok(Some(home))
@@ -32,7 +42,11 @@ async fn home(name: &str) -> Result<Option<Home>> {
 /// Indexes a folder of a case. `false` if a program or library that it needs is not installed.
 fn index(home: &Home, case: &str, folder: &str) -> Result<bool> {
     let (succeeded, output, messages) = home.run(&format!("index cases/{case}/{folder} -c {case}"))?;
-    let needs = [("libheif: install it", "libheif"), ("needs ffmpeg", "ffmpeg"), ("need ffmpeg", "ffmpeg")];
+    let needs = [
+        ("libheif: install it", "libheif"),
+        ("needs ffmpeg", "ffmpeg"),
+        ("need ffmpeg", "ffmpeg"),
+    ];
     if let Some((_, need)) = needs.iter().find(|(words, _)| output.contains(words)) {
         skip(need);
         return Ok(false);
@@ -44,36 +58,66 @@ fn index(home: &Home, case: &str, folder: &str) -> Result<bool> {
 fn check_scores(home: &Home, (case, query, expected): Case) -> Result<()> {
     let answer = home.json(&format!("search cases/{case}/{query} -c {case}"))?;
     for (id, least) in expected {
-        let hit = answer["hits"].as_array().into_iter().flatten().find(|hit| hit["id"] == *id);
-        ensure!(hit.and_then(|hit| hit["score"].as_f64()) >= Some(*least), "{case}: {id} in {}", answer["hits"]);
+        let hit = answer["hits"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|hit| hit["id"] == *id);
+        ensure!(
+            hit.and_then(|hit| hit["score"].as_f64()) >= Some(*least),
+            "{case}: {id} in {}",
+            answer["hits"]
+        );
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pictures_are_stored_as_viewers_show_them() -> Result<()> {
-    let Some(home) = home("pictures").await? else { return Ok(()) };
+    let Some(home) = home("pictures").await? else {
+        return Ok(());
+    };
     for case in PICTURES {
         if !index(&home, case.0, "pictures")? {
             return Ok(());
         }
         check_scores(&home, case)?;
     }
-    check_scores(&home, ("heic-422-and-444-called-damaged", "cat.jpg", &[("export-444.heic", 0.97)]))?;
-    home.says("get grey-steps.heic -c heic-contrast-too-high --thumbnail steps.jpg", "HEIC")?;
+    check_scores(
+        &home,
+        (
+            "heic-422-and-444-called-damaged",
+            "cat.jpg",
+            &[("export-444.heic", 0.97)],
+        ),
+    )?;
+    home.says(
+        "get grey-steps.heic -c heic-contrast-too-high --thumbnail steps.jpg",
+        "HEIC",
+    )?;
     let steps = image::open(home.folder.join("steps.jpg"))?.into_luma8();
     let bars = [0, 1, 2, 3, 4, 5, 6, 7].map(|n| steps.get_pixel((2 * n + 1) * steps.width() / 16, 9)[0]);
-    ensure!(bars.iter().zip([0, 8, 16, 64, 128, 235, 245, 255]).all(|(bar, real)| bar.abs_diff(real) <= 3), "{bars:?}");
+    ensure!(
+        bars.iter()
+            .zip([0, 8, 16, 64, 128, 235, 245, 255])
+            .all(|(bar, real)| bar.abs_diff(real) <= 3),
+        "{bars:?}"
+    );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn large_heics_are_scaled_down() -> Result<()> {
-    let Some(home) = home("large").await? else { return Ok(()) };
+    let Some(home) = home("large").await? else {
+        return Ok(());
+    };
     if index(&home, "heic-too-large", "pictures")? {
         home.says("get 108-megapixels.heic -c heic-too-large", r#""width":11776"#)?;
         let small = std::fs::read(home.folder.join("cases/heic-too-large/small.heic"))?;
-        home.write("17-mib.heic", [&small[..], b"\x01\x10\0\x08free", &vec![0; 17 << 20]].concat())?;
+        home.write(
+            "17-mib.heic",
+            [&small[..], b"\x01\x10\0\x08free", &vec![0; 17 << 20]].concat(),
+        )?;
         home.says("index 17-mib.heic", "scaled down")?;
     }
     Ok(())
@@ -81,18 +125,33 @@ async fn large_heics_are_scaled_down() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dates_captions_and_films() -> Result<()> {
-    let Some(home) = home("others").await? else { return Ok(()) };
+    let Some(home) = home("others").await? else {
+        return Ok(());
+    };
     home.says("index cases/no-filter-by-date-taken/pictures", "2 new")?;
-    for filter in ["taken >= 2024-01-01", "year = 2024 and exists(camera)", "folder = '2024'"] {
+    for filter in [
+        "taken >= 2024-01-01",
+        "year = 2024 and exists(camera)",
+        "folder = '2024'",
+    ] {
         ensure!(home.ids(filter).await? == ["2024/cup.jpg"], "{filter}");
     }
-    home.says("index cases/archives-called-no-pictures/shards", "2 pictures in 1 archive")?;
+    home.says(
+        "index cases/archives-called-no-pictures/shards",
+        "2 pictures in 1 archive",
+    )?;
     ensure!(home.ids("archive = '00000.tar' and exists(caption)").await?.len() == 2);
     if index(&home, "hdr-film-washed-out", "films")? {
         check_scores(&home, ("hdr-film-washed-out", "cup.jpg", &[("hdr10.mp4#t=0.0", 0.94)]))?;
-        home.says("count -c hdr-film-washed-out --by omma.colours --where film='hdr10.mp4'", "red")?;
+        home.says(
+            "count -c hdr-film-washed-out --by omma.colours --where film='hdr10.mp4'",
+            "red",
+        )?;
         let live = home.json("index cases/takeout-live-photos-twice/pictures -c live")?;
-        ensure!(live["created"] == 2 && live["left_out"][0].get("count").context("left out")? == 2, "{live}");
+        ensure!(
+            live["created"] == 2 && live["left_out"][0].get("count").context("left out")? == 2,
+            "{live}"
+        );
     }
     Ok(())
 }

@@ -14,8 +14,14 @@ use crate::home::Home;
 impl Home {
     /// The ids of the images of `photos` that satisfy a filter, ordered.
     async fn ids(&self, filter: &str) -> Result<Vec<String>> {
-        let filter = (!filter.is_empty()).then(|| omma_common::filter::parse(filter)).transpose()?;
-        let options = omma_client::ListOptions { filter, page_size: 1000, ..Default::default() };
+        let filter = (!filter.is_empty())
+            .then(|| omma_common::filter::parse(filter))
+            .transpose()?;
+        let options = omma_client::ListOptions {
+            filter,
+            page_size: 1000,
+            ..Default::default()
+        };
         let page = self.client().await?.list_images("photos", &options, "").await?;
         Ok(page.images.into_iter().map(|image| image.id).collect())
     }

@@ -46,8 +46,10 @@ async fn five_misdeeds_cost_five_errors() -> Result<()> {
     }
     let outcomes = home.client().await?.put_images("photos", images).await?;
     for ([rogue, neighbour], (_, reason, told)) in outcomes.as_chunks().0.iter().zip(misdeeds) {
-        let is_right =
-            rogue.result.as_ref().is_err_and(|error| error.reason() == Some(reason) && error.message().contains(told));
+        let is_right = rogue
+            .result
+            .as_ref()
+            .is_err_and(|error| error.reason() == Some(reason) && error.message().contains(told));
         ensure!(is_right && neighbour.result.is_ok(), "{rogue:?} {neighbour:?}");
     }
     listener.set_nonblocking(true)?;

@@ -12,18 +12,29 @@ const PAIRS: u64 = 4;
 
 /// Sends a signal to the decoders and comparers of the node.
 fn signal_children(cluster: &Cluster, signal: &str) -> Result<()> {
-    let threads = std::fs::read_dir(format!("/proc/{}/task", cluster.shard_process(0)?.pid().context("no node")?))?;
-    let children: String =
-        threads.flatten().filter_map(|thread| std::fs::read_to_string(thread.path().join("children")).ok()).collect();
+    let threads = std::fs::read_dir(format!(
+        "/proc/{}/task",
+        cluster.shard_process(0)?.pid().context("no node")?
+    ))?;
+    let children: String = threads
+        .flatten()
+        .filter_map(|thread| std::fs::read_to_string(thread.path().join("children")).ok())
+        .collect();
     // Some may have ended meanwhile.
-    Command::new("sh").args(["-c", &format!("kill -{signal} {children}")]).output()?;
+    Command::new("sh")
+        .args(["-c", &format!("kill -{signal} {children}")])
+        .output()?;
     Ok(())
 }
 
 async fn fill(cluster: &Cluster, name: &str) -> Result<()> {
     let mut doomed = image_from_picture("doomed", jpeg(&scene(99), 90)?);
     doomed.attributes.insert("doomed".into(), boolean(true));
-    cluster.client()?.store(name, [pairs(PAIRS)?, vec![doomed]].concat(), PATIENCE).await.map(drop)
+    cluster
+        .client()?
+        .store(name, [pairs(PAIRS)?, vec![doomed]].concat(), PATIENCE)
+        .await
+        .map(drop)
 }
 
 /// Starts a job of each kind: a deletion, a backfill, and finding duplicates.
@@ -41,19 +52,35 @@ async fn result(omma: &Omma, name: &str, jobs: [u64; 3]) -> Result<String> {
         if settled(omma, job_id).await?.state() == JobState::Failed {
             omma.resume_job(job_id).await?;
         }
-        ensure!(done(omma, job_id).await?.skipped_count == 0, "job {job_id} has skipped images");
+        ensure!(
+            done(omma, job_id).await?.skipped_count == 0,
+            "job {job_id} has skipped images"
+        );
     }
     let images = omma.list_images(name, &Default::default(), "").await?.images;
-    let values: Option<Vec<_>> = images.iter().map(|image| Some((&image.id, image.fields.get("sharpness")?))).collect();
+    let values: Option<Vec<_>> = images
+        .iter()
+        .map(|image| Some((&image.id, image.fields.get("sharpness")?)))
+        .collect();
     let (values, groups) = (values.context("an image lacks the field")?, groups(omma, name).await?);
-    ensure!((values.len(), groups.len()) == (2 * PAIRS as usize, PAIRS as usize), "{name}: {values:?} {groups:?}");
+    ensure!(
+        (values.len(), groups.len()) == (2 * PAIRS as usize, PAIRS as usize),
+        "{name}: {values:?} {groups:?}"
+    );
     Ok(format!("{values:?} {groups:?}"))
 }
 
 /// Kills the children that do this `work`, in the job that needs them. The other job follows: it would compete for the cores.
 async fn with_killed_children(cluster: &Cluster, omma: &Omma, work: &str) -> Result<String> {
-    let were_killed =
-        || anyhow::Ok(cluster.shard_process(0)?.log()?.matches(&format!("{work} pictures was killed")).count());
+    let were_killed = || {
+        anyhow::Ok(
+            cluster
+                .shard_process(0)?
+                .log()?
+                .matches(&format!("{work} pictures was killed"))
+                .count(),
+        )
+    };
     // Nothing shows that a child has got its task. If it was killed too early, the next try waits longer.
     for millis in [500, 2_000, 8_000] {
         let (name, before) = (&format!("{work}-{millis}"), were_killed()?);
@@ -106,7 +133,11 @@ async fn with_full_memory(cluster: &Cluster, omma: &Omma) -> Result<String> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: half a minute"]
 async fn a_disturbed_job_has_the_undisturbed_result_or_says_why_not() -> Result<()> {
-    let (cluster, omma) = start(ClusterOptions { groups: 2, ..ClusterOptions::single("jobs_disturbed") }).await?;
+    let (cluster, omma) = start(ClusterOptions {
+        groups: 2,
+        ..ClusterOptions::single("jobs_disturbed")
+    })
+    .await?;
     for name in ["undisturbed", "full"] {
         omma.create_collection(name, None).await?;
         fill(&cluster, name).await?;

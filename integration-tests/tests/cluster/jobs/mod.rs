@@ -16,10 +16,16 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A cluster whose default model is the tiny "clip", and whose jobs fail soon.
 async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
-    let options =
-        options.shard_flags(&["--model", &models::tiny("clip").to_string_lossy(), "--job-progress-deadline", "4"]);
+    let options = options.shard_flags(&[
+        "--model",
+        &models::tiny("clip").to_string_lossy(),
+        "--job-progress-deadline",
+        "4",
+    ]);
     let cluster = Cluster::start(options).await?;
-    let omma = Omma::connect(cluster.address()?).await?.with_unlimited_retries(PATIENCE);
+    let omma = Omma::connect(cluster.address()?)
+        .await?
+        .with_unlimited_retries(PATIENCE);
     Ok((cluster, omma))
 }
 
@@ -36,8 +42,16 @@ fn pairs(count: u64) -> Result<Vec<NewImage>> {
 
 /// Creates a collection whose model works in the background, and returns the job for that.
 async fn create_with_late_model(cluster: &Cluster, omma: &Omma, name: &str) -> Result<u64> {
-    let fields = vec![Field { model: "clip".into(), background: true, ..Field::default() }];
-    let request = CreateCollectionRequest { collection: name.into(), fields, ..Default::default() };
+    let fields = vec![Field {
+        model: "clip".into(),
+        background: true,
+        ..Field::default()
+    }];
+    let request = CreateCollectionRequest {
+        collection: name.into(),
+        fields,
+        ..Default::default()
+    };
     cluster.client()?.collections().create_collection(request).await?;
     Ok(omma.list_jobs(Some(name)).await?.first().context("no job")?.job_id)
 }
@@ -54,23 +68,39 @@ async fn done(omma: &Omma, job_id: u64) -> Result<Job> {
 
 async fn fails(omma: &Omma, job_id: u64, reason: &str) -> Result<()> {
     let job = settled(omma, job_id).await?;
-    ensure!(job.state() == JobState::Failed && job.last_error.contains(reason), "{job:?}");
+    ensure!(
+        job.state() == JobState::Failed && job.last_error.contains(reason),
+        "{job:?}"
+    );
     Ok(())
 }
 
 /// The ids in each group of duplicates.
 async fn groups(omma: &Omma, name: &str) -> Result<Vec<Vec<String>>> {
-    let groups = omma.list_duplicates(name, DuplicateKind::Unspecified, String::new()).await?.groups;
-    Ok(groups.into_iter().map(|group| group.images.into_iter().map(|image| image.id).collect()).collect())
+    let groups = omma
+        .list_duplicates(name, DuplicateKind::Unspecified, String::new())
+        .await?
+        .groups;
+    Ok(groups
+        .into_iter()
+        .map(|group| group.images.into_iter().map(|image| image.id).collect())
+        .collect())
 }
 
 fn sharpness() -> Field {
-    Field { source: "sharpness".into(), ..Field::default() }
+    Field {
+        source: "sharpness".into(),
+        ..Field::default()
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_fails_while_a_shard_group_is_lost_and_goes_on_afterwards() -> Result<()> {
-    let (cluster, omma) = start(ClusterOptions { replication: 1, ..ClusterOptions::named("jobs_leaderless") }).await?;
+    let (cluster, omma) = start(ClusterOptions {
+        replication: 1,
+        ..ClusterOptions::named("jobs_leaderless")
+    })
+    .await?;
     omma.create_collection("photos", None).await?;
     cluster.client()?.store("photos", pairs(3)?, PATIENCE).await?;
     cluster.kill(2)?;

@@ -8,11 +8,24 @@ use super::*;
 
 /// The skipped images of a job, read in pages of one. They must be as many as it has counted.
 async fn skipped(cluster: &Cluster, job: &Job) -> Result<Vec<String>> {
-    let mut request = ListSkippedImagesRequest { job_id: job.job_id, page_size: 1, ..Default::default() };
+    let mut request = ListSkippedImagesRequest {
+        job_id: job.job_id,
+        page_size: 1,
+        ..Default::default()
+    };
     let mut all = Vec::new();
     loop {
-        let page = cluster.client()?.jobs().list_skipped_images(request.clone()).await?.into_inner();
-        all.extend(page.images.iter().map(|image| format!("{} {:?}", image.id, image.reason())));
+        let page = cluster
+            .client()?
+            .jobs()
+            .list_skipped_images(request.clone())
+            .await?
+            .into_inner();
+        all.extend(
+            page.images
+                .iter()
+                .map(|image| format!("{} {:?}", image.id, image.reason())),
+        );
         if page.next_page_token.is_empty() {
             ensure!(all.len() as u64 == job.skipped_count, "{all:?} of {job:?}");
             return Ok(all);
@@ -27,11 +40,19 @@ async fn find(omma: &Omma, name: &str) -> Result<Job> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn skipped_images_are_listed_and_tried_again() -> Result<()> {
-    let (cluster, omma) = start(ClusterOptions { groups: 2, ..ClusterOptions::single("jobs_skipped") }).await?;
-    omma.cancel_job(create_with_late_model(&cluster, &omma, "photos").await?).await?;
+    let (cluster, omma) = start(ClusterOptions {
+        groups: 2,
+        ..ClusterOptions::single("jobs_skipped")
+    })
+    .await?;
+    omma.cancel_job(create_with_late_model(&cluster, &omma, "photos").await?)
+        .await?;
     let client = cluster.client()?;
     client.store("photos", pairs(1)?, PATIENCE).await?;
-    assert_eq!(skipped(&cluster, &find(&omma, "photos").await?).await?, ["0 NoEmbedding", "0-copy NoEmbedding"]);
+    assert_eq!(
+        skipped(&cluster, &find(&omma, "photos").await?).await?,
+        ["0 NoEmbedding", "0-copy NoEmbedding"]
+    );
     client.add_model("photos", "clip", true).await?;
     ensure!(skipped(&cluster, &find(&omma, "photos").await?).await?.is_empty());
     ensure!(groups(&omma, "photos").await?.len() == 1);
@@ -39,20 +60,46 @@ async fn skipped_images_are_listed_and_tried_again() -> Result<()> {
     let collection = omma.create_collection("damaged", None).await?;
     let mut embedding = vec![0.0; collection.vector_space.as_ref().context("no space")?.dimension as usize];
     embedding[0] = 1.0;
-    let whole = EmbeddingsValue { whole: to_bytes(&embedding), ..Default::default() }.encode_to_vec();
+    let whole = EmbeddingsValue {
+        whole: to_bytes(&embedding),
+        ..Default::default()
+    }
+    .encode_to_vec();
     let values = [("clip", whole), ("omma.thumbnail", jpeg(&scene(1), 90)?[..20].to_vec())];
-    let values = values.map(|(field, value)| BackupValue { field: field.into(), value: value.into() }).into();
-    let broken = BackupImage { id: "broken".into(), content_digest: vec![1; 32], values, create_time: None };
+    let values = values
+        .map(|(field, value)| BackupValue {
+            field: field.into(),
+            value: value.into(),
+        })
+        .into();
+    let broken = BackupImage {
+        id: "broken".into(),
+        content_digest: vec![1; 32],
+        values,
+        create_time: None,
+    };
     omma.restore_images(&collection, vec![broken]).await?;
-    client.store("damaged", vec![pairs(1)?.remove(1), vector_image("bare", embedding)], PATIENCE).await?;
+    client
+        .store(
+            "damaged",
+            vec![pairs(1)?.remove(1), vector_image("bare", embedding)],
+            PATIENCE,
+        )
+        .await?;
     let backfill = settled(&omma, omma.add_field("damaged", sharpness()).await?.job_id).await?;
-    assert_eq!(skipped(&cluster, &backfill).await?, ["bare NoThumbnail", "broken Unusable"]);
+    assert_eq!(
+        skipped(&cluster, &backfill).await?,
+        ["bare NoThumbnail", "broken Unusable"]
+    );
     assert_eq!(
         skipped(&cluster, &find(&omma, "damaged").await?).await?,
         ["0 Unusable", "bare NoThumbnail", "broken Unusable"]
     );
     client.delete("damaged", &["broken"]).await?;
-    assert_eq!(skipped(&cluster, &find(&omma, "damaged").await?).await?, ["bare NoThumbnail"]);
+    assert_eq!(
+        skipped(&cluster, &find(&omma, "damaged").await?).await?,
+        ["bare NoThumbnail"]
+    );
     Ok(())
 }
 
@@ -66,9 +113,14 @@ async fn an_image_that_was_alone_joins_however_many_twins_come_later() -> Result
         client.create(name, Some(2)).await?;
         client.store(name, vec![twin("last by id")], PATIENCE).await?;
         find(&omma, name).await?;
-        client.store(name, (0..count).map(|n| twin(&n.to_string())).collect(), PATIENCE).await?;
+        client
+            .store(name, (0..count).map(|n| twin(&n.to_string())).collect(), PATIENCE)
+            .await?;
         find(&omma, name).await?;
-        assert_eq!(groups(&omma, name).await?.iter().map(Vec::len).collect::<Vec<_>>(), [count + 1]);
+        assert_eq!(
+            groups(&omma, name).await?.iter().map(Vec::len).collect::<Vec<_>>(),
+            [count + 1]
+        );
     }
     Ok(())
 }

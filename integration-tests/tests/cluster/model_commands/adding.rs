@@ -12,31 +12,52 @@ async fn a_model_is_added_compared_and_takes_over() -> Result<()> {
     home.says("index pictures", "6 new")?;
     home.fails("collection add-model photos tiny/mistyped", "there is no folder")?;
     home.fails("collection add-model photos pictures", "has no model.onnx")?;
-    home.says("collection add-model photos tiny/siglip", "default now. `omma collection drop-model photos eff")?;
+    home.says(
+        "collection add-model photos tiny/siglip",
+        "default now. `omma collection drop-model photos eff",
+    )?;
     let again = home.says("collection add-model photos tiny/siglip", "It is the default now")?;
     ensure!(!again.contains("Handing"), "{again}");
 
-    for (flags, fields) in
-        [("", json!(["siglip"])), (" --model efficientnet-lite0,siglip:2", json!([BUILT_IN, "siglip"]))]
-    {
+    for (flags, fields) in [
+        ("", json!(["siglip"])),
+        (" --model efficientnet-lite0,siglip:2", json!([BUILT_IN, "siglip"])),
+    ] {
         let answer = home.json(&format!("search pictures/3.jpg{flags}"))?;
-        ensure!(answer["fields"] == fields && answer["hits"][0]["id"] == "3.jpg", "{answer}");
+        ensure!(
+            answer["fields"] == fields && answer["hits"][0]["id"] == "3.jpg",
+            "{answer}"
+        );
     }
     let labels: String = (0..PICTURES).map(|n| format!("{n}.jpg,class{}\n", n % 2)).collect();
     std::fs::write(home.folder.join("labels.csv"), format!("file,label\n{labels}"))?;
     let report = home.json("eval labels.csv --worst 0 --model siglip,efficientnet-lite0")?;
     let runs = report["runs"].as_array().into_iter().flatten();
-    let runs: Vec<_> = runs.map(|run| json!([run["fields"][0]["name"], run["fields"][1]["name"]])).collect();
-    ensure!(json!(runs) == json!([["siglip", null], [BUILT_IN, null], ["siglip", BUILT_IN]]), "{report}");
+    let runs: Vec<_> = runs
+        .map(|run| json!([run["fields"][0]["name"], run["fields"][1]["name"]]))
+        .collect();
+    ensure!(
+        json!(runs) == json!([["siglip", null], [BUILT_IN, null], ["siglip", BUILT_IN]]),
+        "{report}"
+    );
     home.says("status", "ready, default")?;
 
     // Without its first field, the collection still follows renamed and new files.
-    home.says("collection drop-model photos efficientnet-lite0", "The default is siglip")?;
-    std::fs::rename(home.folder.join("pictures/0.jpg"), home.folder.join("pictures/moved.jpg"))?;
+    home.says(
+        "collection drop-model photos efficientnet-lite0",
+        "The default is siglip",
+    )?;
+    std::fs::rename(
+        home.folder.join("pictures/0.jpg"),
+        home.folder.join("pictures/moved.jpg"),
+    )?;
     home.draw(PICTURES)?;
     home.says("index pictures --prune", "2 new, 5 unchanged")?;
     let answer = home.json("search pictures/moved.jpg -k 100")?;
-    ensure!(answer["hits"][0]["id"] == "moved.jpg" && answer["hits"].as_array().map(Vec::len) == Some(7), "{answer}");
+    ensure!(
+        answer["hits"][0]["id"] == "moved.jpg" && answer["hits"].as_array().map(Vec::len) == Some(7),
+        "{answer}"
+    );
 
     // Other weights in a folder of the same name are never taken for the cluster's.
     copy_model("dinov2", &home.folder.join("siglip"))?;
@@ -54,14 +75,20 @@ async fn index_sends_just_the_pictures_that_have_no_thumbnail() -> Result<()> {
     home.says("collection create photos --without-thumbnails", "photos")?;
     home.says("index pictures", "6 new")?;
     home.says("index pictures", "6 unchanged")?;
-    home.fails("collection add-model photos tiny/dinov2 --background", "needs thumbnails")?;
+    home.fails(
+        "collection add-model photos tiny/dinov2 --background",
+        "needs thumbnails",
+    )?;
     let added = home.says("collection add-model photos tiny/dinov2", "6 images have no thumbnail")?;
     ensure!(home.says("jobs skipped 1", "REASON")?.matches("no thumbnail").count() == 6);
     ensure!(added.contains("efficientnet-lite0 stays the default"), "{added}");
     home.says("search pictures/1.jpg --model dinov2", "dinov2 has not seen 6 images")?;
     home.says("index pictures/1.jpg", "1 with new embeddings")?;
     home.says("index pictures", "5 with new embeddings, 1 unchanged")?;
-    home.says("jobs wait 1", "It is the default now, but takes no words: those still go to efficientnet-lite0")?;
+    home.says(
+        "jobs wait 1",
+        "It is the default now, but takes no words: those still go to efficientnet-lite0",
+    )?;
     ensure!(home.json("index pictures")?["bytes_sent"] == 0);
 
     // A run that watches the folder notices the next model by itself.
@@ -78,7 +105,10 @@ async fn jobs_are_paused_left_resumed_and_cancelled() -> Result<()> {
     let home = Home::start("jobs").await?;
     home.says("jobs", "There are no jobs")?;
     home.says("collection create photos", "photos")?;
-    home.says("collection add-model photos tiny/dinov2 --background --as slow", "in the background")?;
+    home.says(
+        "collection add-model photos tiny/dinov2 --background --as slow",
+        "in the background",
+    )?;
     home.says("jobs pause 1", "paused")?;
     home.says("index pictures", "6 new")?;
     let waiting = home.spawn("wait", &["jobs", "wait", "1"])?;
@@ -86,7 +116,10 @@ async fn jobs_are_paused_left_resumed_and_cancelled() -> Result<()> {
     waiting.signal("INT")?;
     said(&waiting, "Job 1 goes on").await?;
     let jobs = home.json("jobs")?;
-    ensure!(jobs["jobs"][0]["state"] == "paused" && jobs["jobs"][0]["field"] == "slow", "{jobs}");
+    ensure!(
+        jobs["jobs"][0]["state"] == "paused" && jobs["jobs"][0]["field"] == "slow",
+        "{jobs}"
+    );
 
     home.says("jobs resume 1", "backfill slow")?;
     home.says("jobs wait 1", "slow has seen every image in photos (6)")?;
@@ -94,7 +127,10 @@ async fn jobs_are_paused_left_resumed_and_cancelled() -> Result<()> {
     home.fails("jobs wait 1", "was cancelled")?;
     home.draw(PICTURES)?;
     home.says("index pictures", "1 new")?;
-    home.says("collection add-model photos dinov2", "slow has seen every image in photos (7)")?;
+    home.says(
+        "collection add-model photos dinov2",
+        "slow has seen every image in photos (7)",
+    )?;
 
     std::fs::write(home.folder.join("sizes.csv"), "file,size\n1.jpg,3\n2.jpg,4\n")?;
     home.says("index pictures --attributes sizes.csv", "2 with new attributes")?;

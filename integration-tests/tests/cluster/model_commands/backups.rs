@@ -8,7 +8,11 @@ use serde_json::json;
 use super::{BUILT_IN, Home, copy_model};
 
 fn fields(collection: &Collection) -> Vec<(&str, &str, bool, u64)> {
-    collection.fields.iter().map(|v| (v.name.as_str(), v.model.as_str(), v.background, v.image_count())).collect()
+    collection
+        .fields
+        .iter()
+        .map(|v| (v.name.as_str(), v.model.as_str(), v.background, v.image_count()))
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -17,14 +21,23 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
     let omma = home.client().await?;
     home.says("index pictures", "6 new")?;
     home.says("collection add-field photos own --dimension 2", "(supplied)")?;
-    omma.put_images("photos", vec![embedding_update("1.jpg", "own", vec![3.0, 4.0])]).await?.remove(0).result?;
+    omma.put_images("photos", vec![embedding_update("1.jpg", "own", vec![3.0, 4.0])])
+        .await?
+        .remove(0)
+        .result?;
     home.says("collection add-model photos tiny/siglip --as words", "default now")?;
-    home.says("collection drop-model photos efficientnet-lite0", "The default is words")?;
+    home.says(
+        "collection drop-model photos efficientnet-lite0",
+        "The default is words",
+    )?;
     let backup = home.json("backup photos --to first")?;
     home.says("collection delete photos", "Deleted")?;
     let begun = tokio::time::Instant::now();
     while home.models().await? != [BUILT_IN] {
-        ensure!(begun.elapsed() < super::PATIENCE, "the model stays without a collection");
+        ensure!(
+            begun.elapsed() < super::PATIENCE,
+            "the model stays without a collection"
+        );
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
 
@@ -34,20 +47,32 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
     copy_model("dinov2", &fetched)?;
     home.fails("restore --from first", "on this machine is another")?;
     ensure!(omma.list_collections().await?.is_empty() && home.models().await? == [BUILT_IN]);
-    home.says("restore --from first --as bare --without-models", "no model for the field words")?;
+    home.says(
+        "restore --from first --as bare --without-models",
+        "no model for the field words",
+    )?;
     home.says("collection add-model bare efficientnet-lite0", "It is the default now")?;
     std::fs::remove_dir_all(&fetched)?;
     copy_model("siglip", &fetched)?;
     home.says("restore --from first --as again", "6 images restored")?;
 
     let restored = omma.get_collection("again").await?;
-    ensure!(fields(&restored) == [("own", "", false, 1), ("words", "siglip", false, 6)], "{restored:?}");
+    ensure!(
+        fields(&restored) == [("own", "", false, 1), ("words", "siglip", false, 6)],
+        "{restored:?}"
+    );
     ensure!(restored.default_field == "words");
     ensure!(home.json("backup again --to second")?["digest"] == backup["digest"]);
     ensure!(home.json("search pictures/2.jpg -c again")?["hits"][0]["id"] == "2.jpg");
-    let unnamed = omma.put_images("again", vec![image_from_embedding("x", vec![1.0, 0.0])]).await;
-    ensure!(!unnamed.is_ok_and(|put| put[0].result.is_ok()), "an embedding of the dropped field went to another one");
-    home.says("restore --from first --as again --resume", "6 images restored").map(drop)
+    let unnamed = omma
+        .put_images("again", vec![image_from_embedding("x", vec![1.0, 0.0])])
+        .await;
+    ensure!(
+        !unnamed.is_ok_and(|put| put[0].result.is_ok()),
+        "an embedding of the dropped field went to another one"
+    );
+    home.says("restore --from first --as again --resume", "6 images restored")
+        .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -8,9 +8,21 @@ use super::{Home, said};
 
 /// The embedding of the supplied field `own` that an image has.
 async fn own(home: &Home, id: &str) -> Result<Option<Vec<f32>>> {
-    let options = ReadOptions { include_embeddings: true, ..ReadOptions::default() };
-    let mut images = home.client().await?.batch_get_images("photos", vec![id.to_owned()], &options).await?;
-    Ok(images.pop().context("no such image")?.embeddings.remove("own").map(|embedding| embedding.values))
+    let options = ReadOptions {
+        include_embeddings: true,
+        ..ReadOptions::default()
+    };
+    let mut images = home
+        .client()
+        .await?
+        .batch_get_images("photos", vec![id.to_owned()], &options)
+        .await?;
+    Ok(images
+        .pop()
+        .context("no such image")?
+        .embeddings
+        .remove("own")
+        .map(|embedding| embedding.values))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -18,27 +30,65 @@ async fn supplied_embeddings_follow_their_pictures() -> Result<()> {
     let home = Home::start("supplied").await?;
     home.says("collection create photos", "photos")?;
     home.says("collection add-field photos own --dimension 2", "(supplied)")?;
-    let supplied = [("0.jpg", [1.0, 0.0]), ("1.jpg", [0.0, 1.0]), ("2.jpg", [-1.0, 0.0]), ("3.jpg", [0.0, -1.0])];
-    let images = supplied
-        .map(|(id, values)| with_embedding(NewImage { id: id.into(), ..NewImage::default() }, "own", values.into()));
+    let supplied = [
+        ("0.jpg", [1.0, 0.0]),
+        ("1.jpg", [0.0, 1.0]),
+        ("2.jpg", [-1.0, 0.0]),
+        ("3.jpg", [0.0, -1.0]),
+    ];
+    let images = supplied.map(|(id, values)| {
+        with_embedding(
+            NewImage {
+                id: id.into(),
+                ..NewImage::default()
+            },
+            "own",
+            values.into(),
+        )
+    });
     home.client().await?.put_images("photos", images.into()).await?;
     home.says("index pictures", "2 new")?;
 
     // One file is renamed, two change places, and one gets another picture.
-    let rename =
-        |from, to| std::fs::rename(home.folder.join("pictures").join(from), home.folder.join("pictures").join(to));
+    let rename = |from, to| {
+        std::fs::rename(
+            home.folder.join("pictures").join(from),
+            home.folder.join("pictures").join(to),
+        )
+    };
     home.draw(9)?;
-    for (from, to) in [("0.jpg", "new.jpg"), ("1.jpg", "x"), ("2.jpg", "1.jpg"), ("x", "2.jpg"), ("9.jpg", "3.jpg")] {
+    for (from, to) in [
+        ("0.jpg", "new.jpg"),
+        ("1.jpg", "x"),
+        ("2.jpg", "1.jpg"),
+        ("x", "2.jpg"),
+        ("9.jpg", "3.jpg"),
+    ] {
         rename(from, to)?;
     }
     home.says("index pictures --prune", "1 new")?;
-    for (id, before) in [("new.jpg", Some(0)), ("2.jpg", Some(1)), ("1.jpg", Some(2)), ("3.jpg", None)] {
+    for (id, before) in [
+        ("new.jpg", Some(0)),
+        ("2.jpg", Some(1)),
+        ("1.jpg", Some(2)),
+        ("3.jpg", None),
+    ] {
         let found = own(&home, id).await?;
-        ensure!(found == before.map(|n: usize| supplied[n].1.into()), "{id} has {found:?}");
+        ensure!(
+            found == before.map(|n: usize| supplied[n].1.into()),
+            "{id} has {found:?}"
+        );
     }
     // Some images lack it, so it cannot be compared.
-    std::fs::write(home.folder.join("labels.csv"), "file,label\n1.jpg,a\n2.jpg,a\n4.jpg,b\n5.jpg,b\n")?;
-    home.says("eval labels.csv --worst 0", "own has only 3 of 6 images, so it is left out").map(drop)
+    std::fs::write(
+        home.folder.join("labels.csv"),
+        "file,label\n1.jpg,a\n2.jpg,a\n4.jpg,b\n5.jpg,b\n",
+    )?;
+    home.says(
+        "eval labels.csv --worst 0",
+        "own has only 3 of 6 images, so it is left out",
+    )
+    .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

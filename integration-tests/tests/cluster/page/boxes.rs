@@ -53,17 +53,26 @@ const FITS: &str = "((selector) => {
 
 pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     browser.evaluate(STORE).await?;
-    browser.open(&format!("http://127.0.0.1:{port}/?collection=inside&like=scene")).await?;
+    browser
+        .open(&format!("http://127.0.0.1:{port}/?collection=inside&like=scene"))
+        .await?;
     browser.wait(&format!("{SHOWN} === 'strip'")).await?;
     browser.evaluate(RECORD).await?;
     browser.drag(".picture", [0.15, 0.15], [0.9, 0.9]).await?;
     let sent = browser.wait("JSON.parse(sent)").await?;
-    ensure!(sent["image_id"] == "scene" && sent["box"].is_array() && sent["picture"].is_null(), "{sent}");
-    browser.wait(&format!("{FITS}('.hit') && location.search.includes('part=')")).await?;
+    ensure!(
+        sent["image_id"] == "scene" && sent["box"].is_array() && sent["picture"].is_null(),
+        "{sent}"
+    );
+    browser
+        .wait(&format!("{FITS}('.hit') && location.search.includes('part=')"))
+        .await?;
 
     browser.evaluate("location.reload()").await?;
     browser.wait(&format!("!window.sent && {FITS}('.hit')")).await?;
-    let name = browser.evaluate("document.querySelector('.show .spot').ariaLabel").await?;
+    let name = browser
+        .evaluate("document.querySelector('.show .spot').ariaLabel")
+        .await?;
     ensure!(name == "Found at the right", "{name}");
     accessibility::check(browser, "a hit with a box").await?;
     browser.evaluate("document.querySelector('.show').click()").await?;

@@ -54,36 +54,55 @@ const REFUSE: &str = "(() => {
 
 pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     browser.evaluate(STORE).await?;
-    browser.open(&format!("http://127.0.0.1:{port}/?collection=twice&like=d")).await?;
+    browser
+        .open(&format!("http://127.0.0.1:{port}/?collection=twice&like=d"))
+        .await?;
     browser.wait(&format!("{SHOWN}.includes('b2')")).await?;
     let is_loaded = "performance.getEntriesByType('resource').some(({ name }) => name.includes('duplicates'))";
-    ensure!(browser.evaluate(is_loaded).await? == false, "the view is loaded before it is opened");
+    ensure!(
+        browser.evaluate(is_loaded).await? == false,
+        "the view is loaded before it is opened"
+    );
     click(browser, "#to-duplicates").await?;
-    browser.wait("document.querySelector('.none #find').textContent === 'Find duplicates'").await?;
+    browser
+        .wait("document.querySelector('.none #find').textContent === 'Find duplicates'")
+        .await?;
     click(browser, "#find").await?;
-    browser.wait("document.querySelector('#duplicates h1').textContent === '3 duplicates'").await?;
+    browser
+        .wait("document.querySelector('#duplicates h1').textContent === '3 duplicates'")
+        .await?;
     whole_class(browser).await?;
     keep_and_undo(browser).await?;
     part(browser).await?;
 
     // The search from before is repeated, without what is hidden now.
     click(browser, "#back").await?;
-    browser.wait(&format!("{SHOWN}.split(',').sort().join() === 'a,a <i>2,b,c,c2'")).await?;
+    browser
+        .wait(&format!("{SHOWN}.split(',').sort().join() === 'a,a <i>2,b,c,c2'"))
+        .await?;
     click(browser, "#distinct").await?;
     browser.wait("document.querySelectorAll('.hit').length === 4").await?;
-    browser.open(&format!("http://127.0.0.1:{port}/?collection=twice")).await?;
-    browser.wait(&format!("{SHOWN}.split(',').sort().join() === 'a,a <i>2,b,c,c2,d'")).await?;
+    browser
+        .open(&format!("http://127.0.0.1:{port}/?collection=twice"))
+        .await?;
+    browser
+        .wait(&format!("{SHOWN}.split(',').sort().join() === 'a,a <i>2,b,c,c2,d'"))
+        .await?;
     Ok(())
 }
 
 async fn click(browser: &mut Browser, selector: &str) -> Result<()> {
-    browser.evaluate(&format!("document.querySelector('{selector}').click()")).await?;
+    browser
+        .evaluate(&format!("document.querySelector('{selector}').click()"))
+        .await?;
     Ok(())
 }
 
 /// Waits until the page shows these cards, and takes keys again.
 async fn shows(browser: &mut Browser, cards: &str) -> Result<()> {
-    browser.wait(&format!("{CARDS} === '{cards}' && !document.querySelector('.busy')")).await?;
+    browser
+        .wait(&format!("{CARDS} === '{cards}' && !document.querySelector('.busy')"))
+        .await?;
     Ok(())
 }
 
@@ -101,7 +120,11 @@ async fn whole_class(browser: &mut Browser) -> Result<()> {
     finds(browser, "a,b,b2,c,c2").await?;
     click(browser, "#free").await?;
     let offers = r"/KB in 1 spare copy.*free -c twiceCopy.*KB in 1 picture.*free -c twice --hidden/s";
-    browser.wait(&format!("{offers}.test(document.querySelector('#freeing').textContent)")).await?;
+    browser
+        .wait(&format!(
+            "{offers}.test(document.querySelector('#freeing').textContent)"
+        ))
+        .await?;
     accessibility::check(browser, "freeing the disk").await?;
     browser.press("Escape").await?;
     click(browser, "#unhide-all").await?;
@@ -112,10 +135,14 @@ async fn whole_class(browser: &mut Browser) -> Result<()> {
 async fn keep_and_undo(browser: &mut Browser) -> Result<()> {
     click(browser, "nav [href$=same_picture]").await?;
     shows(browser, "b Keep,b2 Look").await?;
-    browser.wait("/mirrored, 25/s.test(document.querySelector('.cards').textContent)").await?;
+    browser
+        .wait("/mirrored, 25/s.test(document.querySelector('.cards').textContent)")
+        .await?;
     browser.evaluate(REFUSE).await?;
     browser.press("k").await?;
-    browser.wait("document.querySelector('.problem').textContent.startsWith('Your key may not')").await?;
+    browser
+        .wait("document.querySelector('.problem').textContent.startsWith('Your key may not')")
+        .await?;
     browser.press("h").await?;
     shows(browser, "b Hidden,b2 Kept").await?;
     finds(browser, "a,a <i>2,b2,c,c2").await?;
@@ -157,6 +184,8 @@ async fn part(browser: &mut Browser) -> Result<()> {
     browser.wait("!document.querySelector('#flip').open").await?;
     browser.press("x").await?;
     shows(browser, "").await?;
-    browser.wait("document.querySelector('#duplicates h1').textContent === '2 duplicates'").await?;
+    browser
+        .wait("document.querySelector('#duplicates h1').textContent === '2 duplicates'")
+        .await?;
     Ok(())
 }

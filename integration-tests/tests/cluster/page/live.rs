@@ -9,13 +9,21 @@ const ARRIVED: &str = "[...document.querySelectorAll('#events li:has(img) b')].m
 
 /// Expects the collection of `boxes.rs`.
 pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
-    browser.open(&format!("http://127.0.0.1:{port}/?collection=inside&like=scene")).await?;
+    browser
+        .open(&format!("http://127.0.0.1:{port}/?collection=inside&like=scene"))
+        .await?;
     browser.wait(SHOWN).await?;
     browser.evaluate("document.querySelector('#to-events').click()").await?;
-    browser.wait("document.querySelector('#events.first #watch-same:not([hidden])')").await?;
+    browser
+        .wait("document.querySelector('#events.first #watch-same:not([hidden])')")
+        .await?;
     accessibility::check(browser, "the live wall without a subscription").await?;
-    browser.evaluate("document.querySelector('#watch-same').click()").await?;
-    browser.wait("document.querySelector('#events h1').textContent === 'Watching for pictures like scene'").await?;
+    browser
+        .evaluate("document.querySelector('#watch-same').click()")
+        .await?;
+    browser
+        .wait("document.querySelector('#events h1').textContent === 'Watching for pictures like scene'")
+        .await?;
     // The browser's own reader of server-sent events.
     let listen =
         "window.heard = []; window.source = new EventSource('v1/collections/inside/subscriptions/scene/stream');
@@ -23,11 +31,21 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     browser.evaluate(listen).await?;
     for (id, arrived, heard) in [("one", "one", "one"), ("<b>", "<b>,one", "one,<b>")] {
         browser.evaluate(&format!("{COPY}('{id}')")).await?;
-        browser.wait(&format!("{ARRIVED} === '{arrived}' && heard.join() === '{heard}'")).await?;
+        browser
+            .wait(&format!("{ARRIVED} === '{arrived}' && heard.join() === '{heard}'"))
+            .await?;
     }
     accessibility::check(browser, "the live wall").await?;
 
-    browser.open(&format!("http://127.0.0.1:{port}/?collection=inside&like=scene&more=strip&less=%3Cb%3E")).await?;
-    browser.wait(&format!("{SHOWN} === 'one' && document.querySelector('.hit').hit.seed_id === 'scene'")).await?;
+    browser
+        .open(&format!(
+            "http://127.0.0.1:{port}/?collection=inside&like=scene&more=strip&less=%3Cb%3E"
+        ))
+        .await?;
+    browser
+        .wait(&format!(
+            "{SHOWN} === 'one' && document.querySelector('.hit').hit.seed_id === 'scene'"
+        ))
+        .await?;
     Ok(())
 }

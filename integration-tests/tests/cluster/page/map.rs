@@ -44,27 +44,46 @@ const ENDLESS: &str = "(() => {
 pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     let page = format!("http://127.0.0.1:{port}/?collection=thousand");
     browser.open(&format!("{page}#/map")).await?;
-    let command = browser.wait("document.querySelector('#map-offer:not([hidden]) code').textContent").await?;
+    let command = browser
+        .wait("document.querySelector('#map-offer:not([hidden]) code').textContent")
+        .await?;
     ensure!(command == "omma collection add-field thousand map", "{command}");
     browser.evaluate("document.querySelector('#map-make').click()").await?;
-    browser.wait(&format!("{IN_VIEW} === 1000 && document.querySelector('#map-job').hidden")).await?;
+    browser
+        .wait(&format!(
+            "{IN_VIEW} === 1000 && document.querySelector('#map-job').hidden"
+        ))
+        .await?;
     browser.wait("document.querySelector('#map-legend button')").await?;
     accessibility::check(browser, "the map").await?;
     browser.evaluate(LASSO).await?;
-    browser.wait("document.querySelector('#selected:not([hidden]) b').textContent").await?;
-    ensure!(browser.evaluate(IS_LEFT_HALF).await? == true, "the lasso has selected other pictures");
+    browser
+        .wait("document.querySelector('#selected:not([hidden]) b').textContent")
+        .await?;
+    ensure!(
+        browser.evaluate(IS_LEFT_HALF).await? == true,
+        "the lasso has selected other pictures"
+    );
 
-    browser.evaluate("document.querySelector('#map canvas').focus()").await?;
+    browser
+        .evaluate("document.querySelector('#map canvas').focus()")
+        .await?;
     browser.press("Enter").await?;
     browser.wait("document.activeElement.matches('#viewer .main')").await?;
     browser.press("Enter").await?;
-    browser.wait("document.querySelector('#map-found:not([hidden]) img') && location.hash === '#/map'").await?;
+    browser
+        .wait("document.querySelector('#map-found:not([hidden]) img') && location.hash === '#/map'")
+        .await?;
     let filter =
         "document.querySelector('#filter').value = `id in ('1', '2')`; document.querySelector('#only').requestSubmit()";
     browser.evaluate(filter).await?;
     browser.wait(&format!("{IN_VIEW} === 2")).await?;
     browser.evaluate("document.querySelector('#to-wall').click()").await?;
-    browser.wait(&format!("document.querySelector('#map').hidden && /^[12](,[12])?$/.test({SHOWN})")).await?;
+    browser
+        .wait(&format!(
+            "document.querySelector('#map').hidden && /^[12](,[12])?$/.test({SHOWN})"
+        ))
+        .await?;
     only_samples(browser, &page).await
 }
 
@@ -75,10 +94,18 @@ async fn only_samples(browser: &mut Browser, page: &str) -> Result<()> {
     browser.evaluate(ENDLESS).await?;
     browser.evaluate("document.querySelector('#to-map').click()").await?;
     browser.wait(&format!("{IN_VIEW} && asked.length === 12")).await?;
-    browser.evaluate("document.querySelector('#map canvas').focus()").await?;
+    browser
+        .evaluate("document.querySelector('#map canvas').focus()")
+        .await?;
     browser.press("+").await?;
-    browser.wait("document.querySelector('#map-sample').textContent === 'in view'").await?;
+    browser
+        .wait("document.querySelector('#map-sample').textContent === 'in view'")
+        .await?;
     browser.press("+").await?;
-    browser.wait(&format!("{IN_VIEW} !== null && asked.length >= 20 && asked.at(-1) !== asked[0]")).await?;
+    browser
+        .wait(&format!(
+            "{IN_VIEW} !== null && asked.length >= 20 && asked.at(-1) !== asked[0]"
+        ))
+        .await?;
     Ok(())
 }

@@ -25,22 +25,52 @@ const HELPERS: &str = r#"
 
 /// Each step is an action, and what must become true after it.
 const FEW: &[(&str, &str)] = &[
-    ("0", "ids('.row .hit') === 'b,a,d,c' && texts('.month h2') === 'February 2020,July 2019,Without a date'"),
-    ("narrow('taken = 2019-07')", "ids('.hit') === 'a,d' && texts('#count') === '2 of 4 pictures'"),
+    (
+        "0",
+        "ids('.row .hit') === 'b,a,d,c' && texts('.month h2') === 'February 2020,July 2019,Without a date'",
+    ),
+    (
+        "narrow('taken = 2019-07')",
+        "ids('.hit') === 'a,d' && texts('#count') === '2 of 4 pictures'",
+    ),
     ("narrow('')", "ids('.hit') === 'b,a,d,c'"),
-    ("order('taken')", "ids('#hits .hit') === 'd,a,b,c' && texts('.under').startsWith('2 Jul 2019,')"),
+    (
+        "order('taken')",
+        "ids('#hits .hit') === 'd,a,b,c' && texts('.under').startsWith('2 Jul 2019,')",
+    ),
     ("history.back()", "ids('.row .hit') === 'b,a,d,c'"),
-    ("click('d')", "texts('#only-small').includes('omma serve --originals timed=FOLDER')"),
-    ("one('[title=\"Next picture\"]').click()", "texts('#viewer-name') === 'c'"),
-    ("one('#viewer .close').click()", "document.activeElement.closest('.hit').hit.id === 'c'"),
+    (
+        "click('d')",
+        "texts('#only-small').includes('omma serve --originals timed=FOLDER')",
+    ),
+    (
+        "one('[title=\"Next picture\"]').click()",
+        "texts('#viewer-name') === 'c'",
+    ),
+    (
+        "one('#viewer .close').click()",
+        "document.activeElement.closest('.hit').hit.id === 'c'",
+    ),
     ("click('b', { ctrlKey: true })", "texts('#selected b') === '1 selected'"),
     ("click('d', { shiftKey: true })", "ids('.picked') === 'b,a,d'"),
     ("one('#selected .plain').click()", "one('#set').open"),
-    ("one('#set-name').value = 'stars'; one('#set-value').value = '5'; one('#set .main').click()", "!one('#set').open"),
-    ("narrow('stars > 4')", "ids('.hit') === 'b,a,d' && texts('#count') === '3 of 4 pictures'"),
+    (
+        "one('#set-name').value = 'stars'; one('#set-value').value = '5'; one('#set .main').click()",
+        "!one('#set').open",
+    ),
+    (
+        "narrow('stars > 4')",
+        "ids('.hit') === 'b,a,d' && texts('#count') === '3 of 4 pictures'",
+    ),
     ("narrow('')", "ids('.hit') === 'b,a,d,c' && ids('.picked') === 'b,a,d'"),
-    ("one('#selected .main').click()", "ids('#hits .hit') === 'c' && one('#selected').hidden"),
-    ("one('#text').value = 'a zebra'; one('#ask').requestSubmit()", "ids('#hits .dim').length === 7"),
+    (
+        "one('#selected .main').click()",
+        "ids('#hits .hit') === 'c' && one('#selected').hidden",
+    ),
+    (
+        "one('#text').value = 'a zebra'; one('#ask').requestSubmit()",
+        "ids('#hits .dim').length === 7",
+    ),
     ("order('-taken')", "ids('#hits .hit') === 'b,a,d,c'"),
     ("order('taken')", "ids('#hits .hit') === 'd,a,b,c'"),
 ];
@@ -48,7 +78,10 @@ const FEW: &[(&str, &str)] = &[
 /// After a drag into the month with 300,000 pictures. `seen()` is null while the window has a gap.
 const MILLION: &[(&str, &str)] = &[
     ("0", "seen()[0] > 150000 && seen()[0] < 250000"),
-    ("window.was = seen()[0]; scrollBy(0, -1000)", "seen()[0] < was && seen()[0] > was - 100"),
+    (
+        "window.was = seen()[0]; scrollBy(0, -1000)",
+        "seen()[0] < was && seen()[0] > was - 100",
+    ),
     ("scrollBy(0, 1000)", "seen()[0] === was"),
     ("key('End')", "seen()[0] > 1e6"),
     ("key('ArrowUp')", "seen()[0] === 1e6"),
@@ -67,7 +100,9 @@ async fn take(browser: &mut Browser, steps: &[(&str, &str)]) -> Result<()> {
 
 pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     browser.evaluate(STORE).await?;
-    browser.open(&format!("http://127.0.0.1:{port}/?collection=timed")).await?;
+    browser
+        .open(&format!("http://127.0.0.1:{port}/?collection=timed"))
+        .await?;
     browser.wait("document.querySelector('.row .hit') !== null").await?;
     accessibility::check(browser, "the timeline").await?;
     browser.evaluate(HELPERS).await?;
@@ -77,7 +112,11 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     browser.drag("#scrubber", [0.5, 0.9], [0.5, 0.2]).await?;
     take(browser, MILLION).await?;
     // An open page would go on asking for the collection.
-    browser.open(&format!("http://127.0.0.1:{port}/?collection=pictures")).await?;
-    browser.evaluate("fetch('v1/collections/timed', { method: 'DELETE' })").await?;
+    browser
+        .open(&format!("http://127.0.0.1:{port}/?collection=pictures"))
+        .await?;
+    browser
+        .evaluate("fetch('v1/collections/timed', { method: 'DELETE' })")
+        .await?;
     Ok(())
 }

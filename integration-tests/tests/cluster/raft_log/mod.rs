@@ -50,7 +50,9 @@ pub(crate) fn flip_last(folder: &Path, group: u32, kind: Kind) -> Result<()> {
 }
 
 fn number(bytes: &[u8], at: usize) -> usize {
-    bytes[at..].first_chunk().map_or(0, |number| u32::from_le_bytes(*number)) as usize
+    bytes[at..]
+        .first_chunk()
+        .map_or(0, |number| u32::from_le_bytes(*number)) as usize
 }
 
 /// Byte ranges of the values of all records of this kind and group in a segment.
@@ -62,8 +64,12 @@ fn values(segment: &[u8], group: u32, (tag, which): Kind) -> Vec<Range<usize>> {
         let mut entry = heads_end;
         let frame_end = heads_end + number(segment, frame + 8) + 1;
         while at < heads_end {
-            let (is, of, index, length) =
-                (segment[at], number(segment, at + 1), number(segment, at + 5), number(segment, at + 13));
+            let (is, of, index, length) = (
+                segment[at],
+                number(segment, at + 1),
+                number(segment, at + 5),
+                number(segment, at + 13),
+            );
             at += HEAD;
             let place = if is == ENTRY.0 { &mut entry } else { &mut at };
             let value = *place..*place + length;

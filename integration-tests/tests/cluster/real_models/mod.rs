@@ -18,13 +18,19 @@ async fn hub_serves(model: &str) -> Result<bool> {
     let model = omma_common::models::recommended(model).context("no recommended model")?;
     let hub = std::env::var("HF_ENDPOINT").unwrap_or_else(|_| "https://huggingface.co".to_owned());
     let url = format!("{hub}/{}/resolve/main/model.safetensors", model.repository);
-    let curl = tokio::process::Command::new("curl").args(["-sfLI", "--max-time", "60", &url]).output().await?;
+    let curl = tokio::process::Command::new("curl")
+        .args(["-sfLI", "--max-time", "60", &url])
+        .output()
+        .await?;
     Ok(curl.status.success())
 }
 
 /// A server with the model and the photos, whose embeddings are checked; `None` if the hub does not serve it.
 async fn serve(model: &str, precision: &str, least_cosine: f32) -> Result<Option<(Cluster, Omma)>> {
-    let fetch = tokio::process::Command::new(binary("omma")?).args(["model", "get", model]).output().await?;
+    let fetch = tokio::process::Command::new(binary("omma")?)
+        .args(["model", "get", model])
+        .output()
+        .await?;
     if !fetch.status.success() {
         let said = String::from_utf8_lossy(&fetch.stderr);
         ensure!(!hub_serves(model).await?, "{said}");
@@ -35,13 +41,28 @@ async fn serve(model: &str, precision: &str, least_cosine: f32) -> Result<Option
     let cluster = Cluster::start(options.shard_flags(&["--model", model, "--model-precision", precision])).await?;
     let (client, omma) = (cluster.client()?, Omma::connect(cluster.address()?).await?);
     // In the model's own vector space, pictures are cropped as in `transformers`.
-    omma.create_collection("photos", omma.list_models().await?.models.remove(0).vector_space).await?;
+    omma.create_collection("photos", omma.list_models().await?.models.remove(0).vector_space)
+        .await?;
     let folder = repository().join("integration-tests/tests/cluster/real_models");
     let expected: BTreeMap<String, BTreeMap<String, Vec<f32>>> = serde_json::from_str(include_str!("expected.json"))?;
     for (photo, theirs) in &expected[model] {
-        client.store("photos", vec![picture_image(photo, std::fs::read(folder.join(photo))?.into())], PATIENCE).await?;
-        let stored =
-            omma.get_image("photos", photo, &ReadOptions { include_embeddings: true, ..Default::default() }).await?;
+        client
+            .store(
+                "photos",
+                vec![picture_image(photo, std::fs::read(folder.join(photo))?.into())],
+                PATIENCE,
+            )
+            .await?;
+        let stored = omma
+            .get_image(
+                "photos",
+                photo,
+                &ReadOptions {
+                    include_embeddings: true,
+                    ..Default::default()
+                },
+            )
+            .await?;
         let ours = stored.embeddings.into_values().next().context("no embedding")?;
         let cosine: f32 = ours.values.iter().zip(theirs).map(|(a, b)| a * b).sum();
         note!("{model} in {precision}, {photo}: cosine {cosine:.4} to transformers");
@@ -63,15 +84,23 @@ async fn dinov2_agrees_with_transformers() -> Result<()> {
 async fn siglip2_agrees_with_transformers_and_understands_sentences() -> Result<()> {
     serve("siglip2", "float", 0.999).await?;
     serve("siglip2", "float16", 0.999).await?;
-    let Some((_cluster, omma)) = serve("siglip2", "int8", 0.995).await? else { return Ok(()) };
+    let Some((_cluster, omma)) = serve("siglip2", "int8", 0.995).await? else {
+        return Ok(());
+    };
     for (text, photo) in [
         ("a striped animal with green eyes looks at the camera", "cat.jpg"),
         ("eine Tasse Kaffee mit einem Löffel", "cup.jpg"),
         ("un cohete espera su lanzamiento", "rocket.jpg"),
         ("一只猫", "cat.jpg"),
     ] {
-        let found = omma.search("photos", query::text(text, 1), &SearchOptions::default()).await?;
-        ensure!(found.hits.first().is_some_and(|hit| hit.id == photo), "{text}: {:?}", found.hits);
+        let found = omma
+            .search("photos", query::text(text, 1), &SearchOptions::default())
+            .await?;
+        ensure!(
+            found.hits.first().is_some_and(|hit| hit.id == photo),
+            "{text}: {:?}",
+            found.hits
+        );
     }
     Ok(())
 }

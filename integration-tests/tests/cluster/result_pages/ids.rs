@@ -8,9 +8,16 @@ use super::*;
 #[tokio::test(flavor = "multi_thread")]
 async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<()> {
     const NAME: &str = "by-ids";
-    let (omma, client) = (filled(NAME, (0..20).map(image)).await?, Cluster::shared().await?.client()?);
+    let (omma, client) = (
+        filled(NAME, (0..20).map(image)).await?,
+        Cluster::shared().await?.client()?,
+    );
     let count = async |filter| {
-        let request = CountImagesRequest { collection: NAME.into(), filter: Some(filter), ..Default::default() };
+        let request = CountImagesRequest {
+            collection: NAME.into(),
+            filter: Some(filter),
+            ..Default::default()
+        };
         anyhow::Ok(client.images().count_images(request).await?.into_inner())
     };
     let seen = strings((4..10_000).map(|n| n.to_string()));
@@ -19,18 +26,53 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         filter::text("product > 1 or id = '1'", []),
     ]);
     // Another embedding gives an image another document.
-    omma.put_images(NAME, ["2", "5"].map(|id| NewImage { id: id.into(), ..image(28) }).into()).await?;
-    let mut found = read_on(&omma, NAME, &query::filtered(query::stored("0", 0), wanted.clone()), 2, "").await?;
+    omma.put_images(
+        NAME,
+        ["2", "5"]
+            .map(|id| NewImage {
+                id: id.into(),
+                ..image(28)
+            })
+            .into(),
+    )
+    .await?;
+    let mut found = read_on(
+        &omma,
+        NAME,
+        &query::filtered(query::stored("0", 0), wanted.clone()),
+        2,
+        "",
+    )
+    .await?;
     found.sort();
     assert_eq!(found, ["1", "2", "3"]);
-    for order in [None, Some(ImageOrder { attribute: "product".into(), ..Default::default() })] {
+    for order in [
+        None,
+        Some(ImageOrder {
+            attribute: "product".into(),
+            ..Default::default()
+        }),
+    ] {
         let listed = omma
-            .list_images(NAME, &ListOptions { filter: Some(wanted.clone()), order, ..Default::default() }, "")
+            .list_images(
+                NAME,
+                &ListOptions {
+                    filter: Some(wanted.clone()),
+                    order,
+                    ..Default::default()
+                },
+                "",
+            )
             .await?;
         assert_eq!(Vec::from_iter(listed.images.into_iter().map(|image| image.id)), found);
     }
     assert_eq!(count(wanted).await?.image_count, 3);
-    assert_eq!(count(filter::is_in("product", (12..10_012).map(integer))).await?.image_count, 1);
+    assert_eq!(
+        count(filter::is_in("product", (12..10_012).map(integer)))
+            .await?
+            .image_count,
+        1
+    );
     // A hint is left out if the machine is too busy.
     let hinted = async {
         while count(filter::parse("product = '8'")?).await?.mistyped_attributes != ["product"] {}
@@ -50,18 +92,29 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
     let refusals = [
         omma.create_subscription(watch("a", amplified.clone())).await.map(drop),
         omma.start_deletion(NAME, amplified.clone()).await.map(drop),
-        omma.batch_search(NAME, vec![query::filtered(query::stored("0", 1), amplified); 64], &SearchOptions::default())
-            .await
-            .map(drop),
+        omma.batch_search(
+            NAME,
+            vec![query::filtered(query::stored("0", 1), amplified); 64],
+            &SearchOptions::default(),
+        )
+        .await
+        .map(drop),
     ];
     ensure!(
-        refusals.iter().all(|one| one.as_ref().is_err_and(|error| error.to_string().contains(" bytes"))),
+        refusals
+            .iter()
+            .all(|one| one.as_ref().is_err_and(|error| error.to_string().contains(" bytes"))),
         "{refusals:?}"
     );
-    omma.create_subscription(watch("s", filter::text("id = $id", [("id", string("21"))]))).await?;
+    omma.create_subscription(watch("s", filter::text("id = $id", [("id", string("21"))])))
+        .await?;
     omma.put_images(NAME, (20..23).map(image).collect()).await?;
     let events = omma
-        .list_events(ListEventsRequest { collection: NAME.into(), subscription: "s".into(), ..Default::default() })
+        .list_events(ListEventsRequest {
+            collection: NAME.into(),
+            subscription: "s".into(),
+            ..Default::default()
+        })
         .await?
         .events;
     ensure!(events.iter().map(|event| &event.image_id).eq(["21"]), "{events:?}");
@@ -77,10 +130,31 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         ensure!(refusal.to_string().contains("another type"), "{refusal}");
     }
     let kept = filter::ids(["2", "7"]);
-    client.wait_for_job(omma.start_deletion(NAME, filter::not(kept.clone())).await?.job_id, PATIENCE).await?;
-    assert_eq!([count(kept).await?.image_count, count(filter::text("", [])).await?.image_count], [2, 2]);
-    omma.put_images(NAME, vec![NewImage { attributes: [("id".to_owned(), string("a"))].into(), ..image(1) }]).await?;
-    let refusal = omma.start_deletion(NAME, filter::parse("id != 'a'")?).await.unwrap_err();
+    client
+        .wait_for_job(
+            omma.start_deletion(NAME, filter::not(kept.clone())).await?.job_id,
+            PATIENCE,
+        )
+        .await?;
+    assert_eq!(
+        [
+            count(kept).await?.image_count,
+            count(filter::text("", [])).await?.image_count
+        ],
+        [2, 2]
+    );
+    omma.put_images(
+        NAME,
+        vec![NewImage {
+            attributes: [("id".to_owned(), string("a"))].into(),
+            ..image(1)
+        }],
+    )
+    .await?;
+    let refusal = omma
+        .start_deletion(NAME, filter::parse("id != 'a'")?)
+        .await
+        .unwrap_err();
     ensure!(refusal.to_string().contains("back-quotes"), "{refusal}");
     Ok(())
 }

@@ -12,12 +12,26 @@ async fn large_answers_come_in_parts() -> Result<()> {
     const NAME: &str = "in-parts";
     let large = |n| {
         let mut image = image(n);
-        image.attributes.extend((0..6).map(|part| (part.to_string(), string(format!("{n:10000}")))));
+        image
+            .attributes
+            .extend((0..6).map(|part| (part.to_string(), string(format!("{n:10000}")))));
         image
     };
-    let (omma, channel) = (filled(NAME, (0..IMAGES).map(large)).await?, Cluster::shared().await?.client()?.channel());
-    let (mut images, mut searches) = (ImageServiceClient::new(channel.clone()), SearchServiceClient::new(channel));
-    let (collection, options) = (|| NAME.to_owned(), SearchOptions { include_attributes: true, ..Default::default() });
+    let (omma, channel) = (
+        filled(NAME, (0..IMAGES).map(large)).await?,
+        Cluster::shared().await?.client()?.channel(),
+    );
+    let (mut images, mut searches) = (
+        ImageServiceClient::new(channel.clone()),
+        SearchServiceClient::new(channel),
+    );
+    let (collection, options) = (
+        || NAME.to_owned(),
+        SearchOptions {
+            include_attributes: true,
+            ..Default::default()
+        },
+    );
     let ranked = read_on(&omma, NAME, &query::stored("0", 0), 1000, "").await?;
 
     let search = SearchRequest {
@@ -27,10 +41,18 @@ async fn large_answers_come_in_parts() -> Result<()> {
         ..Default::default()
     };
     ensure!(searches.search(search.clone()).await?.get_ref().truncated);
-    let chosen =
-        searches.search(SearchRequest { attribute_names: vec!["product".into()], ..search }).await?.into_inner();
+    let chosen = searches
+        .search(SearchRequest {
+            attribute_names: vec!["product".into()],
+            ..search
+        })
+        .await?
+        .into_inner();
     ensure!(chosen.hits.len() == 100 && chosen.hits.iter().all(|hit| hit.attributes.keys().eq(["product"])));
-    assert_eq!(ids_of(omma.search(NAME, query::stored("0", 100), &options).await?.hits), ranked[..100]);
+    assert_eq!(
+        ids_of(omma.search(NAME, query::stored("0", 100), &options).await?.hits),
+        ranked[..100]
+    );
 
     let queries = vec![query::stored("0", 40); 2];
     let batch = BatchSearchRequest {
@@ -40,7 +62,14 @@ async fn large_answers_come_in_parts() -> Result<()> {
         ..Default::default()
     };
     ensure!(
-        searches.batch_search(batch).await?.get_ref().results.iter().map(|one| one.error.is_some()).eq([false, true])
+        searches
+            .batch_search(batch)
+            .await?
+            .get_ref()
+            .results
+            .iter()
+            .map(|one| one.error.is_some())
+            .eq([false, true])
     );
     for found in omma.batch_search(NAME, queries, &options).await? {
         assert_eq!(ids_of(found?.hits), ranked[..40]);
@@ -65,18 +94,40 @@ async fn large_answers_come_in_parts() -> Result<()> {
     };
     let part = images.batch_get_images(get).await?.into_inner();
     assert_eq!(part.remaining_ids, ids[2 * part.images.len()..]);
-    ensure!(omma.batch_get_images(NAME, ids, &ReadOptions::default()).await?.iter().map(|image| &image.id).eq(&ranked));
+    ensure!(
+        omma.batch_get_images(NAME, ids, &ReadOptions::default())
+            .await?
+            .iter()
+            .map(|image| &image.id)
+            .eq(&ranked)
+    );
 
-    let list = ListImagesRequest { collection: collection(), page_size: 1000, ..Default::default() };
+    let list = ListImagesRequest {
+        collection: collection(),
+        page_size: 1000,
+        ..Default::default()
+    };
     ensure!(!images.list_images(list).await?.get_ref().next_page_token.is_empty());
     let mut listed = BTreeSet::new();
-    omma.each_image(NAME, &ListOptions::default(), |image| listed.insert(image.id)).await?;
+    omma.each_image(NAME, &ListOptions::default(), |image| listed.insert(image.id))
+        .await?;
     assert_eq!(listed.len(), IMAGES);
 
     let attributes = (0..6).map(|part| part.to_string()).collect();
-    let count = CountImagesRequest { collection: collection(), attributes, max_values: 1000, ..Default::default() };
+    let count = CountImagesRequest {
+        collection: collection(),
+        attributes,
+        max_values: 1000,
+        ..Default::default()
+    };
     ensure!(
-        images.count_images(count).await?.get_ref().attributes.iter().all(|one| one.truncated && one.values.len() > 50)
+        images
+            .count_images(count)
+            .await?
+            .get_ref()
+            .attributes
+            .iter()
+            .all(|one| one.truncated && one.values.len() > 50)
     );
     Ok(omma.delete_collection(NAME).await?)
 }
@@ -93,7 +144,21 @@ async fn embeddings_count_with_the_size_in_which_they_are_sent() -> Result<()> {
         include_embeddings: true,
         ..Default::default()
     };
-    ensure!(ImageServiceClient::new(client.channel()).list_images(list).await?.get_ref().images.len() > 100);
-    client.collections().delete_collection(DeleteCollectionRequest { collection, ..Default::default() }).await?;
+    ensure!(
+        ImageServiceClient::new(client.channel())
+            .list_images(list)
+            .await?
+            .get_ref()
+            .images
+            .len()
+            > 100
+    );
+    client
+        .collections()
+        .delete_collection(DeleteCollectionRequest {
+            collection,
+            ..Default::default()
+        })
+        .await?;
     Ok(())
 }

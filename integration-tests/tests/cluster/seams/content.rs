@@ -25,20 +25,32 @@ impl Content {
     pub(super) async fn of(omma: &Omma, name: &str) -> Result<Self> {
         backfilled(omma, name).await?;
         let (mut settings, mut projections) = (omma.get_collection(name).await?, Vec::new());
-        (settings.name, settings.uid, settings.create_time, settings.digest, settings.memory_bytes) =
-            Default::default();
+        (
+            settings.name,
+            settings.uid,
+            settings.create_time,
+            settings.digest,
+            settings.memory_bytes,
+        ) = Default::default();
         for field in &mut settings.fields {
             field.id = 0;
             if field.projection.is_some() {
                 projections.push(omma.get_projection(name, &field.name).await?);
             }
         }
-        let options = ListOptions { include_embeddings: true, include_thumbnail: true, ..ListOptions::default() };
+        let options = ListOptions {
+            include_embeddings: true,
+            include_thumbnail: true,
+            ..ListOptions::default()
+        };
         Ok(Self {
             settings,
             projections,
             subscriptions: omma.list_subscriptions(name).await?,
-            groups: omma.list_duplicates(name, DuplicateKind::Unspecified, String::new()).await?.groups,
+            groups: omma
+                .list_duplicates(name, DuplicateKind::Unspecified, String::new())
+                .await?
+                .groups,
             found: found_ids(omma, name, query::stored("other", 100)).await?,
             images: omma.list_images(name, &options, "").await?.images,
             stored: stored(omma, name).await?,
@@ -47,10 +59,22 @@ impl Content {
 
     /// Checks that the collection `name` has exactly this content.
     pub(super) async fn is_in(&self, omma: &Omma, name: &str) -> Result<()> {
-        let Self { settings, projections, subscriptions, groups, found, images, stored } = Self::of(omma, name).await?;
+        let Self {
+            settings,
+            projections,
+            subscriptions,
+            groups,
+            found,
+            images,
+            stored,
+        } = Self::of(omma, name).await?;
         ensure!(settings == self.settings, "{settings:?} was {:?}", self.settings);
         ensure!(projections == self.projections, "the projections have changed");
-        ensure!(subscriptions == self.subscriptions, "{subscriptions:?} was {:?}", self.subscriptions);
+        ensure!(
+            subscriptions == self.subscriptions,
+            "{subscriptions:?} was {:?}",
+            self.subscriptions
+        );
         ensure!(groups == self.groups, "{groups:?} was {:?}", self.groups);
         ensure!(found == self.found, "{found:?} was {:?}", self.found);
         ensure!(images == self.images, "the images have changed");

@@ -31,7 +31,11 @@ async fn pairs(cluster: &Cluster, omma: &Omma, dimension: usize) -> Result<Vec<S
 fn written(cluster: &Cluster) -> Result<usize> {
     let pid = cluster.shard_process(0)?.pid().context("the node does not run")?;
     let counters = std::fs::read_to_string(format!("/proc/{pid}/io"))?;
-    Ok(counters.lines().find_map(|line| line.strip_prefix("wchar: ")).context("no wchar")?.parse()?)
+    Ok(counters
+        .lines()
+        .find_map(|line| line.strip_prefix("wchar: "))
+        .context("no wchar")?
+        .parse()?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,16 +47,30 @@ async fn hiding_rewrites_no_image() -> Result<()> {
     // A checkpoint may fall into one of the rounds.
     for _ in 0..3 {
         let before = written(&cluster)?;
-        omma.decide_duplicates(DecideDuplicatesRequest { hide: copies.clone(), ..about(NAME) }).await?;
+        omma.decide_duplicates(DecideDuplicatesRequest {
+            hide: copies.clone(),
+            ..about(NAME)
+        })
+        .await?;
         least = least.min((written(&cluster)? - before) / PAIRS);
-        ensure!(found_ids(&omma, NAME, query::stored("0", 100)).await?.len() == PAIRS - 1, "they are not hidden");
-        omma.decide_duplicates(DecideDuplicatesRequest { unhide: copies.clone(), ..about(NAME) }).await?;
+        ensure!(
+            found_ids(&omma, NAME, query::stored("0", 100)).await?.len() == PAIRS - 1,
+            "they are not hidden"
+        );
+        omma.decide_duplicates(DecideDuplicatesRequest {
+            unhide: copies.clone(),
+            ..about(NAME)
+        })
+        .await?;
     }
     ensure!(least < 4_000, "hiding has written {least} bytes for each image");
     let status = cluster.status().await?;
     let replica = &status.groups.last().context("no group")?.replicas[0];
     let indexed = replica.graph_count + replica.unindexed_count;
-    ensure!(replica.tombstone_count == 0 && indexed == 2 * PAIRS as u64, "the index has changed: {replica:?}");
+    ensure!(
+        replica.tombstone_count == 0 && indexed == 2 * PAIRS as u64,
+        "the index has changed: {replica:?}"
+    );
     Ok(())
 }
 
@@ -60,17 +78,23 @@ async fn hiding_rewrites_no_image() -> Result<()> {
 async fn hidden_images_repeat_no_search_beside_writes() -> Result<()> {
     let (cluster, omma) = start("hiding_searches", 1).await?;
     let hide = pairs(&cluster, &omma, 64).await?;
-    omma.decide_duplicates(DecideDuplicatesRequest { hide, ..about(NAME) }).await?;
+    omma.decide_duplicates(DecideDuplicatesRequest { hide, ..about(NAME) })
+        .await?;
     let search = async || {
         let found = found_ids(&omma, NAME, query::embedding(vec![1.0; 64], 100)).await?;
-        ensure!(found.len() >= PAIRS && found.iter().all(|id| !id.ends_with("-copy")), "{found:?}");
+        ensure!(
+            found.len() >= PAIRS && found.iter().all(|id| !id.ends_with("-copy")),
+            "{found:?}"
+        );
         Ok(())
     };
     let counts = async || {
         let samples = admin::metrics(cluster.admin_ports()[0]).await?;
         let rpc = ("rpc", "omma.internal.v1.ShardService/GetStandIns");
         let asked = admin::sum(&samples, "omma_rpc_requests_total", &[rpc]);
-        asked.zip(admin::sum(&samples, "omma_search_seconds_count", &[])).context("nothing is counted")
+        asked
+            .zip(admin::sum(&samples, "omma_search_seconds_count", &[]))
+            .context("nothing is counted")
     };
     // The first search finds out what stands in for the hidden images.
     search().await?;
@@ -80,7 +104,10 @@ async fn hidden_images_repeat_no_search_beside_writes() -> Result<()> {
         tokio::try_join!(store(&omma, NAME, vec![image_from_embedding("busy", values)]), search())?;
     }
     let now = counts().await?;
-    ensure!(now == (asked, searched + SEARCHES as f64), "{now:?} after {asked} and {searched}");
+    ensure!(
+        now == (asked, searched + SEARCHES as f64),
+        "{now:?} after {asked} and {searched}"
+    );
     Ok(())
 }
 
@@ -88,10 +115,18 @@ async fn hidden_images_repeat_no_search_beside_writes() -> Result<()> {
 async fn no_read_or_deletion_takes_the_last_image_of_a_group_for_a_copy() -> Result<()> {
     let (cluster, omma) = start("hiding_last", 2).await?;
     let hide = pairs(&cluster, &omma, 64).await?;
-    omma.decide_duplicates(DecideDuplicatesRequest { hide, ..about(NAME) }).await?;
+    omma.decide_duplicates(DecideDuplicatesRequest { hide, ..about(NAME) })
+        .await?;
     omma.delete_images(NAME, vec!["0".into()]).await?;
     let counts = omma.count_images(NAME, None, vec![HIDDEN.into()], 0).await?;
-    ensure!(counts.attributes[0].values.iter().map(|one| one.image_count).eq([PAIRS as u64 - 1]), "{counts:?}");
+    ensure!(
+        counts.attributes[0]
+            .values
+            .iter()
+            .map(|one| one.image_count)
+            .eq([PAIRS as u64 - 1]),
+        "{counts:?}"
+    );
 
     let watch = CreateSubscriptionRequest {
         collection: NAME.into(),
@@ -101,9 +136,16 @@ async fn no_read_or_deletion_takes_the_last_image_of_a_group_for_a_copy() -> Res
         filter: Some(filter::not(filter::exists(HIDDEN))),
         ..Default::default()
     };
-    ensure!(omma.create_subscription(watch).await.is_err_and(|error| error.to_string().contains(HIDDEN)));
+    ensure!(
+        omma.create_subscription(watch)
+            .await
+            .is_err_and(|error| error.to_string().contains(HIDDEN))
+    );
     let refused = omma.delete_matching(NAME, filter::exists(KIND), |_| {}).await;
-    ensure!(refused.is_err_and(|error| error.to_string().contains(HIDDEN)), "it would delete 0-copy");
+    ensure!(
+        refused.is_err_and(|error| error.to_string().contains(HIDDEN)),
+        "it would delete 0-copy"
+    );
     omma.delete_matching(NAME, filter::exists(HIDDEN), |_| {}).await?;
     let left = found_ids(&omma, NAME, query::embedding(vec![1.0; 64], 100)).await?;
     ensure!(left.len() == PAIRS && left.contains("0-copy"), "{left:?}");

@@ -22,7 +22,10 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 /// One node with so many `groups`, whose default model is the tiny "clip".
 async fn start(name: &str, groups: usize) -> Result<(Cluster, Omma)> {
-    let options = ClusterOptions { groups, ..ClusterOptions::single(name) };
+    let options = ClusterOptions {
+        groups,
+        ..ClusterOptions::single(name)
+    };
     let cluster = Cluster::start(options.shard_flags(&["--model", &models::tiny("clip").to_string_lossy()])).await?;
     let omma = Omma::connect(cluster.address()?).await?;
     Ok((cluster, omma))
@@ -41,7 +44,12 @@ async fn search(omma: &Omma, collection: &str, query: Query) -> Result<SearchRes
 }
 
 async fn found_ids(omma: &Omma, collection: &str, query: Query) -> Result<BTreeSet<String>> {
-    Ok(search(omma, collection, query).await?.hits.into_iter().map(|hit| hit.id).collect())
+    Ok(search(omma, collection, query)
+        .await?
+        .hits
+        .into_iter()
+        .map(|hit| hit.id)
+        .collect())
 }
 
 /// Waits until each computed field is ready, and all images have it.
@@ -68,13 +76,21 @@ async fn group_duplicates(omma: &Omma, collection: &str) -> Result<()> {
 
 /// A request without decisions.
 fn about(collection: &str) -> DecideDuplicatesRequest {
-    DecideDuplicatesRequest { collection: collection.into(), ..Default::default() }
+    DecideDuplicatesRequest {
+        collection: collection.into(),
+        ..Default::default()
+    }
 }
 
 /// The ids in the events after `cursor`, which then moves on.
 async fn events(omma: &Omma, collection: &str, subscription: &str, cursor: &mut String) -> Result<Vec<String>> {
     let (collection, subscription) = (collection.to_owned(), subscription.to_owned());
-    let request = ListEventsRequest { collection, subscription, cursor: cursor.clone(), ..Default::default() };
+    let request = ListEventsRequest {
+        collection,
+        subscription,
+        cursor: cursor.clone(),
+        ..Default::default()
+    };
     let page = omma.list_events(request).await?;
     *cursor = page.cursor;
     Ok(page.events.into_iter().map(|event| event.image_id).collect())

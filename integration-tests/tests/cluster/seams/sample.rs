@@ -33,9 +33,19 @@ pub(super) async fn start(name: &str, groups: usize) -> Result<(Cluster, Omma)> 
     let mut fields = Vec::new();
     for model in ["siglip", "dinov2"] {
         models::load(&omma, model, &models::tiny(model)).await?;
-        fields.push(Field { model: model.into(), ..Field::default() });
+        fields.push(Field {
+            model: model.into(),
+            ..Field::default()
+        });
     }
-    omma.create_collection_with("keeps-models", CollectionOptions { fields, ..Default::default() }).await?;
+    omma.create_collection_with(
+        "keeps-models",
+        CollectionOptions {
+            fields,
+            ..Default::default()
+        },
+    )
+    .await?;
     Ok((cluster, omma))
 }
 
@@ -66,33 +76,72 @@ pub(super) fn image(id: &str) -> Result<NewImage> {
     );
     // A random model would not tell the detail from the cells of a grid.
     let boxes = if axis == 2 { vec![place()] } else { Vec::new() };
-    Ok(NewImage { attributes: [("name".to_owned(), string(id))].into(), boxes, ..image })
+    Ok(NewImage {
+        attributes: [("name".to_owned(), string(id))].into(),
+        boxes,
+        ..image
+    })
 }
 
 /// A projection that reverses the numbers, and so keeps all scores.
 fn projection(name: &str, input: &str, dimension: usize) -> Field {
     let rows = (0..dimension * dimension).map(|at| f32::from(at / dimension + at % dimension + 1 == dimension));
     let weights = vector::to_bytes(&Vec::from_iter(std::iter::repeat_n(0.0, dimension).chain(rows)));
-    let projection = Some(Projection { weights, unrelated_score: 0.2, match_threshold: 0.6, ..Default::default() });
-    Field { name: name.into(), input: input.into(), projection, ..Field::default() }
+    let projection = Some(Projection {
+        weights,
+        unrelated_score: 0.2,
+        match_threshold: 0.6,
+        ..Default::default()
+    });
+    Field {
+        name: name.into(),
+        input: input.into(),
+        projection,
+        ..Field::default()
+    }
 }
 
 pub(super) fn supplied(dimension: u32) -> Field {
-    Field { name: "own".into(), vector_space: Some(VectorSpace { id: "own".into(), dimension }), ..Field::default() }
+    Field {
+        name: "own".into(),
+        vector_space: Some(VectorSpace {
+            id: "own".into(),
+            dimension,
+        }),
+        ..Field::default()
+    }
 }
 
 /// Whole, its regions and its projection; as published; in the background; supplied, and its projection.
 async fn fields(omma: &Omma) -> Result<[Field; 7]> {
     let models = omma.list_models().await?.models;
-    let space =
-        |name: &str| models.iter().find(|model| model.name == name).and_then(|model| model.vector_space.clone());
-    let of_model = |name: &str, model: &str| Field { name: name.into(), model: model.into(), ..Field::default() };
+    let space = |name: &str| {
+        models
+            .iter()
+            .find(|model| model.name == name)
+            .and_then(|model| model.vector_space.clone())
+    };
+    let of_model = |name: &str, model: &str| Field {
+        name: name.into(),
+        model: model.into(),
+        ..Field::default()
+    };
     Ok([
         of_model("whole", "clip"),
-        Field { source: source::REGIONS.into(), input: "whole".into(), ..Field::default() },
+        Field {
+            source: source::REGIONS.into(),
+            input: "whole".into(),
+            ..Field::default()
+        },
         projection("learned", "whole", space("clip").context("no clip")?.dimension as usize),
-        Field { vector_space: space("siglip"), ..of_model("published", "siglip") },
-        Field { background: true, ..of_model("background", "dinov2") },
+        Field {
+            vector_space: space("siglip"),
+            ..of_model("published", "siglip")
+        },
+        Field {
+            background: true,
+            ..of_model("background", "dinov2")
+        },
         supplied(4),
         projection("own-learned", "own", 4),
     ])
@@ -101,7 +150,14 @@ async fn fields(omma: &Omma) -> Result<[Field; 7]> {
 /// Creates the collection with all its fields, and then stores its images.
 pub(super) async fn create(omma: &Omma, name: &str) -> Result<()> {
     let fields = fields(omma).await?.into();
-    omma.create_collection_with(name, CollectionOptions { fields, ..Default::default() }).await?;
+    omma.create_collection_with(
+        name,
+        CollectionOptions {
+            fields,
+            ..Default::default()
+        },
+    )
+    .await?;
     store(omma, name, IDS.into_iter().map(image).collect::<Result<_>>()?).await?;
     backfilled(omma, name).await
 }
@@ -109,9 +165,27 @@ pub(super) async fn create(omma: &Omma, name: &str) -> Result<()> {
 /// The same with the fields in another order, most of which are backfilled.
 pub(super) async fn grow(omma: &Omma, name: &str) -> Result<()> {
     let [whole, regions, learned, published, background, own, own_learned] = fields(omma).await?;
-    omma.create_collection_with(name, CollectionOptions { fields: vec![own, published], ..Default::default() }).await?;
+    omma.create_collection_with(
+        name,
+        CollectionOptions {
+            fields: vec![own, published],
+            ..Default::default()
+        },
+    )
+    .await?;
     let images = IDS.into_iter().map(image).collect::<Result<Vec<_>>>()?;
-    store(omma, name, images.iter().map(|image| NewImage { boxes: Vec::new(), ..image.clone() }).collect()).await?;
+    store(
+        omma,
+        name,
+        images
+            .iter()
+            .map(|image| NewImage {
+                boxes: Vec::new(),
+                ..image.clone()
+            })
+            .collect(),
+    )
+    .await?;
     // An input must be ready before a field is added to it.
     for some in [vec![own_learned, background, whole], vec![learned, regions]] {
         for field in some {
@@ -124,6 +198,13 @@ pub(super) async fn grow(omma: &Omma, name: &str) -> Result<()> {
 }
 
 pub(super) async fn set_default(omma: &Omma, name: &str, field: &str) -> Result<()> {
-    omma.update_collection(name, CollectionChanges { default_field: Some(field.into()), ..Default::default() }).await?;
+    omma.update_collection(
+        name,
+        CollectionChanges {
+            default_field: Some(field.into()),
+            ..Default::default()
+        },
+    )
+    .await?;
     Ok(())
 }

@@ -71,7 +71,10 @@ fn embedding(is_near: bool) -> Vec<f32> {
 /// A put of an image, without its embedding.
 fn image(id: &str, Known { picture, is_public, .. }: Known) -> Result<NewImage> {
     let attributes = [("public".to_owned(), boolean(is_public))].into();
-    Ok(NewImage { attributes, ..image_from_picture(id, png(&draw(picture, 64, 48))?) })
+    Ok(NewImage {
+        attributes,
+        ..image_from_picture(id, png(&draw(picture, 64, 48))?)
+    })
 }
 
 struct Model {
@@ -82,18 +85,27 @@ struct Model {
 
 impl Model {
     fn random_step(&self, rng: &mut StdRng) -> Step {
-        let (any, free) =
-            (IDS[rng.random_range(0..IDS.len())], IDS.into_iter().filter(|id| !self.images.contains_key(id)));
-        match (rng.random_range(0..14), self.images.keys().copied().choose(rng), free.choose(rng)) {
+        let (any, free) = (
+            IDS[rng.random_range(0..IDS.len())],
+            IDS.into_iter().filter(|id| !self.images.contains_key(id)),
+        );
+        match (
+            rng.random_range(0..14),
+            self.images.keys().copied().choose(rng),
+            free.choose(rng),
+        ) {
             (0, Some(id), _) => Step::Supply(id, rng.random()),
             (1 | 2, Some(id), Some(free)) => Step::Rename(id, free),
             (3, Some(id), _) => Step::Delete(id),
             (4, Some(id), _) => Step::Expire(id),
             (6 | 7, Some(id), _) => Step::Publish(id, rng.random()),
             (5, Some(id), _) => Step::Hide(id),
-            _ => {
-                Step::Put(any, rng.random_range(0..PICTURES), rng.random(), rng.random::<bool>().then(|| rng.random()))
-            }
+            _ => Step::Put(
+                any,
+                rng.random_range(0..PICTURES),
+                rng.random(),
+                rng.random::<bool>().then(|| rng.random()),
+            ),
         }
     }
 
@@ -101,25 +113,56 @@ impl Model {
     async fn take(&mut self, step: Step) -> Result<Option<Id>> {
         let (id, next, write) = match step {
             Step::Put(id, picture, is_public, is_near) => {
-                let old = self.images.get(id).copied().filter(|old| old.picture == picture).unwrap_or_default();
-                let next = Known { picture, is_public, is_near: is_near.or(old.is_near), ..old };
+                let old = self
+                    .images
+                    .get(id)
+                    .copied()
+                    .filter(|old| old.picture == picture)
+                    .unwrap_or_default();
+                let next = Known {
+                    picture,
+                    is_public,
+                    is_near: is_near.or(old.is_near),
+                    ..old
+                };
                 let supply = |image, is_near| with_embedding(image, "own", embedding(is_near));
                 (id, next, is_near.into_iter().fold(image(id, next)?, supply))
             }
             Step::Supply(id, is_near) => (
                 id,
-                Known { is_near: Some(is_near), ..self.images[id] },
+                Known {
+                    is_near: Some(is_near),
+                    ..self.images[id]
+                },
                 embedding_update(id, "own", embedding(is_near)),
             ),
             Step::Rename(from, to) => {
-                let options = ReadOptions { include_carry_over: true, ..ReadOptions::default() };
-                let carry_over =
-                    self.omma.batch_get_images(NAME, vec![from.into()], &options).await?.remove(0).carry_over;
-                (to, self.images[from], NewImage { carry_over, ..image(to, self.images[from])? })
+                let options = ReadOptions {
+                    include_carry_over: true,
+                    ..ReadOptions::default()
+                };
+                let carry_over = self
+                    .omma
+                    .batch_get_images(NAME, vec![from.into()], &options)
+                    .await?
+                    .remove(0)
+                    .carry_over;
+                (
+                    to,
+                    self.images[from],
+                    NewImage {
+                        carry_over,
+                        ..image(to, self.images[from])?
+                    },
+                )
             }
             Step::Publish(id, is_public) => {
-                self.update(attribute_update(id, [("public", boolean(is_public))])).await?;
-                let next = Known { is_public, ..self.images[id] };
+                self.update(attribute_update(id, [("public", boolean(is_public))]))
+                    .await?;
+                let next = Known {
+                    is_public,
+                    ..self.images[id]
+                };
                 return Ok((self.images.insert(id, next) != Some(next)).then_some(id));
             }
             Step::Delete(id) => return self.delete(id).await.map(|()| None),
@@ -141,12 +184,25 @@ impl Model {
 
     async fn expire(&mut self, id: Id) -> Result<()> {
         self.images.remove(id);
-        let update = attribute_update(id, [("until", timestamp(prost_types::Timestamp { seconds: 1, nanos: 0 }))]);
-        self.update(AttributeUpdate { remove_others: true, ..update }).await
+        let update = attribute_update(
+            id,
+            [("until", timestamp(prost_types::Timestamp { seconds: 1, nanos: 0 }))],
+        );
+        self.update(AttributeUpdate {
+            remove_others: true,
+            ..update
+        })
+        .await
     }
 
     async fn update(&self, update: AttributeUpdate) -> Result<()> {
-        Ok(self.omma.update_attributes(NAME, vec![update]).await?.remove(0).result.map(drop)?)
+        Ok(self
+            .omma
+            .update_attributes(NAME, vec![update])
+            .await?
+            .remove(0)
+            .result
+            .map(drop)?)
     }
 
     async fn hide(&mut self, id: Id) -> Result<()> {
@@ -162,14 +218,23 @@ impl Model {
             }
         }
         if self.has_stand_in(id) {
-            self.omma.decide_duplicates(DecideDuplicatesRequest { hide: vec![id.into()], ..about(NAME) }).await?;
+            self.omma
+                .decide_duplicates(DecideDuplicatesRequest {
+                    hide: vec![id.into()],
+                    ..about(NAME)
+                })
+                .await?;
             self.images.entry(id).or_default().is_marked = true;
         }
         Ok(())
     }
 
     fn has_stand_in(&self, id: Id) -> bool {
-        let mut others = self.images.iter().filter(|(other, _)| **other != id).map(|(_, known)| known);
+        let mut others = self
+            .images
+            .iter()
+            .filter(|(other, _)| **other != id)
+            .map(|(_, known)| known);
         others.any(|other| other.picture == self.images[id].picture && other.is_grouped && !other.is_marked)
     }
 
@@ -182,22 +247,44 @@ impl Model {
         let (hidden, shown): (Vec<Id>, Vec<Id>) = self.images.keys().copied().partition(is_hidden);
         let found = self.found().await?;
         ensure!(found.iter().eq(&shown), "a search finds {found:?}, and not {shown:?}");
-        let options = ListOptions { filter: Some(filter::exists(HIDDEN)), ..ListOptions::default() };
-        let listed =
-            Vec::from_iter(self.omma.list_images(NAME, &options, "").await?.images.into_iter().map(|image| image.id));
+        let options = ListOptions {
+            filter: Some(filter::exists(HIDDEN)),
+            ..ListOptions::default()
+        };
+        let listed = Vec::from_iter(
+            self.omma
+                .list_images(NAME, &options, "")
+                .await?
+                .images
+                .into_iter()
+                .map(|image| image.id),
+        );
         ensure!(listed == hidden, "{listed:?} are listed as hidden, and not {hidden:?}");
 
-        let options = ListOptions { include_embeddings: true, ..ListOptions::default() };
+        let options = ListOptions {
+            include_embeddings: true,
+            ..ListOptions::default()
+        };
         let listed = self.omma.list_images(NAME, &options, "").await?.images;
-        ensure!(listed.iter().map(|image| &image.id).eq(self.images.keys()), "{listed:?}");
+        ensure!(
+            listed.iter().map(|image| &image.id).eq(self.images.keys()),
+            "{listed:?}"
+        );
         for (image, known) in listed.iter().zip(self.images.values()) {
             let own = image.embeddings.get("own").map(|own| own.values.clone());
-            ensure!(own == known.is_near.map(embedding), "{} has the embedding {own:?}", image.id);
+            ensure!(
+                own == known.is_near.map(embedding),
+                "{} has the embedding {own:?}",
+                image.id
+            );
         }
 
         let matching = changed.filter(|id| self.images[id].is_public && self.images[id].is_near == Some(true));
         let ids = events(&self.omma, NAME, "near", &mut self.cursor).await?;
-        ensure!(ids == matching.as_slice(), "the events are of {ids:?}, and not of {matching:?}");
+        ensure!(
+            ids == matching.as_slice(),
+            "the events are of {ids:?}, and not of {matching:?}"
+        );
         Ok(())
     }
 }
@@ -205,25 +292,53 @@ impl Model {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_picture_is_found_and_keeps_what_was_said_whatever_happens_to_its_copies() -> Result<()> {
     let (mut rng, (_cluster, omma)) = (generator(seed("succession"), 0), start("succession", 2).await?);
-    let fields = vec![Field { model: "clip".into(), ..Field::default() }, sample::supplied(2)];
-    let options = CollectionOptions { fields, expiry_attribute: "until".into(), ..Default::default() };
+    let fields = vec![
+        Field {
+            model: "clip".into(),
+            ..Field::default()
+        },
+        sample::supplied(2),
+    ];
+    let options = CollectionOptions {
+        fields,
+        expiry_attribute: "until".into(),
+        ..Default::default()
+    };
     omma.create_collection_with(NAME, options).await?;
     let request = CreateSubscriptionRequest {
         collection: NAME.into(),
         subscription: "near".into(),
         field: "own".into(),
-        embedding: Some(Embedding { values: embedding(true) }),
+        embedding: Some(Embedding {
+            values: embedding(true),
+        }),
         filter: Some(filter::equals("public", boolean(true))),
         min_score: Some(0.9),
         ..Default::default()
     };
     omma.create_subscription(request).await?;
-    let (mut model, mut steps) = (Model { omma, images: BTreeMap::new(), cursor: String::new() }, Vec::new());
+    let (mut model, mut steps) = (
+        Model {
+            omma,
+            images: BTreeMap::new(),
+            cursor: String::new(),
+        },
+        Vec::new(),
+    );
     for n in 0..KNOWN_FAULTS.len() + RANDOM_STEPS {
-        let step = KNOWN_FAULTS.get(n).copied().unwrap_or_else(|| model.random_step(&mut rng));
+        let step = KNOWN_FAULTS
+            .get(n)
+            .copied()
+            .unwrap_or_else(|| model.random_step(&mut rng));
         steps.push(step);
-        let changed = model.take(step).await.with_context(|| format!("the last of {steps:?}"))?;
-        model.check(changed).await.with_context(|| format!("after {steps:?}, with {:?}", model.images))?;
+        let changed = model
+            .take(step)
+            .await
+            .with_context(|| format!("the last of {steps:?}"))?;
+        model
+            .check(changed)
+            .await
+            .with_context(|| format!("after {steps:?}, with {:?}", model.images))?;
     }
     Ok(())
 }
@@ -234,12 +349,23 @@ async fn decisions_follow_the_files_that_index_finds_renamed() -> Result<()> {
     let (form, cat) = (png(&scene(1))?.to_vec(), png(&scene(2))?.to_vec());
     let signed = [&form[..], b"\n"].concat();
     std::fs::create_dir_all(home.folder.join("files/old"))?;
-    for (name, bytes) in [("form", &form), ("form-signed", &signed), ("cat", &cat), ("cat-copy", &cat)] {
+    for (name, bytes) in [
+        ("form", &form),
+        ("form-signed", &signed),
+        ("cat", &cat),
+        ("cat-copy", &cat),
+    ] {
         std::fs::write(home.folder.join(format!("files/old/{name}.png")), bytes)?;
     }
     let hidden = || {
         let listed = home.json(&format!("list --where {HIDDEN}=true"))?;
-        anyhow::Ok(Vec::from_iter(listed["images"].as_array().into_iter().flatten().map(|image| image["id"].clone())))
+        anyhow::Ok(Vec::from_iter(
+            listed["images"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(|image| image["id"].clone()),
+        ))
     };
     home.says("index files", "4 new")?;
     home.says("duplicates", "form-signed.png")?;

@@ -63,26 +63,51 @@ impl Tenant {
     pub(super) async fn call(&self, call: Call, n: usize) -> Result<Option<Box<dyn Any>>> {
         let (client, collection) = (self.client(n), self.collection(n % COLLECTIONS));
         let picture = || jpeg(&draw(n as u64, 64, 64), 80);
-        let sharpness = Field { source: "sharpness".into(), ..Field::default() };
+        let sharpness = Field {
+            source: "sharpness".into(),
+            ..Field::default()
+        };
         match call {
             Call::CreateCollection => _ = client.create(&self.collection(COLLECTIONS + n), Some(2)).await?,
             Call::SetAlias => {
-                let request =
-                    SetAliasRequest { alias: self.collection(COLLECTIONS + n), collection, ..Default::default() };
+                let request = SetAliasRequest {
+                    alias: self.collection(COLLECTIONS + n),
+                    collection,
+                    ..Default::default()
+                };
                 client.collections().set_alias(request).await?;
             }
             Call::AddField => self.add_field(n, sharpness).await?,
-            Call::AddBackgroundField => self.add_field(n, Field { background: true, ..sharpness }).await?,
+            Call::AddBackgroundField => {
+                self.add_field(
+                    n,
+                    Field {
+                        background: true,
+                        ..sharpness
+                    },
+                )
+                .await?
+            }
             Call::AddProjection(rows) => self.add_field(n, projection(n, rows)).await?,
             Call::DeleteMatching => {
-                let request =
-                    DeleteMatchingImagesRequest { collection, filter: Some(exists("none")), ..Default::default() };
+                let request = DeleteMatchingImagesRequest {
+                    collection,
+                    filter: Some(exists("none")),
+                    ..Default::default()
+                };
                 let job = client.images().delete_matching_images(request).await?.into_inner().job;
                 client.wait_for_job(job.unwrap_or_default().job_id, PATIENCE).await?;
             }
             Call::FindDuplicates => {
-                let request = FindDuplicatesRequest { collection, ..Default::default() };
-                let job = DuplicateServiceClient::new(client.link()).find_duplicates(request).await?.into_inner().job;
+                let request = FindDuplicatesRequest {
+                    collection,
+                    ..Default::default()
+                };
+                let job = DuplicateServiceClient::new(client.link())
+                    .find_duplicates(request)
+                    .await?
+                    .into_inner()
+                    .job;
                 client.wait_for_job(job.unwrap_or_default().job_id, PATIENCE).await?;
             }
             Call::Subscribe(bytes) => self.subscribe(n, bytes).await?,
@@ -95,17 +120,25 @@ impl Tenant {
                 return Ok(Some(Box::new(client.subscriptions().follow_events(request).await?)));
             }
             Call::BeginBackup => {
-                let request = BeginBackupRequest { collection, ..Default::default() };
+                let request = BeginBackupRequest {
+                    collection,
+                    ..Default::default()
+                };
                 BackupServiceClient::new(client.link()).begin_backup(request).await?;
             }
             Call::Learn => {
                 let (collection, label_attribute) = (self.collection(0), "label".into());
-                let request =
-                    LearnProjectionRequest { collection, label_attribute, dry_run: true, ..Default::default() };
+                let request = LearnProjectionRequest {
+                    collection,
+                    label_attribute,
+                    dry_run: true,
+                    ..Default::default()
+                };
                 client.collections().learn_projection(request).await?;
             }
             Call::Put(count, bytes) => {
-                self.put(n, (0..count).map(|i| labelled(n * count + i, bytes)).collect()).await?
+                self.put(n, (0..count).map(|i| labelled(n * count + i, bytes)).collect())
+                    .await?
             }
             Call::Overwrite => self.put(n, vec![vector_image("same", embedding(n))]).await?,
             Call::Update => self.update(n).await?,
@@ -124,24 +157,52 @@ impl Tenant {
     }
 
     pub(super) async fn add_field(&self, n: usize, field: Field) -> Result<()> {
-        let field = Some(Field { name: format!("field{n}"), ..field });
-        let request = AddFieldRequest { collection: self.collection(n % COLLECTIONS), field, ..Default::default() };
+        let field = Some(Field {
+            name: format!("field{n}"),
+            ..field
+        });
+        let request = AddFieldRequest {
+            collection: self.collection(n % COLLECTIONS),
+            field,
+            ..Default::default()
+        };
         Ok(self.client(n).collections().add_field(request).await.map(drop)?)
     }
 
     async fn search_where(&self, n: usize, text: String) -> Result<()> {
         let filter = Some(filter::Condition::Text(text).into());
-        let query = Some(Query { target: Some(by_vector(&embedding(n))), filter, ..Default::default() });
-        let request = SearchRequest { collection: self.collection(n % COLLECTIONS), query, ..Default::default() };
+        let query = Some(Query {
+            target: Some(by_vector(&embedding(n))),
+            filter,
+            ..Default::default()
+        });
+        let request = SearchRequest {
+            collection: self.collection(n % COLLECTIONS),
+            query,
+            ..Default::default()
+        };
         Ok(self.client(n).searches().search(request).await.map(drop)?)
     }
 
     async fn update(&self, n: usize) -> Result<()> {
         let update = omma_client::attribute_update("same", [("n", omma_client::attributes::integer(n as i64))]);
-        let updates = vec![AttributeUpdate { condition: Some(omma_common::filter::not(exists("none"))), ..update }];
-        let request =
-            UpdateAttributesRequest { collection: self.collection(n % COLLECTIONS), updates, ..Default::default() };
-        let result = self.client(n).images().update_attributes(request).await?.into_inner().results.remove(0);
+        let updates = vec![AttributeUpdate {
+            condition: Some(omma_common::filter::not(exists("none"))),
+            ..update
+        }];
+        let request = UpdateAttributesRequest {
+            collection: self.collection(n % COLLECTIONS),
+            updates,
+            ..Default::default()
+        };
+        let result = self
+            .client(n)
+            .images()
+            .update_attributes(request)
+            .await?
+            .into_inner()
+            .results
+            .remove(0);
         result.error.map_or(Ok(()), |error| Err(anyhow::anyhow!(error.message)))
     }
 
@@ -152,14 +213,26 @@ impl Tenant {
             subscription: format!("s{n}"),
             embedding: Some(Embedding { values: embedding(n) }),
             min_score: Some(-1.0),
-            filter: Some(omma_common::filter::parse(&format!("label != '{}'", "y".repeat(bytes)))?),
+            filter: Some(omma_common::filter::parse(&format!(
+                "label != '{}'",
+                "y".repeat(bytes)
+            ))?),
             ..Default::default()
         };
-        Ok(self.client(n).subscriptions().create_subscription(request).await.map(drop)?)
+        Ok(self
+            .client(n)
+            .subscriptions()
+            .create_subscription(request)
+            .await
+            .map(drop)?)
     }
 
     async fn put(&self, n: usize, images: Vec<NewImage>) -> Result<()> {
-        let results = self.client(n).put(&self.collection(n % COLLECTIONS), images).await?.results;
+        let results = self
+            .client(n)
+            .put(&self.collection(n % COLLECTIONS), images)
+            .await?
+            .results;
         let error = results.into_iter().find_map(|result| result.error);
         ensure!(error.is_none(), "{error:?}");
         Ok(())
@@ -169,11 +242,21 @@ impl Tenant {
 /// An image of one of four classes, whose names have about so many bytes.
 pub(super) fn labelled(n: usize, bytes: usize) -> NewImage {
     let attributes = [("label".to_owned(), string(format!("{}{}", n % 4, "x".repeat(bytes))))].into();
-    NewImage { attributes, ..vector_image(&format!("i{n}"), embedding(n)) }
+    NewImage {
+        attributes,
+        ..vector_image(&format!("i{n}"), embedding(n))
+    }
 }
 
 pub(super) fn projection(n: usize, rows: usize) -> Field {
     let weights = to_bytes(&Vec::from_iter((0..=rows).flat_map(|row| embedding(1000 + n + row))));
-    let projection = Some(Projection { weights, ..Projection::default() });
-    Field { input: "efficientnet-lite0".into(), projection, ..Field::default() }
+    let projection = Some(Projection {
+        weights,
+        ..Projection::default()
+    });
+    Field {
+        input: "efficientnet-lite0".into(),
+        projection,
+        ..Field::default()
+    }
 }

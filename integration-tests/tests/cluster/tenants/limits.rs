@@ -27,7 +27,12 @@ struct Shared {
 }
 
 const fn row(refusal: &'static str, call: Call, at_once: usize) -> Shared {
-    Shared { refusal, call, at_once, needs: (Call::Put(1, 0), COLLECTIONS) }
+    Shared {
+        refusal,
+        call,
+        at_once,
+        needs: (Call::Put(1, 0), COLLECTIONS),
+    }
 }
 
 const COORDINATOR_FLAGS: &str = "--max-collections=12 --max-aliases=4 --max-jobs=8 --max-filter-jobs=2 --max-background-fields=4 \
@@ -51,10 +56,19 @@ const SHARED: &[Shared] = &[
     row("--max-tenant-disk-mib", Call::Put(8, 60_000), 1),
     row("backups", Call::BeginBackup, 1),
     row("--request-memory-mib", Call::SendMuch, 8),
-    Shared { needs: (Call::Subscribe(1), 1), ..row("--max-requests", Call::Follow, 16) },
+    Shared {
+        needs: (Call::Subscribe(1), 1),
+        ..row("--max-requests", Call::Follow, 16)
+    },
     // The comparisons with subscriptions, the budget for writes, and the proposals.
-    Shared { needs: (Call::Subscribe(1), 12), ..row("", Call::Overwrite, 60) },
-    Shared { needs: (Call::Overwrite, COLLECTIONS), ..row("", Call::Update, 60) },
+    Shared {
+        needs: (Call::Subscribe(1), 12),
+        ..row("", Call::Overwrite, 60)
+    },
+    Shared {
+        needs: (Call::Overwrite, COLLECTIONS),
+        ..row("", Call::Update, 60)
+    },
     // The reads, and the memory for their answers.
     row("", Call::Search, 60),
     // The fields that a coordinator has decoded.
@@ -65,13 +79,21 @@ const SHARED: &[Shared] = &[
     row("", Call::SearchByPicture, 16),
     row("", Call::SearchByWords, 60),
     // The turns of jobs, and the comparer.
-    Shared { needs: (Call::PutPicture, COLLECTIONS), ..row("", Call::FindDuplicates, COLLECTIONS) },
-    Shared { needs: (Call::Put(48, 0), 1), ..row("", Call::Learn, 3) },
+    Shared {
+        needs: (Call::PutPicture, COLLECTIONS),
+        ..row("", Call::FindDuplicates, COLLECTIONS)
+    },
+    Shared {
+        needs: (Call::Put(48, 0), 1),
+        ..row("", Call::Learn, 3)
+    },
 ];
 
 #[test]
 fn the_walk_has_every_limit_that_the_manual_names() {
-    let flags = include_str!("../../../../docs/tenants.md").split('`').filter(|quoted| quoted.starts_with("--max-"));
+    let flags = include_str!("../../../../docs/tenants.md")
+        .split('`')
+        .filter(|quoted| quoted.starts_with("--max-"));
     let without_row = flags.filter(|flag| SHARED.iter().all(|shared| shared.refusal != *flag));
     // The walk ends with this one.
     assert_eq!(Vec::from_iter(without_row), ["--max-put-events"]);
@@ -82,8 +104,12 @@ fn the_walk_has_every_limit_that_the_manual_names() {
 async fn what_one_tenant_has_exhausted_another_can_still_use() -> Result<()> {
     let flags = |all: &'static str| Vec::from_iter(all.split_whitespace());
     let options = ClusterOptions::single("tenant_limits").secured();
-    let cluster =
-        Cluster::start(options.coordinator_flags(&flags(COORDINATOR_FLAGS)).shard_flags(&flags(SHARD_FLAGS))).await?;
+    let cluster = Cluster::start(
+        options
+            .coordinator_flags(&flags(COORDINATOR_FLAGS))
+            .shard_flags(&flags(SHARD_FLAGS)),
+    )
+    .await?;
     let (tenants, mut failures) = (Tenant::two(&cluster).await?, Vec::new());
     for shared in SHARED {
         begin_anew(&cluster, &tenants, shared.needs).await?;
@@ -95,26 +121,58 @@ async fn what_one_tenant_has_exhausted_another_can_still_use() -> Result<()> {
 
     // Events count before they are made.
     begin_anew(&cluster, &tenants, (Call::Subscribe(1), 30)).await?;
-    let refusal = tenants[0].call(Call::Put(101, 0), 0).await.err().context("1,010 events were accepted")?;
+    let refusal = tenants[0]
+        .call(Call::Put(101, 0), 0)
+        .await
+        .err()
+        .context("1,010 events were accepted")?;
     ensure!(format!("{refusal:#}").contains("(--max-put-events)"), "{refusal:#}");
     ensure!(cluster.client()?.count(&tenants[0].collection(0)).await? == 100);
     // Each retry of one request stores more, and no image has its events twice.
     let (client, collection) = (tenants[1].client(0), tenants[1].collection(0));
-    let results = client.store(&collection, (0..250).map(|n| labelled(n, 0)).collect(), PATIENCE).await?.results;
-    ensure!(results.iter().all(|result| result.effect() == PutEffect::Created), "{results:?}");
-    let list = ListEventsRequest { collection, subscription: "s0".into(), page_size: 1000, ..Default::default() };
-    ensure!(client.subscriptions().list_events(list).await?.into_inner().events.len() == 250);
+    let results = client
+        .store(&collection, (0..250).map(|n| labelled(n, 0)).collect(), PATIENCE)
+        .await?
+        .results;
+    ensure!(
+        results.iter().all(|result| result.effect() == PutEffect::Created),
+        "{results:?}"
+    );
+    let list = ListEventsRequest {
+        collection,
+        subscription: "s0".into(),
+        page_size: 1000,
+        ..Default::default()
+    };
+    ensure!(
+        client
+            .subscriptions()
+            .list_events(list)
+            .await?
+            .into_inner()
+            .events
+            .len()
+            == 250
+    );
     Ok(())
 }
 
 /// The first tenant goes on calling until the second one has its answer.
 async fn exhaust([one, two]: &[Tenant; 2], shared: &Shared) -> Result<()> {
-    let (next, is_over, exhausted, last_error) =
-        (Cell::new(0), Cell::new(false), Notify::new(), RefCell::new(String::new()));
+    let (next, is_over, exhausted, last_error) = (
+        Cell::new(0),
+        Cell::new(false),
+        Notify::new(),
+        RefCell::new(String::new()),
+    );
     let flood = async |_| {
         let mut held = Vec::new();
         while !is_over.get() {
-            let error = one.call(shared.call, next.replace(next.get() + 1)).await.map(|kept| held.push(kept)).err();
+            let error = one
+                .call(shared.call, next.replace(next.get() + 1))
+                .await
+                .map(|kept| held.push(kept))
+                .err();
             let error = error.map(|error| format!("{error:#}")).unwrap_or_default();
             if error.contains(shared.refusal) {
                 exhausted.notify_one();
@@ -127,7 +185,11 @@ async fn exhaust([one, two]: &[Tenant; 2], shared: &Shared) -> Result<()> {
     };
     let second = async {
         let outcome = match timeout(PATIENCE, exhausted.notified()).await {
-            Ok(()) => two.call(shared.call, 0).await.map(drop).context("the second tenant has failed"),
+            Ok(()) => two
+                .call(shared.call, 0)
+                .await
+                .map(drop)
+                .context("the second tenant has failed"),
             Err(_) => Err(anyhow!("the limit was not reached: {}", last_error.borrow())),
         };
         is_over.set(true);
@@ -140,10 +202,25 @@ async fn exhaust([one, two]: &[Tenant; 2], shared: &Shared) -> Result<()> {
 async fn begin_anew(cluster: &Cluster, tenants: &[Tenant], (call, times): (Call, usize)) -> Result<()> {
     let mut admin = cluster.client()?.collections();
     for alias in admin.list_aliases(ListAliasesRequest {}).await?.into_inner().aliases {
-        admin.delete_alias(DeleteAliasRequest { alias: alias.name, ..Default::default() }).await?;
+        admin
+            .delete_alias(DeleteAliasRequest {
+                alias: alias.name,
+                ..Default::default()
+            })
+            .await?;
     }
-    for old in admin.list_collections(ListCollectionsRequest::default()).await?.into_inner().collections {
-        admin.delete_collection(DeleteCollectionRequest { collection: old.name, ..Default::default() }).await?;
+    for old in admin
+        .list_collections(ListCollectionsRequest::default())
+        .await?
+        .into_inner()
+        .collections
+    {
+        admin
+            .delete_collection(DeleteCollectionRequest {
+                collection: old.name,
+                ..Default::default()
+            })
+            .await?;
     }
     for tenant in tenants {
         for n in 0..COLLECTIONS {
@@ -151,7 +228,9 @@ async fn begin_anew(cluster: &Cluster, tenants: &[Tenant], (call, times): (Call,
         }
         for n in 0..times {
             cluster
-                .wait_until("the account is free", PATIENCE, async |_: &Cluster, _| tenant.call(call, n).await)
+                .wait_until("the account is free", PATIENCE, async |_: &Cluster, _| {
+                    tenant.call(call, n).await
+                })
                 .await?;
         }
     }

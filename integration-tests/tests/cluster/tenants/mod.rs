@@ -28,18 +28,28 @@ struct Tenant {
 impl Tenant {
     /// Adds the keys of the tenants "one" and "two" to a secured cluster.
     async fn two(cluster: &Cluster) -> Result<[Self; 2]> {
-        let (secured, mut tenants) =
-            (cluster.secured()?, ["one", "two"].map(|name| Self { name, clients: Vec::new() }));
+        let (secured, mut tenants) = (
+            cluster.secured()?,
+            ["one", "two"].map(|name| Self {
+                name,
+                clients: Vec::new(),
+            }),
+        );
         let mut lines = String::new();
         for tenant in &mut tenants {
             let names = Vec::from_iter((0..NAMES).map(|n| tenant.collection(n)));
             for id in &names[..8] {
                 let key = new_key(id, &[Role::Read, Role::Write, Role::Admin], &names, None)?.of_tenant(tenant.name)?;
-                tenant.clients.push(Client::with_key(secured.channel(cluster.address()?)?, &key.key)?);
+                tenant
+                    .clients
+                    .push(Client::with_key(secured.channel(cluster.address()?)?, &key.key)?);
                 lines += &format!("{}\n", key.line);
             }
         }
-        std::fs::OpenOptions::new().append(true).open(secured.file("keys"))?.write_all(lines.as_bytes())?;
+        std::fs::OpenOptions::new()
+            .append(true)
+            .open(secured.file("keys"))?
+            .write_all(lines.as_bytes())?;
         let may_call =
             async |_: &Cluster, _| Ok(tenants[1].client(7).models().list_models(ListModelsRequest {}).await?);
         cluster.wait_until("the keys are valid", PATIENCE, may_call).await?;

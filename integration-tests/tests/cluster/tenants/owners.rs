@@ -18,32 +18,59 @@ async fn a_tenant_neither_charges_nor_frees_what_is_not_its_own() -> Result<()> 
     let ([one, two], admin) = (Tenant::two(&cluster).await?, cluster.client()?);
     let (client, name) = (one.client(0), one.collection(0));
 
-    let create = CreateCollectionRequest { collection: name.clone(), tenant: "two".into(), ..Default::default() };
+    let create = CreateCollectionRequest {
+        collection: name.clone(),
+        tenant: "two".into(),
+        ..Default::default()
+    };
     Refusal::of_call(client.collections().create_collection(create).await)?.is(Reason::PermissionDenied, "")?;
     ensure!(client.create(&name, None).await?.tenant == "one" && admin.create("own", None).await?.tenant == "own");
-    let hand_over =
-        UpdateCollectionRequest { collection: name.clone(), tenant: Some("three".into()), ..Default::default() };
+    let hand_over = UpdateCollectionRequest {
+        collection: name.clone(),
+        tenant: Some("three".into()),
+        ..Default::default()
+    };
     Refusal::of_call(client.collections().update_collection(hand_over.clone()).await)?
         .is(Reason::PermissionDenied, "")?;
-    let collection = admin.collections().update_collection(hand_over).await?.into_inner().collection;
-    let metadata = Some(BackupMetadata { collection, ..Default::default() });
+    let collection = admin
+        .collections()
+        .update_collection(hand_over)
+        .await?
+        .into_inner()
+        .collection;
+    let metadata = Some(BackupMetadata {
+        collection,
+        ..Default::default()
+    });
     for (n, (who, owner)) in [(&admin, "three"), (two.client(0), "two")].into_iter().enumerate() {
         let restore = RestoreCollectionRequest {
             collection: two.collection(n),
             metadata: metadata.clone(),
             ..Default::default()
         };
-        let restored = BackupServiceClient::new(who.link()).restore_collection(restore).await?.into_inner();
+        let restored = BackupServiceClient::new(who.link())
+            .restore_collection(restore)
+            .await?
+            .into_inner();
         ensure!(restored.collection.unwrap_or_default().tenant == owner);
     }
 
     // They all want the same name.
     let answers = futures::future::join_all((0..8).map(|n| one.add_field(0, projection(n, 2)))).await;
     let files = std::fs::read_dir(cluster.data_folder(0)?.join("models/files"))?.count();
-    ensure!(answers.iter().flatten().count() == 1 && files == 1, "{files} files after {answers:?}");
+    ensure!(
+        answers.iter().flatten().count() == 1 && files == 1,
+        "{files} files after {answers:?}"
+    );
 
     let is_loaded = async |_: &Cluster, _| {
-        let answer = admin.models().load_model(LoadModelRequest { model: MODEL.into(), files: Vec::new() }).await?;
+        let answer = admin
+            .models()
+            .load_model(LoadModelRequest {
+                model: MODEL.into(),
+                files: Vec::new(),
+            })
+            .await?;
         ensure!(answer.into_inner().model.is_some());
         Ok(())
     };
@@ -51,22 +78,49 @@ async fn a_tenant_neither_charges_nor_frees_what_is_not_its_own() -> Result<()> 
     client.add_model(&name, MODEL, false).await?;
     client.drop_field(&name, MODEL).await?;
     client.add_model(&name, MODEL, false).await?;
-    client.collections().delete_collection(DeleteCollectionRequest { collection: name, ..Default::default() }).await?;
+    client
+        .collections()
+        .delete_collection(DeleteCollectionRequest {
+            collection: name,
+            ..Default::default()
+        })
+        .await?;
     admin.add_model("own", MODEL, false).await?;
     admin.drop_field("own", MODEL).await?;
-    ensure!(admin.models().list_models(ListModelsRequest {}).await?.into_inner().models.len() == 1);
+    ensure!(
+        admin
+            .models()
+            .list_models(ListModelsRequest {})
+            .await?
+            .into_inner()
+            .models
+            .len()
+            == 1
+    );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_account_on_one_replica_stops_only_its_tenant_until_that_deletes() -> Result<()> {
-    let cluster =
-        Cluster::start(ClusterOptions { groups: 1, ..ClusterOptions::named("tenant_follower") }.secured()).await?;
+    let cluster = Cluster::start(
+        ClusterOptions {
+            groups: 1,
+            ..ClusterOptions::named("tenant_follower")
+        }
+        .secured(),
+    )
+    .await?;
     let status = cluster.wait_converged(PATIENCE).await?;
-    let leader = status.groups.iter().find(|group| group.group_id == 1).map_or(0, |group| group.leader_node_id);
+    let leader = status
+        .groups
+        .iter()
+        .find(|group| group.group_id == 1)
+        .map_or(0, |group| group.leader_node_id);
     let follower = (cluster.node_by_id(&status, leader)? + 1) % cluster.nodes();
     cluster.kill(follower)?;
-    cluster.shard_process(follower)?.start_with(&["--max-tenant-disk-mib", "1"])?;
+    cluster
+        .shard_process(follower)?
+        .start_with(&["--max-tenant-disk-mib", "1"])?;
     let [one, two] = Tenant::two(&cluster).await?;
     for tenant in [&one, &two] {
         tenant.client(0).create(&tenant.collection(0), None).await?;
@@ -74,13 +128,22 @@ async fn a_full_account_on_one_replica_stops_only_its_tenant_until_that_deletes(
     one.call(Call::Put(18, 60_000), 0).await?;
     let is_refused = async |_: &Cluster, _| {
         let error = one.call(Call::Overwrite, 0).await.err();
-        ensure!(error.as_ref().is_some_and(|error| error.to_string().contains("--max-tenant-disk-mib")), "{error:?}");
+        ensure!(
+            error
+                .as_ref()
+                .is_some_and(|error| error.to_string().contains("--max-tenant-disk-mib")),
+            "{error:?}"
+        );
         Ok(())
     };
     cluster.wait_until("the leader knows", PATIENCE, is_refused).await?;
     two.call(Call::Overwrite, 0).await?;
-    one.client(0).delete(&one.collection(0), &["i0", "i1", "i2", "i3", "i4"]).await?;
+    one.client(0)
+        .delete(&one.collection(0), &["i0", "i1", "i2", "i3", "i4"])
+        .await?;
     cluster
-        .wait_until("there is room", PATIENCE, async |_: &Cluster, _| one.call(Call::Overwrite, 0).await.map(drop))
+        .wait_until("there is room", PATIENCE, async |_: &Cluster, _| {
+            one.call(Call::Overwrite, 0).await.map(drop)
+        })
         .await
 }

@@ -15,7 +15,11 @@ async fn a_price_changes_alone_and_nothing_is_dropped_in_silence() -> Result<()>
     let omma = home.client().await?;
     let put = async |image| anyhow::Ok(omma.put_images("photos", vec![image]).await?.remove(0));
     put(embedding_update("1.jpg", "own", vec![1.0, 0.0])).await?.result?;
-    let whole = ReadOptions { include_embeddings: true, include_thumbnail: true, ..Default::default() };
+    let whole = ReadOptions {
+        include_embeddings: true,
+        include_thumbnail: true,
+        ..Default::default()
+    };
     let before = omma.get_image("photos", "1.jpg", &whole).await?;
 
     home.says("subscription create cheap --where price<5", "satisfy the filter")?;
@@ -25,7 +29,9 @@ async fn a_price_changes_alone_and_nothing_is_dropped_in_silence() -> Result<()>
     home.fails("update 1.jpg --set price=1 --if price>5", "condition")?;
     let event = |name: &str| {
         let printed = home.says(&format!("subscription follow {name} --no-wait --attributes"), "")?;
-        anyhow::Ok(serde_json::from_str::<Value>(printed.lines().next().unwrap_or_default())?)
+        anyhow::Ok(serde_json::from_str::<Value>(
+            printed.lines().next().unwrap_or_default(),
+        )?)
     };
     ensure!(
         event("cheap")?["attributes"] == json!({ "price": 4.5 }) && event("alike")?["relevance"].as_f64() > Some(0.9)
@@ -36,15 +42,32 @@ async fn a_price_changes_alone_and_nothing_is_dropped_in_silence() -> Result<()>
     ensure!(event("cheap -c again")?["image_id"] == "1.jpg" && event("alike -c again")?["relevance"].is_number());
 
     let embedding = |id| image_from_embedding(id, before.embeddings["efficientnet-lite0"].values.clone());
-    ensure!(put(embedding("1.jpg")).await?.result.is_err_and(|error| error.reason() == Some(Reason::ImageHasPicture)));
+    ensure!(
+        put(embedding("1.jpg"))
+            .await?
+            .result
+            .is_err_and(|error| error.reason() == Some(Reason::ImageHasPicture))
+    );
     let after = omma.get_image("photos", "1.jpg", &whole).await?;
     ensure!(
         after.etag != before.etag
-            && Image { attributes: Default::default(), etag: before.etag.clone(), ..after } == before
+            && Image {
+                attributes: Default::default(),
+                etag: before.etag.clone(),
+                ..after
+            } == before
     );
     std::fs::write(home.folder.join("pictures/1.jpg"), jpeg(&scene(77), 80)?)?;
     home.says("index pictures", "lost the field own")?;
-    let dropped = put(NewImage { drop_picture: true, ..embedding("2.jpg") }).await?.dropped_fields;
-    ensure!(dropped.starts_with(&["omma.file", "omma.thumbnail"].map(String::from)), "{dropped:?}");
+    let dropped = put(NewImage {
+        drop_picture: true,
+        ..embedding("2.jpg")
+    })
+    .await?
+    .dropped_fields;
+    ensure!(
+        dropped.starts_with(&["omma.file", "omma.thumbnail"].map(String::from)),
+        "{dropped:?}"
+    );
     Ok(())
 }

@@ -22,7 +22,13 @@ async fn updates_of_one_image_all_survive_and_see_each_other() -> Result<()> {
 
     let condition = Some(filter::parse("not exists(buyer)")?);
     let buy = |n| {
-        update(omma, AttributeUpdate { condition: condition.clone(), ..attribute_update("0", [("buyer", integer(n))]) })
+        update(
+            omma,
+            AttributeUpdate {
+                condition: condition.clone(),
+                ..attribute_update("0", [("buyer", integer(n))])
+            },
+        )
     };
     let mut outcomes = try_join_all((0..WRITERS).map(buy)).await?;
     outcomes.retain(|outcome| *outcome != Err(Some(Reason::ConditionNotMet)));
@@ -34,7 +40,10 @@ async fn updates_of_one_image_all_survive_and_see_each_other() -> Result<()> {
 async fn a_job_reaches_each_image_once_while_slots_move_and_a_node_dies() -> Result<()> {
     let (cluster, omma) = &start(ClusterOptions::named("update_job"), 2000).await?;
     subscribe(omma, "exists(sale)").await?;
-    let request = SetGroupCountRequest { group_count: 2, ..Default::default() };
+    let request = SetGroupCountRequest {
+        group_count: 2,
+        ..Default::default()
+    };
     cluster.client()?.cluster().set_group_count(request).await?;
     let kill = async {
         while count(cluster, "exists(sale)").await? == 0 {

@@ -14,13 +14,18 @@ const IMAGES: usize = 120;
 async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has_one_answer() -> Result<()> {
     // The small images keep the mean size low.
     let (cluster, omma) = start(ClusterOptions::single("large_updates"), 2000).await?;
-    let (client, ids) = (cluster.client()?, Vec::from_iter((0..IMAGES).map(|n| format!("large-{n}"))));
+    let (client, ids) = (
+        cluster.client()?,
+        Vec::from_iter((0..IMAGES).map(|n| format!("large-{n}"))),
+    );
     let image = |id: &String| NewImage {
         attributes: [("text".into(), string("x".repeat(60_000)))].into(),
         ..image_from_embedding(id.clone(), vec![1.0, 0.0])
     };
     for ids in ids.chunks(20) {
-        client.store(NAME, ids.iter().map(image).collect(), crate::home::PATIENCE).await?;
+        client
+            .store(NAME, ids.iter().map(image).collect(), crate::home::PATIENCE)
+            .await?;
     }
     let log_index = async || {
         let groups = omma.status().await?.groups;
@@ -34,10 +39,20 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
     };
     let updates = ids.iter().map(|id| attribute_update(id, [("m", integer(1))]));
     let (collection, request_id) = (NAME.to_owned(), "update".to_owned());
-    let update = UpdateAttributesRequest { collection, request_id, updates: updates.collect(), ..Default::default() };
+    let update = UpdateAttributesRequest {
+        collection,
+        request_id,
+        updates: updates.collect(),
+        ..Default::default()
+    };
     let before = log_index().await?;
     for _ in 0..2 {
-        let results = client.images().update_attributes(update.clone()).await?.into_inner().results;
+        let results = client
+            .images()
+            .update_attributes(update.clone())
+            .await?
+            .into_inner()
+            .results;
         assert_eq!(Vec::from_iter(results.iter().map(|result| result.id.clone())), ids);
         assert!(results.iter().all(|result| result.effect() == PutEffect::Replaced));
     }
@@ -45,10 +60,22 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
     assert!(between - before >= 4, "{before} {between}");
     assert_eq!(count(&cluster, "m = 1").await?, IMAGES as u64);
 
-    let delete =
-        DeleteImagesRequest { collection: NAME.into(), request_id: "delete".into(), ids, ..Default::default() };
+    let delete = DeleteImagesRequest {
+        collection: NAME.into(),
+        request_id: "delete".into(),
+        ids,
+        ..Default::default()
+    };
     for _ in 0..2 {
-        assert_eq!(client.images().delete_images(delete.clone()).await?.get_ref().deleted_count as usize, IMAGES);
+        assert_eq!(
+            client
+                .images()
+                .delete_images(delete.clone())
+                .await?
+                .get_ref()
+                .deleted_count as usize,
+            IMAGES
+        );
     }
     assert!(log_index().await? - between >= 5);
     assert_eq!(count(&cluster, "m = 1").await?, 0);

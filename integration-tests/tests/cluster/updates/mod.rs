@@ -29,40 +29,75 @@ async fn start(options: ClusterOptions, count: i64) -> Result<(Cluster, Omma)> {
 }
 
 async fn update(omma: &Omma, update: AttributeUpdate) -> Result<Result<PutEffect, Option<Reason>>> {
-    Ok(omma.update_attributes(NAME, vec![update]).await?.remove(0).result.map_err(|error| error.reason()))
+    Ok(omma
+        .update_attributes(NAME, vec![update])
+        .await?
+        .remove(0)
+        .result
+        .map_err(|error| error.reason()))
 }
 
 /// Gives the images that satisfy a filter one attribute, and waits for that.
 async fn update_matching(omma: &Omma, text: &str, name: &str, value: AttributeValue) -> Result<Job> {
     let (filter, set) = (Some(filter::parse(text)?), [(name.into(), value)].into());
     let job = omma
-        .start_update(UpdateMatchingImagesRequest { collection: NAME.into(), filter, set, ..Default::default() })
+        .start_update(UpdateMatchingImagesRequest {
+            collection: NAME.into(),
+            filter,
+            set,
+            ..Default::default()
+        })
         .await?;
     let job = tokio::time::timeout(2 * crate::home::PATIENCE, omma.wait_for_job(job.job_id, |_| {})).await??;
-    ensure!(job.state() == JobState::Done && job.kind() == JobKind::UpdateMatching, "{job:?}");
+    ensure!(
+        job.state() == JobState::Done && job.kind() == JobKind::UpdateMatching,
+        "{job:?}"
+    );
     Ok(job)
 }
 
 async fn count(cluster: &Cluster, text: &str) -> Result<u64> {
-    let request =
-        CountImagesRequest { collection: NAME.into(), filter: Some(filter::parse(text)?), ..Default::default() };
-    Ok(cluster.client()?.images().count_images(request).await?.get_ref().image_count)
+    let request = CountImagesRequest {
+        collection: NAME.into(),
+        filter: Some(filter::parse(text)?),
+        ..Default::default()
+    };
+    Ok(cluster
+        .client()?
+        .images()
+        .count_images(request)
+        .await?
+        .get_ref()
+        .image_count)
 }
 
 async fn subscribe(omma: &Omma, text: &str) -> Result<()> {
     let (collection, filter) = (NAME.into(), Some(filter::parse(text)?));
-    let request = CreateSubscriptionRequest { collection, subscription: "s".into(), filter, ..Default::default() };
+    let request = CreateSubscriptionRequest {
+        collection,
+        subscription: "s".into(),
+        filter,
+        ..Default::default()
+    };
     Ok(omma.create_subscription(request).await.map(drop)?)
 }
 
 /// All events, with their attributes.
 async fn events(omma: &Omma) -> Result<Vec<Event>> {
     let (collection, subscription, mut all) = (NAME.into(), "s".into(), Vec::new());
-    let mut request =
-        ListEventsRequest { collection, subscription, include_attributes: true, page_size: 1000, ..Default::default() };
+    let mut request = ListEventsRequest {
+        collection,
+        subscription,
+        include_attributes: true,
+        page_size: 1000,
+        ..Default::default()
+    };
     loop {
         let page = omma.list_events(request.clone()).await?;
-        ensure!(prost::Message::encoded_len(&page) < 4 << 20, "a page is too large for most clients");
+        ensure!(
+            prost::Message::encoded_len(&page) < 4 << 20,
+            "a page is too large for most clients"
+        );
         if page.events.is_empty() {
             return Ok(all);
         }
@@ -73,21 +108,60 @@ async fn events(omma: &Omma) -> Result<Vec<Event>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn conditions_limits_and_expiry_are_about_the_stored_image() -> Result<()> {
-    let (cluster, omma) =
-        &start(ClusterOptions::single("updates").coordinator_flags(&["--max-attributes=2"]), 3).await?;
+    let (cluster, omma) = &start(
+        ClusterOptions::single("updates").coordinator_flags(&["--max-attributes=2"]),
+        3,
+    )
+    .await?;
     let set = |name: &str, n| attribute_update("1", [(name, integer(n))]);
     let if_match = omma.get_image(NAME, "1", &Default::default()).await?.etag;
-    let (tagged, cheap) = (AttributeUpdate { if_match, ..set("price", 5) }, Some(filter::parse("price < 6")?));
+    let (tagged, cheap) = (
+        AttributeUpdate {
+            if_match,
+            ..set("price", 5)
+        },
+        Some(filter::parse("price < 6")?),
+    );
     let steps = [
         (tagged.clone(), Ok(PutEffect::Replaced)),
         (tagged, Err(Reason::ImageChanged)),
         (set("price", 5), Ok(PutEffect::Unchanged)),
-        (AttributeUpdate { condition: cheap.clone(), ..set("price", 6) }, Ok(PutEffect::Replaced)),
-        (AttributeUpdate { condition: cheap, ..set("price", 7) }, Err(Reason::ConditionNotMet)),
-        (AttributeUpdate { id: "absent".into(), ..set("price", 7) }, Err(Reason::ImageNotFound)),
+        (
+            AttributeUpdate {
+                condition: cheap.clone(),
+                ..set("price", 6)
+            },
+            Ok(PutEffect::Replaced),
+        ),
+        (
+            AttributeUpdate {
+                condition: cheap,
+                ..set("price", 7)
+            },
+            Err(Reason::ConditionNotMet),
+        ),
+        (
+            AttributeUpdate {
+                id: "absent".into(),
+                ..set("price", 7)
+            },
+            Err(Reason::ImageNotFound),
+        ),
         (set("third", 1), Err(Reason::InvalidArgument)),
-        (AttributeUpdate { file_attributes: set("rating", 1).set, ..set("price", 7) }, Err(Reason::InvalidArgument)),
-        (AttributeUpdate { remove: vec!["n".into(), "unknown".into()], ..set("third", 1) }, Ok(PutEffect::Replaced)),
+        (
+            AttributeUpdate {
+                file_attributes: set("rating", 1).set,
+                ..set("price", 7)
+            },
+            Err(Reason::InvalidArgument),
+        ),
+        (
+            AttributeUpdate {
+                remove: vec!["n".into(), "unknown".into()],
+                ..set("third", 1)
+            },
+            Ok(PutEffect::Replaced),
+        ),
     ];
     for (step, expected) in steps {
         let outcome = update(omma, step.clone()).await?;
@@ -96,12 +170,29 @@ async fn conditions_limits_and_expiry_are_about_the_stored_image() -> Result<()>
     ensure!(count(cluster, "price = 6 and third = 1 and not exists(n)").await? == 1);
     ensure!(update(omma, set("omma.hidden", 1)).await.is_err());
 
-    omma.update_collection(NAME, CollectionChanges { expiry_attribute: Some("until".into()), ..Default::default() })
-        .await?;
-    ensure!(update_matching(omma, "colur != 'red'", "until", timestamp(Default::default())).await.is_err());
+    omma.update_collection(
+        NAME,
+        CollectionChanges {
+            expiry_attribute: Some("until".into()),
+            ..Default::default()
+        },
+    )
+    .await?;
+    ensure!(
+        update_matching(omma, "colur != 'red'", "until", timestamp(Default::default()))
+            .await
+            .is_err()
+    );
     let job = update_matching(omma, "not exists(until)", "until", timestamp(Default::default())).await?;
-    ensure!((job.done_count, job.skipped_count, count(cluster, "exists(n)").await?) == (2, 1, 0), "{job:?}");
-    let revival = AttributeUpdate { id: "0".into(), remove_others: true, ..Default::default() };
+    ensure!(
+        (job.done_count, job.skipped_count, count(cluster, "exists(n)").await?) == (2, 1, 0),
+        "{job:?}"
+    );
+    let revival = AttributeUpdate {
+        id: "0".into(),
+        remove_others: true,
+        ..Default::default()
+    };
     ensure!(update(omma, revival).await? == Err(Some(Reason::ImageNotFound)));
     Ok(())
 }
@@ -111,12 +202,24 @@ async fn each_change_is_one_event_however_many_and_large_they_are() -> Result<()
     let (_cluster, omma) = &start(ClusterOptions::single("update_events"), 120).await?;
     subscribe(omma, "exists(text)").await?;
     for changed in [100, 0] {
-        ensure!(update_matching(omma, "n < 100", "text", string("x".repeat(50_000))).await?.done_count == changed);
+        ensure!(
+            update_matching(omma, "n < 100", "text", string("x".repeat(50_000)))
+                .await?
+                .done_count
+                == changed
+        );
     }
     omma.delete_images(NAME, vec!["7".into()]).await?;
     let all = events(omma).await?;
     ensure!(all.len() == 100, "{} events", all.len());
-    for Event { image_id, attributes, image_deleted, relevance, .. } in all {
+    for Event {
+        image_id,
+        attributes,
+        image_deleted,
+        relevance,
+        ..
+    } in all
+    {
         let own = (image_id != "7").then_some(integer(image_id.parse()?));
         ensure!(
             attributes.get("n") == own.as_ref() && image_deleted == own.is_none() && relevance.is_none(),

@@ -35,7 +35,11 @@ async fn flood(name: &str, callers: usize, files: Vec<Bytes>, width: u32) -> Res
                 let (client, picture) = (client.clone(), files[n as usize % files.len()].clone());
                 async move {
                     if caller.is_multiple_of(2) {
-                        return client.search(COLLECTION, Target::Picture(picture), 1).await.ok().and(None);
+                        return client
+                            .search(COLLECTION, Target::Picture(picture), 1)
+                            .await
+                            .ok()
+                            .and(None);
                     }
                     let id = format!("flood {n}");
                     let answer = client.put(COLLECTION, vec![picture_image(&id, picture)]).await;
@@ -61,7 +65,9 @@ where
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "measures"]
 async fn bombs_and_other_hostile_pictures() -> Result<()> {
-    let Some(folder) = shared_data("malformed/synthetic") else { return Ok(()) };
+    let Some(folder) = shared_data("malformed/synthetic") else {
+        return Ok(());
+    };
     let files = std::fs::read_dir(folder)?.map(|entry| Ok(std::fs::read(entry?.path())?.into()));
     flood("hostile-pictures", 32, files.collect::<Result<_>>()?, SMALL).await
 }
@@ -91,7 +97,13 @@ async fn a_client_that_ignores_retry_info() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "measures"]
 async fn giant_messages() -> Result<()> {
-    flood("giant-messages", 8, [15 << 20, 40 << 20].map(|bytes| vec![7; bytes].into()).into(), SMALL).await
+    flood(
+        "giant-messages",
+        8,
+        [15 << 20, 40 << 20].map(|bytes| vec![7; bytes].into()).into(),
+        SMALL,
+    )
+    .await
 }
 
 /// Twice as many connections as the server keeps. They say nothing, and come again when they are closed.
@@ -99,9 +111,15 @@ async fn giant_messages() -> Result<()> {
 #[ignore = "measures"]
 async fn half_open_connections() -> Result<()> {
     let most = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
-    let files = rustix::process::Rlimit { current: most, maximum: most };
+    let files = rustix::process::Rlimit {
+        current: most,
+        maximum: most,
+    };
     rustix::process::setrlimit(rustix::process::Resource::Nofile, files)?;
-    ensure!(most.is_none_or(|most| most > 10_000), "this process may open only {most:?} files");
+    ensure!(
+        most.is_none_or(|most| most > 10_000),
+        "this process may open only {most:?} files"
+    );
     let (cluster, ..) = started("half-open").await?;
     compare("half-open-connections", &cluster, SMALL, |attackers| {
         for _ in 0..8_192 {
@@ -129,8 +147,16 @@ async fn slow_readers() -> Result<()> {
         let images = (first..first + 250).map(|n| vector_image(&format!("{n:0100}"), vec![1.0, n as f32]));
         client.store("plane", images.collect(), PATIENCE).await?;
     }
-    let query = Some(Query { target: Some(by_vector(&[1.0, 0.5])), k: 1_000, ..Query::default() });
-    let request = SearchRequest { collection: "plane".into(), query, ..SearchRequest::default() };
+    let query = Some(Query {
+        target: Some(by_vector(&[1.0, 0.5])),
+        k: 1_000,
+        ..Query::default()
+    });
+    let request = SearchRequest {
+        collection: "plane".into(),
+        query,
+        ..SearchRequest::default()
+    };
     compare("slow-readers", &cluster, SMALL, |attackers| {
         let client = attackers.client(&cluster, Some(0))?;
         for _ in 0..256 {
@@ -156,7 +182,9 @@ async fn many_streams() -> Result<()> {
                 attackers.repeat(move |_| {
                     let mut images = client.images();
                     async move {
-                        let stream = images.ingest_images(tokio_stream::pending::<IngestImagesRequest>()).await;
+                        let stream = images
+                            .ingest_images(tokio_stream::pending::<IngestImagesRequest>())
+                            .await;
                         timeout(HOLD, stream.ok()?.into_inner().message()).await.ok().and(None)
                     }
                 });

@@ -48,9 +48,20 @@ async fn load(clients: &[Client], picture: &Bytes, rate: f64, time: Duration) ->
         n += 1;
         calls.spawn(async move {
             let begin = Instant::now();
-            let query = Some(Query { target: Some(Target::Picture(picture)), k: 1, ..Query::default() });
-            let request = SearchRequest { collection: COLLECTION.into(), query, ..Default::default() };
-            let answer = client.searches().search(Deadline::after(MOST_P99).request(request)).await;
+            let query = Some(Query {
+                target: Some(Target::Picture(picture)),
+                k: 1,
+                ..Query::default()
+            });
+            let request = SearchRequest {
+                collection: COLLECTION.into(),
+                query,
+                ..Default::default()
+            };
+            let answer = client
+                .searches()
+                .search(Deadline::after(MOST_P99).request(request))
+                .await;
             (answer.err().map(|status| status.code()), begin.elapsed())
         });
     }
@@ -91,7 +102,9 @@ async fn above_capacity_the_served_share_keeps_its_latency() -> Result<()> {
     let (cluster, client, _) = started("overload").await?;
     // A picture that takes long to decode, so that the load generator, on the same cores, can exceed the cluster's capacity.
     let picture = png(&draw(2, 1600, 1200))?;
-    client.store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE).await?;
+    client
+        .store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE)
+        .await?;
     let clients: Vec<Client> = (0..4).map(|_| cluster.client()).collect::<Result<_>>()?;
     capacity(&clients, &picture).await?;
     let capacity = capacity(&clients, &picture).await?;
@@ -108,11 +121,18 @@ async fn above_capacity_the_served_share_keeps_its_latency() -> Result<()> {
         let (p50, p99) = (percentile(&o.served, 50), percentile(&o.served, 99));
         let shed = percentile(&o.shed, 99);
         note!("| {times} × | {sent:.0} | {served:.0} | {p50:.0?} | {p99:.0?} | {refused:.0} | {shed:.0?} |");
-        ensure!(sent > capacity * times * 0.9, "{sent:.0} a second were sent, not {:.0}", capacity * times);
+        ensure!(
+            sent > capacity * times * 0.9,
+            "{sent:.0} a second were sent, not {:.0}",
+            capacity * times
+        );
         ensure!(o.failed == 0, "{} failed otherwise", o.failed);
         ensure!(p99 < MOST_P99, "p99 at {times} ×: {p99:?}");
         ensure!(shed < MOST_SHED, "p99 of refusals at {times} ×: {shed:?}");
-        ensure!(times < 1.0 || served > capacity / 100.0 * LEAST_SERVED, "{served} a second served at {times} ×");
+        ensure!(
+            times < 1.0 || served > capacity / 100.0 * LEAST_SERVED,
+            "{served} a second served at {times} ×"
+        );
     }
     memory_is_bounded(&cluster)?;
     search(&client, &picture).await?;

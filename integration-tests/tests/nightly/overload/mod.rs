@@ -22,19 +22,29 @@ const NODE_MEMORY: u64 = 1024;
 
 /// The value that `percent` percent of the durations do not exceed. `sorted` is in ascending order.
 pub(crate) fn percentile(sorted: &[Duration], percent: usize) -> Duration {
-    sorted.get((sorted.len() * percent / 100).min(sorted.len().saturating_sub(1))).copied().unwrap_or_default()
+    sorted
+        .get((sorted.len() * percent / 100).min(sorted.len().saturating_sub(1)))
+        .copied()
+        .unwrap_or_default()
 }
 
 /// Starts a node and a coordinator. Returns them with a client, and a picture that is stored as `known`.
 async fn started(name: &str) -> Result<(Cluster, Client, Bytes)> {
-    note!("load of the machine before: {}", std::fs::read_to_string("/proc/loadavg")?.trim());
+    note!(
+        "load of the machine before: {}",
+        std::fs::read_to_string("/proc/loadavg")?.trim()
+    );
     let memory = NODE_MEMORY.to_string();
-    let options = ClusterOptions::single(name).secured().shard_flags(&["--memory-limit-mib", &memory]);
+    let options = ClusterOptions::single(name)
+        .secured()
+        .shard_flags(&["--memory-limit-mib", &memory]);
     let cluster = Cluster::start(options).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, None).await?;
     let picture = jpeg(&draw(1, 400, 300), 90)?;
-    client.store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE).await?;
+    client
+        .store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE)
+        .await?;
     Ok((cluster, client, picture))
 }
 
@@ -48,7 +58,10 @@ async fn search(client: &Client, picture: &Bytes) -> Result<Duration> {
 
 /// Checks that the shard node has never exceeded its memory limit.
 fn memory_is_bounded(cluster: &Cluster) -> Result<()> {
-    let (node, coordinator) = (cluster.shard_process(0)?.memory()?, cluster.coordinator_process(0)?.memory()?);
+    let (node, coordinator) = (
+        cluster.shard_process(0)?.memory()?,
+        cluster.coordinator_process(0)?.memory()?,
+    );
     let (node, coordinator) = (node.peak >> 20, coordinator.peak >> 20);
     note!("memory at peak: shard node {node} of {NODE_MEMORY} MiB, coordinator {coordinator} MiB");
     ensure!(node < NODE_MEMORY, "{node} MiB");

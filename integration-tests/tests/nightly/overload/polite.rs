@@ -56,11 +56,18 @@ async fn polite(client: &Client, picture: &Bytes, phase: &str) -> Result<Polite>
         Ok((took, stored))
     };
     let (searches, (writes, stored)) = tokio::try_join!(searching, writing)?;
-    Ok(Polite { searches, writes, stored })
+    Ok(Polite {
+        searches,
+        writes,
+        stored,
+    })
 }
 
 pub(super) fn acknowledged(answer: &PutImagesResponse) -> bool {
-    answer.results.iter().all(|r| r.error.as_ref().is_none_or(|e| e.code == 0))
+    answer
+        .results
+        .iter()
+        .all(|r| r.error.as_ref().is_none_or(|e| e.code == 0))
 }
 
 /// Attackers with a key of their own. They have their own thread, so that they do not delay the polite client in this process.
@@ -76,7 +83,10 @@ impl Attackers {
     /// A client with a connection of its own, which accepts `window` bytes of each answer before they are read.
     pub(super) fn client(&self, cluster: &Cluster, window: Option<u32>) -> Result<Client> {
         let (_runtime, secured) = (self.runtime.enter(), cluster.secured()?);
-        Client::with_key(secured.channel_with_window(cluster.address()?, window)?, secured.other_key())
+        Client::with_key(
+            secured.channel_with_window(cluster.address()?, window)?,
+            secured.other_key(),
+        )
     }
 
     /// Calls `attempt` again and again, with a new number each time. It returns the id of the image that it stored, if any.
@@ -88,7 +98,10 @@ impl Attackers {
         self.runtime.spawn(async move {
             loop {
                 let id = attempt(attempts.fetch_add(1, Ordering::Relaxed)).await;
-                stored.lock().into_iter().for_each(|mut stored| stored.extend(id.clone()));
+                stored
+                    .lock()
+                    .into_iter()
+                    .for_each(|mut stored| stored.extend(id.clone()));
             }
         });
     }
@@ -97,9 +110,18 @@ impl Attackers {
 /// Checks that all images of `ids` exist.
 async fn all_found(client: &Client, ids: &[String]) -> Result<()> {
     for ids in ids.chunks(500) {
-        let request = BatchGetImagesRequest { collection: COLLECTION.into(), ids: ids.to_vec(), ..Default::default() };
+        let request = BatchGetImagesRequest {
+            collection: COLLECTION.into(),
+            ids: ids.to_vec(),
+            ..Default::default()
+        };
         let found = client.images().batch_get_images(request).await?.into_inner().images;
-        ensure!(found.len() == ids.len(), "{} of {} acknowledged images are there", found.len(), ids.len());
+        ensure!(
+            found.len() == ids.len(),
+            "{} of {} acknowledged images are there",
+            found.len(),
+            ids.len()
+        );
     }
     Ok(())
 }
@@ -113,16 +135,30 @@ pub(super) async fn compare(
     begin: impl FnOnce(&Attackers) -> Result<()>,
 ) -> Result<()> {
     let (client, picture) = (cluster.client()?, jpeg(&draw(1, width, width * 3 / 4), 90)?);
-    client.store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE).await?;
+    client
+        .store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE)
+        .await?;
     polite(&client, &picture, "warm").await?;
     let quiet = polite(&client, &picture, "quiet").await?;
 
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-    let (attackers, begun) = (Attackers { runtime, attempts: Arc::default(), stored: Arc::default() }, Instant::now());
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()?;
+    let (attackers, begun) = (
+        Attackers {
+            runtime,
+            attempts: Arc::default(),
+            stored: Arc::default(),
+        },
+        Instant::now(),
+    );
     let attacked = async {
         begin(&attackers)?;
         tokio::time::sleep(Duration::from_secs(2)).await;
-        polite(&client, &picture, "attacked").await.context("the polite client was hurt")
+        polite(&client, &picture, "attacked")
+            .await
+            .context("the polite client was hurt")
     };
     let attacked = attacked.await;
     let rate = attackers.attempts.load(Ordering::Relaxed) as f64 / begun.elapsed().as_secs_f64();
@@ -137,6 +173,9 @@ pub(super) async fn compare(
     memory_is_bounded(cluster)?;
     let of_attackers = attackers.stored.lock().map(|stored| stored.clone()).unwrap_or_default();
     all_found(&client, &[quiet.stored, attacked.stored, of_attackers].concat()).await?;
-    ensure!(pairs.iter().all(|(quiet, attacked)| *attacked < quiet * MOST_TIMES), "{cells:?}");
+    ensure!(
+        pairs.iter().all(|(quiet, attacked)| *attacked < quiet * MOST_TIMES),
+        "{cells:?}"
+    );
     Ok(())
 }

@@ -38,9 +38,22 @@ pub(super) struct Request {
 
 impl Request {
     pub(super) fn new(thumbnail: &[u8], candidates: &[Candidate], look: Look) -> (Self, Vec<u8>) {
-        let files: Vec<&[u8]> = [thumbnail].into_iter().chain(candidates.iter().map(|c| &c.thumbnail[..])).collect();
-        let candidates = candidates.iter().map(|candidate| (candidate.thumbnail.len(), candidate.is_first)).collect();
-        (Self { look, bytes: thumbnail.len(), candidates }, files.concat())
+        let files: Vec<&[u8]> = [thumbnail]
+            .into_iter()
+            .chain(candidates.iter().map(|c| &c.thumbnail[..]))
+            .collect();
+        let candidates = candidates
+            .iter()
+            .map(|candidate| (candidate.thumbnail.len(), candidate.is_first))
+            .collect();
+        (
+            Self {
+                look,
+                bytes: thumbnail.len(),
+                candidates,
+            },
+            files.concat(),
+        )
     }
 }
 
@@ -55,7 +68,15 @@ pub(super) struct Reply {
 }
 
 impl From<Likeness> for Reply {
-    fn from(Likeness { kind, transform, differences, is_edited, agreement }: Likeness) -> Self {
+    fn from(
+        Likeness {
+            kind,
+            transform,
+            differences,
+            is_edited,
+            agreement,
+        }: Likeness,
+    ) -> Self {
         use omma_verify::Difference as Found;
         let differences = differences.into_iter().map(|difference| match difference {
             Found::Turned => Difference::Turned,
@@ -73,7 +94,14 @@ impl From<Likeness> for Reply {
             Kind::FirstIsPart | Kind::SecondIsPart => DuplicateKind::PartOf,
             Kind::AnotherShot => DuplicateKind::AnotherShot,
         };
-        Self { kind, is_whole, is_edited, transform, differences: differences.collect(), agreement }
+        Self {
+            kind,
+            is_whole,
+            is_edited,
+            transform,
+            differences: differences.collect(),
+            agreement,
+        }
     }
 }
 
@@ -81,7 +109,14 @@ impl Reply {
     /// The first picture lies in this box of the second.
     fn of_part([left, top, width, height]: [f32; 4]) -> Self {
         let (kind, transform) = (DuplicateKind::PartOf, [width, 0.0, 0.0, height, left, top]);
-        Self { kind, is_whole: false, is_edited: [false; 2], transform, differences: Vec::new(), agreement: 1.0 }
+        Self {
+            kind,
+            is_whole: false,
+            is_edited: [false; 2],
+            transform,
+            differences: Vec::new(),
+            agreement: 1.0,
+        }
     }
 
     /// `None` if the reply makes no sense.
@@ -98,9 +133,14 @@ impl Reply {
             other_is_edited: self.is_edited[1],
             differences: self.differences.into_iter().map(Into::into).collect(),
         };
-        let is_possible =
-            matches!(self.kind, DuplicateKind::SamePicture | DuplicateKind::PartOf | DuplicateKind::AnotherShot);
-        is_possible.then_some(Comparison { relation, agreement: self.agreement })
+        let is_possible = matches!(
+            self.kind,
+            DuplicateKind::SamePicture | DuplicateKind::PartOf | DuplicateKind::AnotherShot
+        );
+        is_possible.then_some(Comparison {
+            relation,
+            agreement: self.agreement,
+        })
     }
 }
 
@@ -110,7 +150,12 @@ fn bounds([a, b, c, d, e, f]: [f32; 6]) -> BoundingBox {
         [x.min(0.0) + y.min(0.0), x.max(0.0) + y.max(0.0)].map(|end| (end + shift).clamp(0.0, 1.0))
     };
     let ([left, right], [top, bottom]) = (span(a, c, e), span(b, d, f));
-    BoundingBox { left, top, width: right - left, height: bottom - top }
+    BoundingBox {
+        left,
+        top,
+        width: right - left,
+        height: bottom - top,
+    }
 }
 
 /// `Ok(None)`: the picture has nothing to compare.
@@ -135,7 +180,9 @@ impl Work for Compare {
         let mut next = |bytes: usize| self.picture(file.split_off(..bytes).ok_or(NotCompared)?, request.look);
         let own = next(request.bytes);
         let replies = request.candidates.into_iter().map(|(bytes, is_first)| {
-            let (Some(own), Some(other)) = (&own.clone()?, next(bytes)?) else { return Ok(None) };
+            let (Some(own), Some(other)) = (&own.clone()?, next(bytes)?) else {
+                return Ok(None);
+            };
             catch_panic(|| match request.look {
                 Look::Compare if is_first => compare(&other, own).map(Reply::from),
                 Look::Compare => compare(own, &other).map(Reply::from),
@@ -164,7 +211,12 @@ impl Compare {
 
 /// A thumbnail is small enough for the memory that a child may use without a reservation.
 fn picture(thumbnail: &[u8]) -> Decoded {
-    let decode = Decode { max_pixels: MAX_PIXELS, needed: u32::MAX, page: 0, reserve: &mut |_| Ok(()) };
+    let decode = Decode {
+        max_pixels: MAX_PIXELS,
+        needed: u32::MAX,
+        page: 0,
+        reserve: &mut |_| Ok(()),
+    };
     let pixels = decode.run(thumbnail).map_err(|_| NotCompared)?.pixels;
     catch_panic(|| Picture::new(pixels.width(), pixels.height(), pixels.as_raw()).map(Arc::new)).ok_or(NotCompared)
 }
@@ -185,10 +237,18 @@ mod tests {
         };
         let (turned, expected) = ([0.0, 0.5, -0.25, 0.0, 0.75, 0.125], [0.5, 0.125, 0.25, 0.5]);
         for (is_whole, transform) in [(false, turned), (true, inverse(turned).unwrap())] {
-            let found = reply(DuplicateKind::PartOf, is_whole, transform).checked().unwrap().relation.r#box.unwrap();
+            let found = reply(DuplicateKind::PartOf, is_whole, transform)
+                .checked()
+                .unwrap()
+                .relation
+                .r#box
+                .unwrap();
             assert_eq!([found.left, found.top, found.width, found.height], expected);
         }
-        assert!(reply(DuplicateKind::Identical, false, turned).checked().is_none(), "only digests can tell");
+        assert!(
+            reply(DuplicateKind::Identical, false, turned).checked().is_none(),
+            "only digests can tell"
+        );
         assert!(reply(DuplicateKind::SamePicture, false, [0.0; 6]).checked().is_none());
     }
 }

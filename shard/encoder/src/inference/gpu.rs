@@ -66,7 +66,14 @@ impl Candidate<'_> {
                     if Some(&precision) != self.precisions.first() {
                         tracing::warn!(problem = %failure, "the GPU computes in 32 bits, which is slower: 16 have failed");
                     }
-                    return Ok((session, GpuTest { precision, agreement, batch }));
+                    return Ok((
+                        session,
+                        GpuTest {
+                            precision,
+                            agreement,
+                            batch,
+                        },
+                    ));
                 }
                 Err(problem) => failure = problem,
             }
@@ -76,7 +83,12 @@ impl Candidate<'_> {
 
     fn on_cpu(&self) -> Result<Vec<Vec<f32>>, Problem> {
         let mut session = (self.open)(Device::Cpu, Some(Precision::Float))?;
-        let embed = |number| Ok(session.run(&Vec::from_iter(sample(self.shape, number)), 1)?.pop().unwrap_or_default());
+        let embed = |number| {
+            Ok(session
+                .run(&Vec::from_iter(sample(self.shape, number)), 1)?
+                .pop()
+                .unwrap_or_default())
+        };
         (0..SAMPLES).map(embed).collect()
     }
 
@@ -91,8 +103,10 @@ impl Candidate<'_> {
                 Err(problem) if largest > 0 && is_out_of_memory(&problem.to_string()) => break,
                 Err(problem) => return Err(format!("a batch of {size} has failed: {}", gist(&problem)).into()),
             };
-            let cosines =
-                embeddings.into_iter().zip(expected.iter().cycle()).map(|(own, cpu)| cosine(own, cpu.clone()));
+            let cosines = embeddings
+                .into_iter()
+                .zip(expected.iter().cycle())
+                .map(|(own, cpu)| cosine(own, cpu.clone()));
             (agreement, largest) = (cosines.fold(agreement, f32::min), size);
             if agreement < MIN_AGREEMENT {
                 return Err(format!("its embeddings are not those of the CPU: their cosine is {agreement:.3}").into());
@@ -103,13 +117,21 @@ impl Candidate<'_> {
 }
 
 fn is_out_of_memory(problem: &str) -> bool {
-    ["out of memory", "Failed to allocate", "ALLOC_FAILED"].iter().any(|words| problem.contains(words))
+    ["out of memory", "Failed to allocate", "ALLOC_FAILED"]
+        .iter()
+        .any(|words| problem.contains(words))
 }
 
 /// An error of the runtime without its places in the C++ source.
 pub(super) fn gist(problem: &Problem) -> String {
     let whole = problem.to_string();
-    let start = ["CUDA failure", "CUDNN failure", "CUBLAS failure", "Failed to load library", "Failed to allocate"];
+    let start = [
+        "CUDA failure",
+        "CUDNN failure",
+        "CUBLAS failure",
+        "Failed to load library",
+        "Failed to allocate",
+    ];
     let rest = &whole[start.iter().find_map(|words| whole.find(words)).unwrap_or(0)..];
     rest.split(" ; ").next().unwrap_or(rest).trim().to_owned()
 }
@@ -117,7 +139,11 @@ pub(super) fn gist(problem: &Problem) -> String {
 /// A picture of waves, whose direction and length differ for each number and colour.
 pub(crate) fn sample([channels, height, width]: [usize; 3], number: usize) -> impl Iterator<Item = f32> {
     (0..channels * height * width).map(move |at| {
-        let (x, y, wave) = (at % width, at / width % height, (number * channels + at / width / height) as f32);
+        let (x, y, wave) = (
+            at % width,
+            at / width % height,
+            (number * channels + at / width / height) as f32,
+        );
         ((x as f32 * wave.cos() + y as f32 * wave.sin()) * 0.03 * (1.0 + wave)).sin()
     })
 }

@@ -30,11 +30,24 @@ impl Graphs {
         let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let graph = std::fs::read(file).map_err(unreadable(file))?;
         let open = || -> ort::Result<Session> {
-            let builder = options(&self.0, Execution { device: Device::Cpu, threads, precision: None })?;
+            let builder = options(
+                &self.0,
+                Execution {
+                    device: Device::Cpu,
+                    threads,
+                    precision: None,
+                },
+            )?;
             // Denormal numbers can make a graph three times as slow.
-            builder.with_memory_pattern(false)?.with_flush_to_zero()?.commit_from_memory(&graph)
+            builder
+                .with_memory_pattern(false)?
+                .with_flush_to_zero()?
+                .commit_from_memory(&graph)
         };
-        Ok(Graph { session: open().map_err(|problem| unusable_model(&name, problem))?, name })
+        Ok(Graph {
+            session: open().map_err(|problem| unusable_model(&name, problem))?,
+            name,
+        })
     }
 }
 
@@ -55,7 +68,9 @@ impl Graph {
         read: impl FnOnce(&[i64], &[f32]) -> T,
     ) -> Result<T, ApiError> {
         let run = || -> Result<T, Problem> {
-            let outputs = self.session.run(ort::inputs![TensorRef::from_array_view((shape, input))?])?;
+            let outputs = self
+                .session
+                .run(ort::inputs![TensorRef::from_array_view((shape, input))?])?;
             let output = outputs.values().next().ok_or("it has no output")?;
             let (shape, numbers) = floats(&output)?;
             Ok(read(shape, &numbers))

@@ -67,7 +67,10 @@ impl Readout {
             4 => Pooling::MeanPlane,
             _ => return None,
         };
-        Some(Self { output: chosen.name.clone(), pooling })
+        Some(Self {
+            output: chosen.name.clone(),
+            pooling,
+        })
     }
 
     /// Text for the identifier of the vector space. It must never change.
@@ -79,7 +82,10 @@ impl Readout {
     /// row-major.
     pub(crate) fn read(&self, shape: &[i64], numbers: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, String> {
         let unexpected = || format!("output {} has shape {shape:?} for a batch of {batch}", self.output);
-        let sides: Option<Vec<usize>> = shape.iter().map(|&n| usize::try_from(n).ok().filter(|&n| n > 0)).collect();
+        let sides: Option<Vec<usize>> = shape
+            .iter()
+            .map(|&n| usize::try_from(n).ok().filter(|&n| n > 0))
+            .collect();
         let sides = sides.filter(|s| s.first() == Some(&batch) && s.iter().product::<usize>() == numbers.len());
         let sides = sides.ok_or_else(unexpected)?;
         // No side is zero, so the divisor is not zero either.
@@ -90,7 +96,9 @@ impl Readout {
             (Pooling::MeanPlane, &[_, _, height, width]) => {
                 let plane = height * width;
                 let mean = |plane: &[f32]| plane.iter().sum::<f32>() / plane.len() as f32;
-                Ok(per_picture.map(|planes| planes.chunks_exact(plane).map(mean).collect()).collect())
+                Ok(per_picture
+                    .map(|planes| planes.chunks_exact(plane).map(mean).collect())
+                    .collect())
             }
             _ => Err(unexpected()),
         }
@@ -102,7 +110,10 @@ mod tests {
     use super::*;
 
     fn choose(outputs: &[(&str, usize)]) -> Option<(String, Pooling)> {
-        let outputs: Vec<Output> = outputs.iter().map(|&(n, rank)| Output { name: n.into(), rank }).collect();
+        let outputs: Vec<Output> = outputs
+            .iter()
+            .map(|&(n, rank)| Output { name: n.into(), rank })
+            .collect();
         Readout::choose(&PICTURE_NAMES, &outputs).map(|r| (r.output, r.pooling))
     }
 
@@ -112,10 +123,22 @@ mod tests {
             choose(&[("last_hidden_state", 3), ("pooler_output", 2), ("image_embeds", 2)]),
             Some(("image_embeds".into(), Pooling::None))
         );
-        assert_eq!(choose(&[("last_hidden_state", 3)]), Some(("last_hidden_state".into(), Pooling::FirstToken)));
-        assert_eq!(choose(&[("last_hidden_state", 4)]), Some(("last_hidden_state".into(), Pooling::MeanPlane)));
-        assert_eq!(choose(&[("pooler_output", 4)]), Some(("pooler_output".into(), Pooling::MeanPlane)));
-        assert_eq!(choose(&[("x", 3), ("logits", 2)]), Some(("logits".into(), Pooling::None)));
+        assert_eq!(
+            choose(&[("last_hidden_state", 3)]),
+            Some(("last_hidden_state".into(), Pooling::FirstToken))
+        );
+        assert_eq!(
+            choose(&[("last_hidden_state", 4)]),
+            Some(("last_hidden_state".into(), Pooling::MeanPlane))
+        );
+        assert_eq!(
+            choose(&[("pooler_output", 4)]),
+            Some(("pooler_output".into(), Pooling::MeanPlane))
+        );
+        assert_eq!(
+            choose(&[("x", 3), ("logits", 2)]),
+            Some(("logits".into(), Pooling::None))
+        );
         assert_eq!(choose(&[("x", 3)]), None);
         assert_eq!(choose(&[]), None);
     }
@@ -123,10 +146,19 @@ mod tests {
     #[test]
     fn shapes_are_read_or_refused() {
         let numbers: Vec<f32> = (0..12u8).map(f32::from).collect();
-        let read =
-            |pooling, shape: &[i64], batch| Readout { output: "o".into(), pooling }.read(shape, &numbers, batch).ok();
+        let read = |pooling, shape: &[i64], batch| {
+            Readout {
+                output: "o".into(),
+                pooling,
+            }
+            .read(shape, &numbers, batch)
+            .ok()
+        };
         assert_eq!(read(Pooling::None, &[3, 4], 3).unwrap()[1], [4.0, 5.0, 6.0, 7.0]);
-        assert_eq!(read(Pooling::FirstToken, &[2, 3, 2], 2).unwrap(), [[0.0, 1.0], [6.0, 7.0]]);
+        assert_eq!(
+            read(Pooling::FirstToken, &[2, 3, 2], 2).unwrap(),
+            [[0.0, 1.0], [6.0, 7.0]]
+        );
         assert_eq!(read(Pooling::MeanPlane, &[1, 3, 2, 2], 1).unwrap(), [[1.5, 5.5, 9.5]]);
         for (pooling, shape, batch) in [
             (Pooling::None, &[3, 4][..], 2),

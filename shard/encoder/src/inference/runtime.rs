@@ -36,19 +36,26 @@ static LOADED: Mutex<Option<Runtime>> = Mutex::new(None);
 pub(crate) fn load(named: Option<&Path>) -> Result<Runtime, ApiError> {
     let named = match named {
         Some(path) => Some(("--onnxruntime", path.to_owned())),
-        None => VARIABLES.iter().find_map(|&v| Some((v, std::env::var_os(v).filter(|p| !p.is_empty())?.into()))),
+        None => VARIABLES
+            .iter()
+            .find_map(|&v| Some((v, std::env::var_os(v).filter(|p| !p.is_empty())?.into()))),
     };
     let mut loaded = LOADED.lock();
     if let Some((from, path)) = named {
         // Resolved here: the loader would take a relative path as relative to the executable.
         let file = path.canonicalize().ok().filter(|file| file.is_file()).ok_or_else(|| {
             let path = path.display();
-            no_encoder(format!("{from} names {path}, which is not a file; it must name ONNX Runtime's shared library"))
+            no_encoder(format!(
+                "{from} names {path}, which is not a file; it must name ONNX Runtime's shared library"
+            ))
         })?;
         return match &*loaded {
             Some(runtime) if runtime.path == file => Ok(runtime.clone()),
             _ => open(&file, &mut loaded).map_err(|problem| {
-                no_encoder(format!("cannot use the ONNX Runtime library {}: {problem}", file.display()))
+                no_encoder(format!(
+                    "cannot use the ONNX Runtime library {}: {problem}",
+                    file.display()
+                ))
             }),
         };
     }
@@ -82,7 +89,12 @@ fn open(path: &Path, loaded: &mut Option<Runtime>) -> Result<Runtime, Problem> {
     let environment = ort::init_from(path)?.with_name("omma").with_telemetry(false).build()?;
     // Messages below a warning would be formatted only to be dropped.
     environment.set_log_level(ort::logging::LogLevel::Warning);
-    Ok(loaded.insert(Runtime { environment, path: path.to_owned() }).clone())
+    Ok(loaded
+        .insert(Runtime {
+            environment,
+            path: path.to_owned(),
+        })
+        .clone())
 }
 
 /// Locations of the library in search order: beside the executable, where `omma_common::fetch` stores it, the system's
@@ -95,7 +107,14 @@ fn search_path() -> Vec<PathBuf> {
     }
     locations.extend(cache::onnxruntime());
     let multiarch = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
-    let system = ["/opt/onnxruntime/lib", "/usr/local/lib", &multiarch, "/usr/lib64", "/usr/lib", "/opt/homebrew/lib"];
+    let system = [
+        "/opt/onnxruntime/lib",
+        "/usr/local/lib",
+        &multiarch,
+        "/usr/lib64",
+        "/usr/lib",
+        "/opt/homebrew/lib",
+    ];
     locations.extend(system.map(PathBuf::from));
     locations
 }
@@ -108,12 +127,17 @@ fn library_at(location: &Path) -> Option<PathBuf> {
     }
     let plain = location.join(library_name());
     let versioned = |name: &str| match std::env::consts::OS {
-        "macos" => name.strip_prefix("libonnxruntime.").and_then(|rest| rest.strip_suffix(".dylib")).and_then(version),
+        "macos" => name
+            .strip_prefix("libonnxruntime.")
+            .and_then(|rest| rest.strip_suffix(".dylib"))
+            .and_then(version),
         _ => name.strip_prefix("libonnxruntime.so.").and_then(version),
     };
     let highest = || {
         let entries = std::fs::read_dir(location).ok()?;
-        let found = entries.flatten().filter_map(|e| Some((versioned(e.file_name().to_str()?)?, e.path())));
+        let found = entries
+            .flatten()
+            .filter_map(|e| Some((versioned(e.file_name().to_str()?)?, e.path())));
         Some(found.max()?.1)
     };
     let path = if plain.is_file() { plain } else { highest()? };
@@ -142,8 +166,12 @@ mod tests {
     fn takes_the_highest_version_in_a_folder() {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(library_at(folder.path()), None);
-        for name in ["libonnxruntime.so.1.9.0", "libonnxruntime.so.1.24.4", "libonnxruntime.so.x", "libonnxruntime.sox"]
-        {
+        for name in [
+            "libonnxruntime.so.1.9.0",
+            "libonnxruntime.so.1.24.4",
+            "libonnxruntime.so.x",
+            "libonnxruntime.sox",
+        ] {
             std::fs::write(folder.path().join(name), "").unwrap();
         }
         let found = library_at(folder.path()).unwrap();
@@ -165,7 +193,12 @@ mod tests {
     #[test]
     fn the_error_lists_the_searched_places() {
         let message = not_found("\n  /usr/lib: not there").to_string();
-        for part in ["--onnxruntime", "OMMA_ONNXRUNTIME", "/usr/lib: not there", ONNXRUNTIME_VERSION] {
+        for part in [
+            "--onnxruntime",
+            "OMMA_ONNXRUNTIME",
+            "/usr/lib: not there",
+            ONNXRUNTIME_VERSION,
+        ] {
             assert!(message.contains(part), "{message}");
         }
     }

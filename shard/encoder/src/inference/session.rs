@@ -64,7 +64,14 @@ impl PictureSession {
         let readout = Readout::choose(&PICTURE_NAMES, &outputs)
             .ok_or_else(|| format!("no output is an embedding; its float outputs are {outputs:?}"))?;
         let (shape, projection) = ([3, height as usize, width as usize], model.projection.clone());
-        Ok(Self { session, input, text_inputs, readout, projection, shape })
+        Ok(Self {
+            session,
+            input,
+            text_inputs,
+            readout,
+            projection,
+            shape,
+        })
     }
 
     /// Tests the model with a plain picture and a striped one. Returns the dimension of its embeddings.
@@ -127,14 +134,20 @@ pub(crate) struct LazySession {
 
 impl Infer for LazySession {
     fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
-        let Self { runtime, model, how, open } = self;
+        let Self {
+            runtime,
+            model,
+            how,
+            open,
+        } = self;
         if let Some(session) = open {
             return session.run(pictures, batch);
         }
         if model.graph.digest(&model.name)? != model.digest {
             return Err(format!("the files of the model {} have changed: restart the node", model.name).into());
         }
-        open.insert(PictureSession::open(runtime, model, *how)?).run(pictures, batch)
+        open.insert(PictureSession::open(runtime, model, *how)?)
+            .run(pictures, batch)
     }
 
     fn rest(&mut self) {
@@ -160,9 +173,10 @@ pub(crate) fn build(runtime: &Runtime, model: &str, graph: &OnnxGraph, how: Exec
         Ok(match graph {
             OnnxGraph::Bytes(bytes) => builder.commit_from_memory(bytes)?,
             OnnxGraph::File(path) => builder.commit_from_file(path)?,
-            OnnxGraph::Built(transformer, tower) => {
-                commit_built(builder, transformer.graph(*tower, how.precision.unwrap_or(Precision::Int8))?)?
-            }
+            OnnxGraph::Built(transformer, tower) => commit_built(
+                builder,
+                transformer.graph(*tower, how.precision.unwrap_or(Precision::Int8))?,
+            )?,
         })
     };
     open().map_err(|problem| match how.device {
@@ -185,8 +199,9 @@ pub(super) fn options(runtime: &Runtime, how: Execution) -> ort::Result<SessionB
             .with_conv_max_workspace(false)
             .with_arena_extend_strategy(ep::ArenaExtendStrategy::SameAsRequested);
         // A pattern would take a second block of memory for each size of batch, after the test.
-        builder =
-            builder.with_memory_pattern(false)?.with_execution_providers([provider.build().error_on_failure()])?;
+        builder = builder
+            .with_memory_pattern(false)?
+            .with_execution_providers([provider.build().error_on_failure()])?;
     }
     Ok(builder)
 }
@@ -194,13 +209,16 @@ pub(super) fn options(runtime: &Runtime, how: Execution) -> ort::Result<SessionB
 fn commit_built(builder: SessionBuilder, BuiltGraph { model, weights }: BuiltGraph) -> ort::Result<Session> {
     // The runtime repacks the weights. In its arena, the originals would keep their memory.
     let builder = builder.with_device_allocated_initializers()?;
-    builder.with_external_initializer_file_in_memory(WEIGHTS_FILE, weights)?.commit_from_memory(&model)
+    builder
+        .with_external_initializer_file_in_memory(WEIGHTS_FILE, weights)?
+        .commit_from_memory(&model)
 }
 
 /// Finds the input for pictures of `size` (height, width), and the inputs of a text tower in the same graph.
 fn inputs(inputs: &[Outlet], size: [u32; 2]) -> Result<(PictureInput, Vec<TextInput>), String> {
-    let (texts, pictures): (Vec<&Outlet>, Vec<&Outlet>) =
-        inputs.iter().partition(|input| inputs.len() > 1 && is_integer(input) && shape(input).len() == 2);
+    let (texts, pictures): (Vec<&Outlet>, Vec<&Outlet>) = inputs
+        .iter()
+        .partition(|input| inputs.len() > 1 && is_integer(input) && shape(input).len() == 2);
     let [picture] = pictures[..] else {
         let names: Vec<&str> = inputs.iter().map(Outlet::name).collect();
         return Err(format!("it takes the inputs {names:?}, not one for pictures"));
@@ -208,9 +226,16 @@ fn inputs(inputs: &[Outlet], size: [u32; 2]) -> Result<(PictureInput, Vec<TextIn
     let text_input = |input: &Outlet| {
         let kind = input.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
         // A negative length allows any.
-        TextInput { name: input.name().to_owned(), kind, length: shape(input)[1].max(1) as usize }
+        TextInput {
+            name: input.name().to_owned(),
+            kind,
+            length: shape(input)[1].max(1) as usize,
+        }
     };
-    Ok((picture_input(picture, size)?, texts.into_iter().map(text_input).collect()))
+    Ok((
+        picture_input(picture, size)?,
+        texts.into_iter().map(text_input).collect(),
+    ))
 }
 
 fn picture_input(input: &Outlet, [height, width]: [u32; 2]) -> Result<PictureInput, String> {
@@ -218,7 +243,12 @@ fn picture_input(input: &Outlet, [height, width]: [u32; 2]) -> Result<PictureInp
     let half = match input.dtype().tensor_type() {
         Some(TensorElementType::Float32) => false,
         Some(TensorElementType::Float16) => true,
-        _ => return Err(format!("its input {name} is {:?}, not a tensor of floats", input.dtype())),
+        _ => {
+            return Err(format!(
+                "its input {name} is {:?}, not a tensor of floats",
+                input.dtype()
+            ));
+        }
     };
     // A negative side allows any size.
     let fits = |at: usize, n: u32| shape[at] < 0 || shape[at] == i64::from(n);
@@ -228,9 +258,16 @@ fn picture_input(input: &Outlet, [height, width]: [u32; 2]) -> Result<PictureInp
         ));
     }
     if shape[0] == 0 || shape[0] > 1 {
-        return Err(format!("it only takes batches of {}; export it with a dynamic batch dimension", shape[0]));
+        return Err(format!(
+            "it only takes batches of {}; export it with a dynamic batch dimension",
+            shape[0]
+        ));
     }
-    Ok(PictureInput { name: name.to_owned(), half, one_at_a_time: shape[0] == 1 })
+    Ok(PictureInput {
+        name: name.to_owned(),
+        half,
+        one_at_a_time: shape[0] == 1,
+    })
 }
 
 /// The shape of an input or output; negative sides allow any size.
@@ -239,7 +276,10 @@ pub(crate) fn shape(outlet: &Outlet) -> &[i64] {
 }
 
 pub(crate) fn is_integer(outlet: &Outlet) -> bool {
-    matches!(outlet.dtype().tensor_type(), Some(TensorElementType::Int32 | TensorElementType::Int64))
+    matches!(
+        outlet.dtype().tensor_type(),
+        Some(TensorElementType::Int32 | TensorElementType::Int64)
+    )
 }
 
 /// A tensor of `kind` with one row of integers.
@@ -255,9 +295,15 @@ pub(crate) fn integers(kind: TensorElementType, row: &[i64]) -> Result<SessionIn
 /// The outputs of floats, which may be embeddings.
 pub(crate) fn float_outputs(session: &Session) -> Vec<Output> {
     let float = |outlet: &&Outlet| {
-        matches!(outlet.dtype().tensor_type(), Some(TensorElementType::Float32 | TensorElementType::Float16))
+        matches!(
+            outlet.dtype().tensor_type(),
+            Some(TensorElementType::Float32 | TensorElementType::Float16)
+        )
     };
-    let output = |outlet: &Outlet| Output { name: outlet.name().to_owned(), rank: shape(outlet).len() };
+    let output = |outlet: &Outlet| Output {
+        name: outlet.name().to_owned(),
+        rank: shape(outlet).len(),
+    };
     session.outputs().iter().filter(float).map(output).collect()
 }
 

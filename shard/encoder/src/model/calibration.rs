@@ -14,16 +14,37 @@ const FILE: &str = "calibration.json";
 const MIN_SPAN: f32 = 0.001;
 
 const BUILT_IN: Calibration = Calibration {
-    pictures: Some(ScoreScale { unrelated: 0.19, alike: 0.5 }),
-    texts: Some(ScoreScale { unrelated: 0.0, alike: 0.2 }),
+    pictures: Some(ScoreScale {
+        unrelated: 0.19,
+        alike: 0.5,
+    }),
+    texts: Some(ScoreScale {
+        unrelated: 0.0,
+        alike: 0.2,
+    }),
 };
 /// The built-in model with fewer dimensions, whose scores of pictures are lower.
-const COMPACT: Calibration = Calibration { pictures: Some(ScoreScale { unrelated: 0.02, alike: 0.4 }), ..BUILT_IN };
-const DINOV2_PICTURES: ScoreScale = ScoreScale { unrelated: 0.02, alike: 0.35 };
-const SIGLIP_PICTURES: ScoreScale = ScoreScale { unrelated: 0.48, alike: 0.68 };
+const COMPACT: Calibration = Calibration {
+    pictures: Some(ScoreScale {
+        unrelated: 0.02,
+        alike: 0.4,
+    }),
+    ..BUILT_IN
+};
+const DINOV2_PICTURES: ScoreScale = ScoreScale {
+    unrelated: 0.02,
+    alike: 0.35,
+};
+const SIGLIP_PICTURES: ScoreScale = ScoreScale {
+    unrelated: 0.48,
+    alike: 0.68,
+};
 /// In logits. Those of matching pictures are below 0, too: SigLIP has learned that one picture in thousands belongs to a
 /// text, and a word fits many.
-const SIGLIP_TEXTS: ScoreScale = ScoreScale { unrelated: -15.6, alike: -6.6 };
+const SIGLIP_TEXTS: ScoreScale = ScoreScale {
+    unrelated: -15.6,
+    alike: -6.6,
+};
 
 /// What a model's scores mean, for each kind of query; `None` if that is not known.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Deserialize)]
@@ -70,12 +91,20 @@ impl Calibration {
             true => BUILT_IN,
             false => Self::of_architecture(&model_type(folder).unwrap_or_default(), logit_terms(model)),
         };
-        Ok(Self { pictures: own.pictures.or(known.pictures), texts: own.texts.or(known.texts) })
+        Ok(Self {
+            pictures: own.pictures.or(known.pictures),
+            texts: own.texts.or(known.texts),
+        })
     }
 
     fn parse(json: &[u8]) -> Result<Self, Problem> {
         let calibration: Self = serde_json::from_slice(json)?;
-        match calibration.pictures.iter().chain(&calibration.texts).all(ScoreScale::is_valid) {
+        match calibration
+            .pictures
+            .iter()
+            .chain(&calibration.texts)
+            .all(ScoreScale::is_valid)
+        {
             true => Ok(calibration),
             false => Err(format!("scores are from -1 to 1, and alike must exceed unrelated by {MIN_SPAN}").into()),
         }
@@ -85,13 +114,20 @@ impl Calibration {
     fn of_architecture(model_type: &str, logit_terms: Option<(f32, f32)>) -> Self {
         let texts = logit_terms.map(|(scale, bias)| {
             let score = |logit: f32| (logit - bias) / scale.exp();
-            ScoreScale { unrelated: score(SIGLIP_TEXTS.unrelated), alike: score(SIGLIP_TEXTS.alike) }
+            ScoreScale {
+                unrelated: score(SIGLIP_TEXTS.unrelated),
+                alike: score(SIGLIP_TEXTS.alike),
+            }
         });
         match model_type {
-            "siglip" | "siglip2" | "siglip_vision_model" => {
-                Self { pictures: Some(SIGLIP_PICTURES), texts: texts.filter(ScoreScale::is_valid) }
-            }
-            "dinov2" => Self { pictures: Some(DINOV2_PICTURES), texts: None },
+            "siglip" | "siglip2" | "siglip_vision_model" => Self {
+                pictures: Some(SIGLIP_PICTURES),
+                texts: texts.filter(ScoreScale::is_valid),
+            },
+            "dinov2" => Self {
+                pictures: Some(DINOV2_PICTURES),
+                texts: None,
+            },
             _ => Self::default(),
         }
     }
@@ -104,7 +140,9 @@ fn model_type(folder: &Path) -> Option<String> {
 }
 
 fn logit_terms(model: &Model) -> Option<(f32, f32)> {
-    let OnnxGraph::Built(transformer, _) = &model.graph else { return None };
+    let OnnxGraph::Built(transformer, _) = &model.graph else {
+        return None;
+    };
     transformer.scalar("logit_scale").zip(transformer.scalar("logit_bias"))
 }
 
@@ -118,7 +156,10 @@ mod tests {
         let texts = |terms| Calibration::of_architecture("siglip", terms).texts;
         // Those of google/siglip2-base-patch16-224.
         let ScoreScale { unrelated, alike } = texts(Some((4.724_453, -16.771_725))).unwrap();
-        assert!((unrelated - 0.01).abs() < 0.001 && (alike - 0.09).abs() < 0.001, "{unrelated} to {alike}");
+        assert!(
+            (unrelated - 0.01).abs() < 0.001 && (alike - 0.09).abs() < 0.001,
+            "{unrelated} to {alike}"
+        );
         for useless in [None, Some((0.0, 0.0)), Some((f32::NAN, -10.0)), Some((100.0, -10.0))] {
             assert_eq!(texts(useless), None, "{useless:?}");
         }
@@ -127,21 +168,42 @@ mod tests {
     #[test]
     fn a_folder_is_calibrated_by_its_file_or_else_its_architecture() {
         let folder = tempfile::tempdir().unwrap();
-        assert_eq!(Calibration::of(&Model::read(&ModelSource::BuiltInCompact).unwrap()).unwrap(), COMPACT);
+        assert_eq!(
+            Calibration::of(&Model::read(&ModelSource::BuiltInCompact).unwrap()).unwrap(),
+            COMPACT
+        );
         let built_in = Model::read(&ModelSource::BuiltIn).unwrap();
-        let copy = Model { directory: Some(folder.path().to_owned()), ..built_in };
+        let copy = Model {
+            directory: Some(folder.path().to_owned()),
+            ..built_in
+        };
         assert_eq!(Calibration::of(&copy).unwrap(), BUILT_IN);
-        let model = Model { digest: blake3::hash(b"another"), ..copy };
+        let model = Model {
+            digest: blake3::hash(b"another"),
+            ..copy
+        };
         let with = |name: &str, json: &str| {
             std::fs::write(folder.path().join(name), json).unwrap();
             Calibration::of(&model)
         };
-        assert_eq!(with("config.json", r#"{"model_type": "resnet"}"#).unwrap(), Calibration::default());
-        assert_eq!(with("config.json", r#"{"model_type": "dinov2"}"#).unwrap().pictures, Some(DINOV2_PICTURES));
+        assert_eq!(
+            with("config.json", r#"{"model_type": "resnet"}"#).unwrap(),
+            Calibration::default()
+        );
+        assert_eq!(
+            with("config.json", r#"{"model_type": "dinov2"}"#).unwrap().pictures,
+            Some(DINOV2_PICTURES)
+        );
         let own = with(FILE, r#"{"texts": {"unrelated": 0.1, "alike": 0.25}}"#).unwrap();
         assert_eq!(
             own,
-            Calibration { pictures: Some(DINOV2_PICTURES), texts: Some(ScoreScale { unrelated: 0.1, alike: 0.25 }) }
+            Calibration {
+                pictures: Some(DINOV2_PICTURES),
+                texts: Some(ScoreScale {
+                    unrelated: 0.1,
+                    alike: 0.25
+                })
+            }
         );
         for bad in [
             "",

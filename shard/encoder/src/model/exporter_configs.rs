@@ -47,14 +47,25 @@ pub(crate) fn open_clip(json: &str) -> Result<Preprocessing, String> {
     let (resize, crop) = match file.resize_mode.as_deref().unwrap_or("shortest") {
         "shortest" if height == width => (Resize::ShortestEdge(height), Some((height, height))),
         "squash" => (Resize::Exact { width, height }, None),
-        mode => return Err(format!("has resize_mode {mode} for {height} x {width}, which is not supported")),
+        mode => {
+            return Err(format!(
+                "has resize_mode {mode} for {height} x {width}, which is not supported"
+            ));
+        }
     };
     let filter = match file.interpolation.as_str() {
         "bicubic" => Filter::Bicubic,
         "bilinear" => Filter::Bilinear,
         other => return Err(format!("has interpolation {other}; bicubic and bilinear are known")),
     };
-    checked(Preprocessing { resize: Some(resize), filter, crop, factor: 1.0 / 255.0, mean: file.mean, std: file.std })
+    checked(Preprocessing {
+        resize: Some(resize),
+        filter,
+        crop,
+        factor: 1.0 / 255.0,
+        mean: file.mean,
+        std: file.std,
+    })
 }
 
 /// Parses UForm's keys; `None` if `json` is the `config.json` of another kind of model.
@@ -80,14 +91,29 @@ mod tests {
     fn open_clips_keys() {
         let parse = |keys: &str| open_clip(&format!("{{{keys}, {MEANS}}}"));
         let clip = parse(r#""size": [224, 224], "mode": "RGB", "interpolation": "bicubic", "fill_color": 0"#).unwrap();
-        assert_eq!((clip.resize, clip.crop), (Some(Resize::ShortestEdge(224)), Some((224, 224))));
-        assert_eq!((clip.filter, clip.mean, clip.std), (Filter::Bicubic, [0.5; 3], [0.25; 3]));
+        assert_eq!(
+            (clip.resize, clip.crop),
+            (Some(Resize::ShortestEdge(224)), Some((224, 224)))
+        );
+        assert_eq!(
+            (clip.filter, clip.mean, clip.std),
+            (Filter::Bicubic, [0.5; 3], [0.25; 3])
+        );
         let siglip = parse(r#""size": 256, "interpolation": "bilinear", "resize_mode": "squash""#).unwrap();
-        let square = Some(Resize::Exact { width: 256, height: 256 });
-        assert_eq!((siglip.resize, siglip.crop, siglip.filter), (square, None, Filter::Bilinear));
+        let square = Some(Resize::Exact {
+            width: 256,
+            height: 256,
+        });
+        assert_eq!(
+            (siglip.resize, siglip.crop, siglip.filter),
+            (square, None, Filter::Bilinear)
+        );
         for (keys, named) in [
             (r#""size": 224, "interpolation": "random""#, "random"),
-            (r#""size": 224, "interpolation": "bicubic", "resize_mode": "longest""#, "longest"),
+            (
+                r#""size": 224, "interpolation": "bicubic", "resize_mode": "longest""#,
+                "longest",
+            ),
             (r#""size": 0, "interpolation": "bicubic""#, "0"),
             (r#""interpolation": "bicubic""#, "size"),
         ] {
@@ -101,7 +127,10 @@ mod tests {
         let json = r#"{"image_encoder": {"dim": 384, "image_size": 224, "normalization_means": [0.4, 0.5, 0.6],
             "normalization_deviations": [0.1, 0.2, 0.3]}, "text_encoder": {}}"#;
         let parsed = uform(json).unwrap().unwrap();
-        assert_eq!((parsed.resize, parsed.crop), (Some(Resize::ShortestEdge(224)), Some((224, 224))));
+        assert_eq!(
+            (parsed.resize, parsed.crop),
+            (Some(Resize::ShortestEdge(224)), Some((224, 224)))
+        );
         assert_eq!((parsed.mean, parsed.std), ([0.4, 0.5, 0.6], [0.1, 0.2, 0.3]));
         assert_eq!(uform(r#"{"model_type": "clip"}"#), None);
     }

@@ -35,7 +35,10 @@ pub fn model_files(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
 /// Checks the files whose digests are known. What else is wrong with the model is left to its reader. Blocks.
 pub(super) fn check_intact(folder: &Path) -> Result<(), ApiError> {
     integrity::check_fetched_model(folder)?;
-    list(folder).iter().flatten().try_for_each(|file| integrity::check_blob(file))
+    list(folder)
+        .iter()
+        .flatten()
+        .try_for_each(|file| integrity::check_blob(file))
 }
 
 fn list(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
@@ -53,7 +56,11 @@ fn list(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
         folders.extend(text.folders);
     }
     // A graph with both towers may have its tokenizer beside it.
-    folders.extend(layout::graph(folder).ok().and_then(|graph| Some(graph.parent()?.to_owned())));
+    folders.extend(
+        layout::graph(folder)
+            .ok()
+            .and_then(|graph| Some(graph.parent()?.to_owned())),
+    );
     let settings = folders.iter().flat_map(|folder| SETTINGS.map(|name| folder.join(name)));
     files.extend(settings.filter(|path| path.is_file()));
     Ok(files)

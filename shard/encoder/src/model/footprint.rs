@@ -33,7 +33,10 @@ impl Footprint {
     /// Blocks.
     pub(crate) fn of(source: &ModelSource, config: &EncoderConfig) -> Result<Self, ApiError> {
         let ModelSource::Directory(folder) = source else {
-            return Ok(Self { pictures: BUILT_IN.len() as u64, ..Self::default() });
+            return Ok(Self {
+                pictures: BUILT_IN.len() as u64,
+                ..Self::default()
+            });
         };
         let size = |path: &Path| path.metadata().map_or(0, |file| file.len());
         let tokenizer = |files: &TextFiles| files.tokenizer.as_deref().map_or(0, size);
@@ -42,26 +45,56 @@ impl Footprint {
                 let texts = TextFiles::find(folder).unwrap_or_else(|| TextFiles::beside(folder, graph.clone()));
                 let tokenizer = tokenizer(&texts);
                 let texts = if tokenizer > 0 { weights::size(&texts.graph)? } else { 0 };
-                return Ok(Self { pictures: weights::size(&graph)?, texts, tokenizer, ..Self::default() });
+                return Ok(Self {
+                    pictures: weights::size(&graph)?,
+                    texts,
+                    tokenizer,
+                    ..Self::default()
+                });
             }
             Err(error) => error,
         };
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
-        let model = Transformer::open(folder).map_err(|problem| unusable_model(&name, problem))?.ok_or(no_export)?;
-        let width = if config.precision.is_none_or(|own| own == Precision::Int8) { 1 } else { 4 };
+        let model = Transformer::open(folder)
+            .map_err(|problem| unusable_model(&name, problem))?
+            .ok_or(no_export)?;
+        let width = if config.precision.is_none_or(|own| own == Precision::Int8) {
+            1
+        } else {
+            4
+        };
         // A GPU is tested against floats on the CPU.
-        let for_test = if config.device == Device::Cpu { 0 } else { model.weight_counts()[0].saturating_mul(2 * 4) };
+        let for_test = if config.device == Device::Cpu {
+            0
+        } else {
+            model.weight_counts()[0].saturating_mul(2 * 4)
+        };
         let [pictures, texts] = model.weight_counts().map(|count| count.saturating_mul(width));
-        let tokenizer = if model.has_texts() { size(&folder.join("tokenizer.json")) } else { 0 };
-        Ok(Self { pictures, texts, tokenizer, for_test, is_transformer: true })
+        let tokenizer = if model.has_texts() {
+            size(&folder.join("tokenizer.json"))
+        } else {
+            0
+        };
+        Ok(Self {
+            pictures,
+            texts,
+            tokenizer,
+            for_test,
+            is_transformer: true,
+        })
     }
 
     /// Most memory at any time, in bytes: the sessions for requests, for jobs and for texts, and the weights once more
     /// while they are loaded. `workers`: see [`EncoderConfig::workers`].
     pub(crate) fn peak(self, cores: usize, workers: usize) -> u64 {
         let sessions = 2 * share_cores(cores, workers, self.is_transformer).0 as u64;
-        let pictures =
-            self.pictures.saturating_add(SESSION_BYTES).saturating_mul(sessions + 1).saturating_add(self.for_test);
-        pictures.saturating_add(self.texts.saturating_mul(2)).saturating_add(self.tokenizer * TOKENIZER_FACTOR)
+        let pictures = self
+            .pictures
+            .saturating_add(SESSION_BYTES)
+            .saturating_mul(sessions + 1)
+            .saturating_add(self.for_test);
+        pictures
+            .saturating_add(self.texts.saturating_mul(2))
+            .saturating_add(self.tokenizer * TOKENIZER_FACTOR)
     }
 }

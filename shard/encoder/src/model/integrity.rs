@@ -45,7 +45,10 @@ pub fn check_fetched_model(folder: &Path) -> Result<(), ApiError> {
 
 /// Checks a file if it links into the cache of the hub's tools, which names each blob by its digest. Blocks.
 pub(super) fn check_blob(link: &Path) -> Result<(), ApiError> {
-    let blob = link.read_link().ok().filter(|blob| blob.parent().is_some_and(|store| store.ends_with("blobs")));
+    let blob = link
+        .read_link()
+        .ok()
+        .filter(|blob| blob.parent().is_some_and(|store| store.ends_with("blobs")));
     let is_digest = |name: &&str| {
         matches!(name.len(), SHA256_DIGITS | GIT_DIGITS) && name.bytes().all(|digit| digit.is_ascii_hexdigit())
     };
@@ -56,7 +59,12 @@ pub(super) fn check_blob(link: &Path) -> Result<(), ApiError> {
 }
 
 fn check(path: &Path, digest: &str) -> Result<(), ApiError> {
-    let size = path.metadata().ok().filter(fs::Metadata::is_file).ok_or_else(|| damaged(path))?.len();
+    let size = path
+        .metadata()
+        .ok()
+        .filter(fs::Metadata::is_file)
+        .ok_or_else(|| damaged(path))?
+        .len();
     let mut hasher = Context::new(&SHA256);
     if digest.len() == GIT_DIGITS {
         hasher = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
@@ -68,7 +76,11 @@ fn check(path: &Path, digest: &str) -> Result<(), ApiError> {
         let length = bytes.len();
         reader.consume(length);
     }
-    let actual = hasher.finish().as_ref().iter().fold(String::new(), |digits, byte| format!("{digits}{byte:02x}"));
+    let actual = hasher
+        .finish()
+        .as_ref()
+        .iter()
+        .fold(String::new(), |digits, byte| format!("{digits}{byte:02x}"));
     if actual == digest { Ok(()) } else { Err(damaged(path)) }
 }
 
@@ -92,15 +104,26 @@ mod tests {
     /// A model whose `config.json` is missing.
     fn model() -> tempfile::TempDir {
         let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("model.onnx"), include_bytes!("../../models/fixtures/batch1.onnx")).unwrap();
-        fs::write(folder.path().join("preprocessor_config.json"), crate::model::BUILT_IN_CONFIG).unwrap();
+        fs::write(
+            folder.path().join("model.onnx"),
+            include_bytes!("../../models/fixtures/batch1.onnx"),
+        )
+        .unwrap();
+        fs::write(
+            folder.path().join("preprocessor_config.json"),
+            crate::model::BUILT_IN_CONFIG,
+        )
+        .unwrap();
         folder
     }
 
     fn only_hello_is_accepted(folder: &Path) {
         for content in ["hello\n", "hallo\n", "hello"] {
             fs::write(folder.join("config.json"), content).unwrap();
-            for error in [crate::model_files(folder).err(), Model::read(&ModelSource::Directory(folder.into())).err()] {
+            for error in [
+                crate::model_files(folder).err(),
+                Model::read(&ModelSource::Directory(folder.into())).err(),
+            ] {
                 let is_named = error.map(|error| error.message.contains("config.json is missing or damaged"));
                 assert_eq!(is_named, (content != "hello\n").then_some(true), "{content:?}");
             }
@@ -111,8 +134,11 @@ mod tests {
     fn a_fetched_model_with_a_changed_or_missing_file_is_neither_loaded_nor_sent() {
         for digest in OF_HELLO {
             let folder = model();
-            fs::write(folder.path().join(MODEL_RECORD), format!(r#"{{"files": {{"config.json": "{digest}"}}}}"#))
-                .unwrap();
+            fs::write(
+                folder.path().join(MODEL_RECORD),
+                format!(r#"{{"files": {{"config.json": "{digest}"}}}}"#),
+            )
+            .unwrap();
             assert!(check_fetched_model(folder.path()).is_err());
             only_hello_is_accepted(folder.path());
         }

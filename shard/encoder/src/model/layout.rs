@@ -66,9 +66,21 @@ impl TextFiles {
         let own = directory.join("text");
         let root: &Path = if graph.starts_with(&own) { &own } else { directory };
         let inside = |folder: &&Path| folder.starts_with(root);
-        let folders: Vec<PathBuf> = graph.ancestors().skip(1).take_while(inside).map(Path::to_owned).collect();
-        let tokenizer = folders.iter().map(|folder| folder.join(TOKENIZER)).find(|path| path.is_file());
-        Self { graph, tokenizer, folders }
+        let folders: Vec<PathBuf> = graph
+            .ancestors()
+            .skip(1)
+            .take_while(inside)
+            .map(Path::to_owned)
+            .collect();
+        let tokenizer = folders
+            .iter()
+            .map(|folder| folder.join(TOKENIZER))
+            .find(|path| path.is_file());
+        Self {
+            graph,
+            tokenizer,
+            folders,
+        }
     }
 }
 
@@ -78,7 +90,10 @@ pub(crate) fn graph(directory: &Path) -> Result<PathBuf, ApiError> {
 }
 
 fn first_of(directory: &Path, names: &[&str]) -> Option<PathBuf> {
-    names.iter().map(|name| directory.join(name)).find(|path| path.is_file())
+    names
+        .iter()
+        .map(|name| directory.join(name))
+        .find(|path| path.is_file())
 }
 
 fn missing(directory: &Path, file: &str) -> ApiError {
@@ -129,7 +144,10 @@ mod tests {
         put("text/onnx/model.onnx");
         put("tokenizer.json");
         let apart = found().unwrap();
-        assert_eq!((apart.tokenizer, apart.folders), (None, vec![at("text/onnx"), at("text")]));
+        assert_eq!(
+            (apart.tokenizer, apart.folders),
+            (None, vec![at("text/onnx"), at("text")])
+        );
         put("textual/model.onnx");
         assert_eq!(found().unwrap().tokenizer, Some(at("tokenizer.json")));
         put("textual/tokenizer.json");

@@ -72,9 +72,19 @@ pub(crate) fn parse(json: &str) -> Result<Preprocessing, String> {
     };
     let (mean, std) = match file.do_normalize {
         Some(false) => ([0.0; 3], [1.0; 3]),
-        _ => (channels(file.image_mean, "image_mean")?, channels(file.image_std, "image_std")?),
+        _ => (
+            channels(file.image_mean, "image_mean")?,
+            channels(file.image_std, "image_std")?,
+        ),
     };
-    checked(Preprocessing { resize, filter, crop, factor, mean, std })
+    checked(Preprocessing {
+        resize,
+        filter,
+        crop,
+        factor,
+        mean,
+        std,
+    })
 }
 
 /// Returns `preprocessing` if its numbers are valid and its output has a fixed size; the error continues "the file …".
@@ -110,8 +120,14 @@ fn sizes(file: &File) -> Result<(Option<Resize>, Option<Rectangle>), String> {
     let resize = match size {
         // A single number is a square; for processors that crop, it is the shorter side.
         Size::Number(n) if crop.is_some() => Resize::ShortestEdge(side(n, "size")?),
-        Size::Sides { shortest_edge: Some(n), longest_edge: None, .. } => Resize::ShortestEdge(side(n, "size")?),
-        Size::Sides { longest_edge: Some(_), .. } => {
+        Size::Sides {
+            shortest_edge: Some(n),
+            longest_edge: None,
+            ..
+        } => Resize::ShortestEdge(side(n, "size")?),
+        Size::Sides {
+            longest_edge: Some(_), ..
+        } => {
             return Err("has a size with longest_edge, which is not supported".into());
         }
         other => {
@@ -124,9 +140,15 @@ fn sizes(file: &File) -> Result<(Option<Resize>, Option<Rectangle>), String> {
         (Some(part), Resize::ShortestEdge(n), None) if part > 0.0 && part <= 1.0 => {
             let square = Resize::Exact { width: n, height: n };
             let larger = Resize::ShortestEdge(side((f64::from(n) / part) as u32, "size")?);
-            Ok(if n < 384 { (Some(larger), Some((n, n))) } else { (Some(square), None) })
+            Ok(if n < 384 {
+                (Some(larger), Some((n, n)))
+            } else {
+                (Some(square), None)
+            })
         }
-        (Some(part), _, _) => Err(format!("has crop_pct {part}, which is only supported with a shortest_edge alone")),
+        (Some(part), _, _) => Err(format!(
+            "has crop_pct {part}, which is only supported with a shortest_edge alone"
+        )),
         _ => Ok((Some(resize), crop)),
     }
 }
@@ -134,18 +156,28 @@ fn sizes(file: &File) -> Result<(Option<Resize>, Option<Rectangle>), String> {
 fn rectangle(size: Size, key: &str) -> Result<Rectangle, String> {
     match size {
         Size::Number(n) => Ok((side(n, key)?, side(n, key)?)),
-        Size::Sides { height: Some(h), width: Some(w), .. } => Ok((side(w, key)?, side(h, key)?)),
+        Size::Sides {
+            height: Some(h),
+            width: Some(w),
+            ..
+        } => Ok((side(w, key)?, side(h, key)?)),
         Size::Sides { .. } => Err(format!("has a {key} without height and width")),
     }
 }
 
 fn side(n: u32, key: &str) -> Result<u32, String> {
-    if (1..=MAX_SIDE).contains(&n) { Ok(n) } else { Err(format!("has a {key} of {n}; 1 to {MAX_SIDE} are accepted")) }
+    if (1..=MAX_SIDE).contains(&n) {
+        Ok(n)
+    } else {
+        Err(format!("has a {key} of {n}; 1 to {MAX_SIDE} are accepted"))
+    }
 }
 
 fn channels(numbers: Option<Vec<f64>>, key: &str) -> Result<[f64; 3], String> {
     let numbers = numbers.ok_or_else(|| format!("has no {key}"))?;
-    numbers.try_into().map_err(|n: Vec<f64>| format!("has {} numbers in {key}; 3 are needed", n.len()))
+    numbers
+        .try_into()
+        .map_err(|n: Vec<f64>| format!("has {} numbers in {key}; 3 are needed", n.len()))
 }
 
 #[cfg(test)]
@@ -162,15 +194,39 @@ mod tests {
     fn all_forms_of_sizes() {
         let clip =
             with(r#""size": 224, "do_center_crop": true, "crop_size": 224, "feature_extractor_type": "x""#).unwrap();
-        assert_eq!((clip.resize, clip.crop), (Some(Resize::ShortestEdge(224)), Some((224, 224))));
+        assert_eq!(
+            (clip.resize, clip.crop),
+            (Some(Resize::ShortestEdge(224)), Some((224, 224)))
+        );
         let vit = with(r#""size": 224"#).unwrap();
-        assert_eq!((vit.resize, vit.crop), (Some(Resize::Exact { width: 224, height: 224 }), None));
+        assert_eq!(
+            (vit.resize, vit.crop),
+            (
+                Some(Resize::Exact {
+                    width: 224,
+                    height: 224
+                }),
+                None
+            )
+        );
         let siglip = with(r#""size": {"height": 256, "width": 128}"#).unwrap();
-        assert_eq!(siglip.resize, Some(Resize::Exact { width: 128, height: 256 }));
+        assert_eq!(
+            siglip.resize,
+            Some(Resize::Exact {
+                width: 128,
+                height: 256
+            })
+        );
         let dino = with(r#""size": {"shortest_edge": 256}, "crop_size": {"height": 224, "width": 220}"#).unwrap();
-        assert_eq!((dino.resize, dino.crop), (Some(Resize::ShortestEdge(256)), Some((220, 224))));
+        assert_eq!(
+            (dino.resize, dino.crop),
+            (Some(Resize::ShortestEdge(256)), Some((220, 224)))
+        );
         let convnext = with(r#""size": {"shortest_edge": 224}, "crop_pct": 0.875"#).unwrap();
-        assert_eq!((convnext.resize, convnext.crop), (Some(Resize::ShortestEdge(256)), Some((224, 224))));
+        assert_eq!(
+            (convnext.resize, convnext.crop),
+            (Some(Resize::ShortestEdge(256)), Some((224, 224)))
+        );
         assert!((clip.factor - 1.0 / 255.0).abs() < 1e-12);
     }
 
@@ -190,8 +246,14 @@ mod tests {
         for (json, named) in [
             (r#"{"size": 224, "resample": 9}"#, "resample 9"),
             (r#"{"size": 224, "resample": 3}"#, "image_mean"),
-            (r#"{"size": 224, "resample": 3, "image_mean": [1], "image_std": [1,1,1]}"#, "1 numbers in image_mean"),
-            (r#"{"size": 224, "resample": 3, "image_mean": [1,1,1], "image_std": [1,0,1]}"#, "invalid numbers"),
+            (
+                r#"{"size": 224, "resample": 3, "image_mean": [1], "image_std": [1,1,1]}"#,
+                "1 numbers in image_mean",
+            ),
+            (
+                r#"{"size": 224, "resample": 3, "image_mean": [1,1,1], "image_std": [1,0,1]}"#,
+                "invalid numbers",
+            ),
             ("{", "not a valid"),
             (r#"{"size": "big"}"#, "not a valid"),
         ] {

@@ -17,18 +17,29 @@ impl Projection {
     /// Parses `file`: scales (32-bit floats), then rows of 8-bit weights. `None` if it is truncated.
     pub(crate) fn read(file: &[u8]) -> Option<Self> {
         let (scales, rows) = file.split_at_checked(DIMENSION * 4)?;
-        let scales: Vec<f32> = scales.as_chunks().0.iter().map(|bytes| f32::from_le_bytes(*bytes)).collect();
+        let scales: Vec<f32> = scales
+            .as_chunks()
+            .0
+            .iter()
+            .map(|bytes| f32::from_le_bytes(*bytes))
+            .collect();
         let (rows, rest) = rows.as_chunks::<DIMENSION>();
         let row = |row: &[u8; DIMENSION]| std::array::from_fn(|n| f32::from(row[n].cast_signed()) * scales[n]);
         let whole = rest.is_empty() && !rows.is_empty();
-        whole.then(|| Self { weights: rows.iter().map(row).collect(), digest: blake3::hash(file) })
+        whole.then(|| Self {
+            weights: rows.iter().map(row).collect(),
+            digest: blake3::hash(file),
+        })
     }
 
     /// Projects `vector`. The result is not normalised.
     pub(crate) fn apply(&self, vector: &[f32]) -> Vec<f32> {
         let mut projected = vec![0.0; DIMENSION];
         for (number, weights) in vector.iter().zip(&self.weights) {
-            projected.iter_mut().zip(weights).for_each(|(sum, weight)| *sum += number * weight);
+            projected
+                .iter_mut()
+                .zip(weights)
+                .for_each(|(sum, weight)| *sum += number * weight);
         }
         projected
     }

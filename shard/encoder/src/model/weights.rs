@@ -36,20 +36,30 @@ pub(crate) fn digest(graph: &Path) -> Result<blake3::Hash, ApiError> {
 /// The graph and the files that [`digest`] reads with it.
 pub(crate) fn files(graph: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
     let named = named_files(graph, &fs::read(graph).map_err(unreadable(graph))?)?;
-    Ok(named.into_iter().chain(conventional_files(graph)?).chain([graph.to_owned()]).collect())
+    Ok(named
+        .into_iter()
+        .chain(conventional_files(graph)?)
+        .chain([graph.to_owned()])
+        .collect())
 }
 
 /// Bytes of a graph and its external weights. A large graph is not read: only its files with the usual names count.
 pub(crate) fn size(graph: &Path) -> Result<u64, ApiError> {
     const MAX_READ_BYTES: u64 = 64 << 20;
     let size = |path: &Path| path.metadata().map(|file| file.len()).map_err(unreadable(path));
-    let mut all = if size(graph)? <= MAX_READ_BYTES { files(graph)? } else { conventional_files(graph)? };
+    let mut all = if size(graph)? <= MAX_READ_BYTES {
+        files(graph)?
+    } else {
+        conventional_files(graph)?
+    };
     all.insert(graph.to_owned());
     all.iter().map(|path| size(path)).sum()
 }
 
 fn add_file(hasher: &mut blake3::Hasher, path: &Path) -> Result<(), ApiError> {
-    File::open(path).and_then(|file| hasher.update_reader(file).map(drop)).map_err(unreadable(path))
+    File::open(path)
+        .and_then(|file| hasher.update_reader(file).map(drop))
+        .map_err(unreadable(path))
 }
 
 /// The files that the tensors of a graph name. Links are followed, as the hub's cache consists of them: the digest covers
@@ -58,7 +68,10 @@ fn named_files(graph: &Path, bytes: &[u8]) -> Result<BTreeSet<PathBuf>, ApiError
     let unusable = |problem: String| unusable_model(&graph.display().to_string(), problem);
     let names = onnx::external_files(bytes).map_err(|error| unusable(format!("it is no ONNX graph: {error}")))?;
     let file = |name: String| {
-        if !Path::new(&name).components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir)) {
+        if !Path::new(&name)
+            .components()
+            .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
+        {
             return Err(unusable(format!(
                 "it keeps weights in {name:?}; only paths within the graph's folder are allowed, without \"..\""
             )));
@@ -66,7 +79,10 @@ fn named_files(graph: &Path, bytes: &[u8]) -> Result<BTreeSet<PathBuf>, ApiError
         let path = graph.with_file_name(&name);
         match path.is_file() {
             true => Ok(path),
-            false => Err(unusable(format!("it keeps weights in {name:?}, but there is no file {}", path.display()))),
+            false => Err(unusable(format!(
+                "it keeps weights in {name:?}, but there is no file {}",
+                path.display()
+            ))),
         }
     };
     names.into_iter().map(file).collect()
@@ -78,7 +94,10 @@ fn conventional_files(graph: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
     if let (Some(folder), Some(name)) = (graph.parent(), graph.file_name().and_then(|n| n.to_str())) {
         for entry in fs::read_dir(folder).map_err(unreadable(folder))? {
             let path = entry.map_err(unreadable(folder))?.path();
-            let rest = path.file_name().and_then(|n| n.to_str()).and_then(|n| n.strip_prefix(name));
+            let rest = path
+                .file_name()
+                .and_then(|n| n.to_str())
+                .and_then(|n| n.strip_prefix(name));
             if rest.is_some_and(|rest| rest.starts_with("_data") || rest.starts_with(".data")) && path.is_file() {
                 files.insert(path);
             }

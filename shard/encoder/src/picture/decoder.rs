@@ -79,7 +79,10 @@ pub(crate) struct Decoder {
 
 impl Decoder {
     pub(crate) fn new(clock: Clock, time_limit: Duration) -> Self {
-        Self { sandbox: Sandbox::new(clock), time_limit }
+        Self {
+            sandbox: Sandbox::new(clock),
+            time_limit,
+        }
     }
 
     /// Tries a child process, and logs if the operating system does not confine it. Blocks.
@@ -99,7 +102,11 @@ impl Decoder {
         deadline: Deadline,
         reserve: &mut dyn FnMut(u64) -> Option<u64>,
     ) -> Result<(VecDeque<Input>, Encoded), ApiError> {
-        let input_bytes: usize = request.models.iter().map(|(steps, _)| MAX_REGIONS * steps.bytes()).sum();
+        let input_bytes: usize = request
+            .models
+            .iter()
+            .map(|(steps, _)| MAX_REGIONS * steps.bytes())
+            .sum();
         let (time_limit, deadline) = (self.time_limit, deadline.instant().into_std());
         let most_rest = match request.options {
             Options { is_large: true, .. } => 3 * LARGE.0,
@@ -107,19 +114,48 @@ impl Decoder {
             Options { thumbnail, .. } => usize::from(thumbnail) * MAX_THUMBNAIL_BYTES,
         };
         let max_reply_bytes = (input_bytes + most_rest) as u64;
-        let task = Task { request, file, is_same_file: false, time_limit, deadline, max_reply_bytes, reserve };
+        let task = Task {
+            request,
+            file,
+            is_same_file: false,
+            time_limit,
+            deadline,
+            max_reply_bytes,
+            reserve,
+        };
         let (reply, bytes) = self.sandbox.run(task).map_err(|failure| failed(failure, time_limit))?;
-        let Reply { size, decoded_size: (width, height), is_shown, colours, facts } = reply.map_err(not_decoded)?;
+        let Reply {
+            size,
+            decoded_size: (width, height),
+            is_shown,
+            colours,
+            facts,
+        } = reply.map_err(not_decoded)?;
         let mut rest = &bytes[..];
         let nonsense = || failed(Failure::Crashed("its answer makes no sense".to_owned()), time_limit);
-        let inputs =
-            inputs(request, size, is_shown, &mut rest).filter(|_| rest.len() <= most_rest).ok_or_else(nonsense)?;
+        let inputs = inputs(request, size, is_shown, &mut rest)
+            .filter(|_| rest.len() <= most_rest)
+            .ok_or_else(nonsense)?;
         if request.options.pixels {
             let pixels = RgbImage::from_raw(width, height, rest.to_vec()).filter(|_| width.min(height) > 0);
-            return Ok((inputs, Encoded { pixels: pixels.ok_or_else(nonsense)?, ..Encoded::default() }));
+            return Ok((
+                inputs,
+                Encoded {
+                    pixels: pixels.ok_or_else(nonsense)?,
+                    ..Encoded::default()
+                },
+            ));
         }
         let (colours, file_attributes) = (named_colours::known(&colours), file_attributes::from_json(&facts));
-        Ok((inputs, Encoded { thumbnail: rest.to_vec().into(), colours, file_attributes, ..Encoded::default() }))
+        Ok((
+            inputs,
+            Encoded {
+                thumbnail: rest.to_vec().into(),
+                colours,
+                file_attributes,
+                ..Encoded::default()
+            },
+        ))
     }
 }
 
@@ -147,14 +183,21 @@ fn failed(failure: Failure, time_limit: Duration) -> ApiError {
     if !matches!(failure, Failure::Cancelled)
         && let Some(LogPermit { skipped }) = FAILURES.try_acquire()
     {
-        tracing::warn!(skipped, "a process that decodes pictures {failure}; the next picture gets a new one");
+        tracing::warn!(
+            skipped,
+            "a process that decodes pictures {failure}; the next picture gets a new one"
+        );
     }
     match failure {
         Failure::NotStarted(_) => ApiError::new(Reason::Internal, format!("a process for decoding pictures {failure}")),
-        Failure::Killed(_) => ApiError::new(Reason::WorkerKilled, format!("a process for decoding pictures {failure}")),
-        Failure::Crashed(_) => {
-            ApiError::new(Reason::UnsupportedPicture, format!("the decoder of this picture {failure}"))
-        }
+        Failure::Killed(_) => ApiError::new(
+            Reason::WorkerKilled,
+            format!("a process for decoding pictures {failure}"),
+        ),
+        Failure::Crashed(_) => ApiError::new(
+            Reason::UnsupportedPicture,
+            format!("the decoder of this picture {failure}"),
+        ),
         Failure::TooSlow => {
             let seconds = time_limit.as_secs_f32();
             let message = format!(
@@ -200,22 +243,39 @@ impl Prepare {
         reserve: &mut dyn FnMut(u64),
         bytes: &mut Vec<u8>,
     ) -> Result<Reply, DecodeError> {
-        let Options { crop, thumbnail, pixels: wants_pixels, is_large } = request.options;
+        let Options {
+            crop,
+            thumbnail,
+            pixels: wants_pixels,
+            is_large,
+        } = request.options;
         let side = |(steps, framing): &(Preprocessing, Framing)| steps.min_side() as f32 / framing.least_side();
         // Also without a thumbnail, so that the same file always gives the same embedding.
-        let needed = request
-            .models
-            .iter()
-            .map(side)
-            .fold(if is_large { LARGE.1 } else { thumbnail::SHORT_SIDE as f32 }, f32::max);
+        let needed = request.models.iter().map(side).fold(
+            if is_large {
+                LARGE.1
+            } else {
+                thumbnail::SHORT_SIDE as f32
+            },
+            f32::max,
+        );
         let needed = (needed / crop.map_or(1.0, shorter_side)) as u32;
         let reserve = &mut |bytes| {
             reserve(bytes);
             Ok(())
         };
-        let decode = Decode { max_pixels: request.max_pixels, needed, page: 0, reserve };
+        let decode = Decode {
+            max_pixels: request.max_pixels,
+            needed,
+            page: 0,
+            reserve,
+        };
         // Without a thumbnail, no copies of it are found.
-        let picture = if thumbnail && crop.is_none() { decode.examine(file) } else { decode.run(file) }?;
+        let picture = if thumbnail && crop.is_none() {
+            decode.examine(file)
+        } else {
+            decode.run(file)
+        }?;
         // A file is no thumbnail of its part.
         let (picture, file) = match crop {
             Some(window) => (cropped(picture, window), &[][..]),
@@ -234,7 +294,11 @@ impl Prepare {
                 bytes.extend_from_slice(if shows { &pixels } else { &[] });
             }
         }
-        let picture = if is_large { reduced(picture, &mut self.0)? } else { picture };
+        let picture = if is_large {
+            reduced(picture, &mut self.0)?
+        } else {
+            picture
+        };
         let (pixels, profile) = (&picture.pixels, picture.colours.as_ref());
         if wants_pixels && !is_large && pixels.len() > MAX_PIXEL_BYTES {
             return Err(DecodeError::Unsupported("it is too large for a thumbnail".to_owned()));
@@ -243,8 +307,17 @@ impl Prepare {
         } else if thumbnail {
             bytes.extend(thumbnail::thumbnail(file, pixels, profile, &mut self.0).map_err(not_prepared)?);
         }
-        let colours = named_colours::dominant(pixels, profile).into_iter().map(str::to_owned).collect();
-        Ok(Reply { size, decoded_size: pixels.dimensions(), is_shown, colours, facts: picture.facts })
+        let colours = named_colours::dominant(pixels, profile)
+            .into_iter()
+            .map(str::to_owned)
+            .collect();
+        Ok(Reply {
+            size,
+            decoded_size: pixels.dimensions(),
+            is_shown,
+            colours,
+            facts: picture.facts,
+        })
     }
 }
 
@@ -256,18 +329,38 @@ fn reduced(picture: Picture, resizer: &mut Resizer) -> Result<Picture, DecodeErr
         return Ok(picture);
     }
     let [across, down] = [width, height].map(|side| ((f64::from(side) * scale) as u32).max(1));
-    let (source, filter) =
-        (Pixels { width, height, bytes: &picture.pixels }, Algorithm::Convolution(FilterType::CatmullRom));
-    let whole = CropBox { left: 0.0, top: 0.0, width: width.into(), height: height.into() };
-    let bytes = resizer.resize(source, whole, (across, down), filter).map_err(not_prepared)?;
-    Ok(Picture { pixels: RgbImage::from_raw(across, down, bytes).unwrap_or_default(), extent: None, ..picture })
+    let (source, filter) = (
+        Pixels {
+            width,
+            height,
+            bytes: &picture.pixels,
+        },
+        Algorithm::Convolution(FilterType::CatmullRom),
+    );
+    let whole = CropBox {
+        left: 0.0,
+        top: 0.0,
+        width: width.into(),
+        height: height.into(),
+    };
+    let bytes = resizer
+        .resize(source, whole, (across, down), filter)
+        .map_err(not_prepared)?;
+    Ok(Picture {
+        pixels: RgbImage::from_raw(across, down, bytes).unwrap_or_default(),
+        extent: None,
+        ..picture
+    })
 }
 
 /// A part of a picture, of at least one pixel. It takes no further memory.
 fn cropped(picture: Picture, [left, top, across, down]: Window) -> Picture {
     let span = |start: f32, length: f32, side: u32| {
         let first = ((start * side as f32).round() as u32).min(side.saturating_sub(1));
-        (first as usize, ((length * side as f32).round() as u32).min(side - first).max(1))
+        (
+            first as usize,
+            ((length * side as f32).round() as u32).min(side - first).max(1),
+        )
     };
     let (stride, (x, width), (y, height)) = (
         3 * picture.pixels.width() as usize,
@@ -280,7 +373,11 @@ fn cropped(picture: Picture, [left, top, across, down]: Window) -> Picture {
         bytes.copy_within(from..from + row_bytes, row * row_bytes);
     }
     bytes.truncate(row_bytes * height as usize);
-    Picture { pixels: RgbImage::from_raw(width, height, bytes).unwrap_or_default(), extent: None, ..picture }
+    Picture {
+        pixels: RgbImage::from_raw(width, height, bytes).unwrap_or_default(),
+        extent: None,
+        ..picture
+    }
 }
 
 fn not_prepared(reason: String) -> DecodeError {

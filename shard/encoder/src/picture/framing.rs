@@ -57,11 +57,18 @@ impl Framing {
 
     /// The views of a picture of `size` for a model with these `steps`: 1 to 24.
     pub(crate) fn views(&self, steps: &Preprocessing, size: (u32, u32)) -> Vec<View> {
-        let whole = if steps.crop.is_some() { vec![View::Published, View::Squashed] } else { vec![View::Published] };
+        let whole = if steps.crop.is_some() {
+            vec![View::Published, View::Squashed]
+        } else {
+            vec![View::Published]
+        };
         match self {
             Self::Published => vec![View::Published],
             Self::Whole => whole,
-            Self::Views => whole.into_iter().chain(along(size).into_iter().map(View::Part)).collect(),
+            Self::Views => whole
+                .into_iter()
+                .chain(along(size).into_iter().map(View::Part))
+                .collect(),
             Self::Regions(named) if named.is_empty() => grid(size).into_iter().map(View::Part).collect(),
             Self::Regions(named) => named.iter().copied().map(View::Part).collect(),
         }
@@ -70,9 +77,11 @@ impl Framing {
     /// The shortest side of a view, as a fraction of the picture's shorter side, or less.
     pub(crate) fn least_side(&self) -> f32 {
         match self {
-            Self::Regions(named) => {
-                named.iter().map(|window| shorter_side(*window)).reduce(f32::min).unwrap_or(REGION_SIDE)
-            }
+            Self::Regions(named) => named
+                .iter()
+                .map(|window| shorter_side(*window))
+                .reduce(f32::min)
+                .unwrap_or(REGION_SIDE),
             _ => 1.0,
         }
     }
@@ -106,13 +115,21 @@ fn spans(length: f32, most: f32) -> Vec<(f32, f32)> {
     let length = length.max(1.0 / (most - (most - 1.0) * OVERLAP));
     // The subtraction keeps rounding from adding a step.
     let steps = ((1.0 - length) / (length * (1.0 - OVERLAP)) - 0.001).ceil().max(1.0);
-    (0..=steps as usize).map(|step| (step as f32 * (1.0 - length) / steps, length)).collect()
+    (0..=steps as usize)
+        .map(|step| (step as f32 * (1.0 - length) / steps, length))
+        .collect()
 }
 
 /// A window for each span `along` the longer side of a picture with each one `across` it.
 fn windows((width, height): (u32, u32), along: &[(f32, f32)], across: &[(f32, f32)]) -> Vec<Window> {
-    let (columns, rows) = if width >= height { (along, across) } else { (across, along) };
-    rows.iter().flat_map(|(top, height)| columns.iter().map(|(left, width)| [*left, *top, *width, *height])).collect()
+    let (columns, rows) = if width >= height {
+        (along, across)
+    } else {
+        (across, along)
+    };
+    rows.iter()
+        .flat_map(|(top, height)| columns.iter().map(|(left, width)| [*left, *top, *width, *height]))
+        .collect()
 }
 
 /// Whether pixels (three bytes each, `width` in a row) show nothing: they have hardly an edge, like a sky or an empty page.
@@ -124,7 +141,12 @@ pub(crate) fn is_blank(pixels: &[u8], width: usize) -> bool {
     let (pixels, mut edges, mut looked_at) = (pixels.as_chunks::<3>().0, 0, 0);
     for at in (0..pixels.len()).step_by(5).filter(|at| at % width + APART < width) {
         let differs = |other: &[u8; 3]| other.iter().zip(pixels[at]).any(|(a, b)| a.abs_diff(b) > EDGE);
-        edges += usize::from([APART, APART * width].iter().filter_map(|step| pixels.get(at + step)).any(differs));
+        edges += usize::from(
+            [APART, APART * width]
+                .iter()
+                .filter_map(|step| pixels.get(at + step))
+                .any(differs),
+        );
         looked_at += 1;
     }
     edges * 1000 < looked_at * MOST_EDGES_PER_MILLE
@@ -153,7 +175,14 @@ mod tests {
 
     #[test]
     fn only_long_pictures_have_views_and_more_regions() {
-        let sizes = [(100, 100), (4000, 3000), (1920, 1080), (390, 844), (2000, 500), (1, 20_000)];
+        let sizes = [
+            (100, 100),
+            (4000, 3000),
+            (1920, 1080),
+            (390, 844),
+            (2000, 500),
+            (1, 20_000),
+        ];
         let counts = sizes.map(|size| (along(size).len(), grid(size).len()));
         assert_eq!(counts, [(0, 9), (0, 9), (0, 9), (3, 12), (5, 24), (12, 24)]);
     }

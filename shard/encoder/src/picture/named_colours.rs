@@ -14,15 +14,34 @@ const NAMED: [(&[&str], &[u32]); 11] = [
     (&["yellow"], &[0xffff14, 0xfffd78, 0xceb301, 0xf5bf03, 0xf4d054]),
     (
         &["green"],
-        &[0x15b01a, 0x96f97b, 0x033500, 0x029386, 0x6e750e, 0x4b6113, 0x77ab56, 0xa2bfa0, 0x89fe05, 0x06c2ac, 0x4f6b58],
+        &[
+            0x15b01a, 0x96f97b, 0x033500, 0x029386, 0x6e750e, 0x4b6113, 0x77ab56, 0xa2bfa0, 0x89fe05, 0x06c2ac,
+            0x4f6b58,
+        ],
     ),
     (
         &["blue"],
-        &[0x0343df, 0x95d0fc, 0x00035b, 0x01153e, 0x75bbfd, 0x3f6f9f, 0x5a7fa8, 0x107ab0, 0x0a2340, 0x8fa8c4, 0x00a0c0],
+        &[
+            0x0343df, 0x95d0fc, 0x00035b, 0x01153e, 0x75bbfd, 0x3f6f9f, 0x5a7fa8, 0x107ab0, 0x0a2340, 0x8fa8c4,
+            0x00a0c0,
+        ],
     ),
-    (&["purple"], &[0x7e1e9c, 0xbf77f6, 0x35063e, 0x9a0eea, 0xc79fef, 0x665fd1, 0x856798]),
-    (&["pink"], &[0xff81c0, 0xffd1df, 0xc20078, 0xcb416b, 0xff796c, 0xae7181, 0xe0a0b0, 0xd5869d]),
-    (&["brown"], &[0x653700, 0xad8150, 0xd1b26f, 0x3d2210, 0x7f5e45, 0xa58a6f, 0xc7ac7d, 0x8b5a3c]),
+    (
+        &["purple"],
+        &[0x7e1e9c, 0xbf77f6, 0x35063e, 0x9a0eea, 0xc79fef, 0x665fd1, 0x856798],
+    ),
+    (
+        &["pink"],
+        &[
+            0xff81c0, 0xffd1df, 0xc20078, 0xcb416b, 0xff796c, 0xae7181, 0xe0a0b0, 0xd5869d,
+        ],
+    ),
+    (
+        &["brown"],
+        &[
+            0x653700, 0xad8150, 0xd1b26f, 0x3d2210, 0x7f5e45, 0xa58a6f, 0xc7ac7d, 0x8b5a3c,
+        ],
+    ),
 ];
 
 /// Other colour words, and the basic terms that match them.
@@ -68,7 +87,11 @@ const MIN_SHARE: (f32, f32) = (0.12, 0.5);
 /// Those of `names` that are basic terms, at most as many as there are.
 pub(crate) fn known(names: &[String]) -> Vec<&'static str> {
     let terms = || NAMED.iter().flat_map(|(terms, _)| terms.iter().copied());
-    names.iter().filter_map(|name| terms().find(|term| term == name)).take(NAMED.len()).collect()
+    names
+        .iter()
+        .filter_map(|name| terms().find(|term| term == name))
+        .take(NAMED.len())
+        .collect()
 }
 
 /// Names the colours in the middle of `picture`, the most common first: usually one, at most four. `profile` converts
@@ -78,7 +101,11 @@ pub(crate) fn dominant(picture: &RgbImage, profile: Option<&SrgbConversion>) -> 
     let points = (0..POINTS * POINTS).map(|i| (i % POINTS, i / POINTS));
     let mut pixels: Vec<u8> = points
         .clone()
-        .flat_map(|(x, y)| picture.get_pixel(middle(x, picture.width()), middle(y, picture.height())).0)
+        .flat_map(|(x, y)| {
+            picture
+                .get_pixel(middle(x, picture.width()), middle(y, picture.height()))
+                .0
+        })
         .collect();
     if let Some(profile) = profile {
         profile.apply(&mut pixels);
@@ -93,24 +120,37 @@ pub(crate) fn dominant(picture: &RgbImage, profile: Option<&SrgbConversion>) -> 
     for (_, pixel) in points.zip(pixels).filter(|(point, _)| is_middle(*point)) {
         let colour = oklab(pixel.map(|value| (f32::from(value) * gain).min(255.0)));
         let distances = samples.each_ref().map(|samples| {
-            samples.iter().map(|sample| distance_squared(*sample, colour)).fold(f32::INFINITY, f32::min)
+            samples
+                .iter()
+                .map(|sample| distance_squared(*sample, colour))
+                .fold(f32::INFINITY, f32::min)
         });
         let nearest = distances.into_iter().fold(f32::INFINITY, f32::min);
         let weights = distances.map(|distance| ((nearest - distance) / (2.0 * BLUR * BLUR)).exp());
         let sum: f32 = weights.iter().sum();
-        shares.iter_mut().zip(weights).for_each(|(share, weight)| *share += weight / sum);
+        shares
+            .iter_mut()
+            .zip(weights)
+            .for_each(|(share, weight)| *share += weight / sum);
         count += 1.0;
     }
     let most = shares.into_iter().fold(0.0, f32::max);
     let least = (MIN_SHARE.0 * count).max(MIN_SHARE.1 * most);
-    let mut found: Vec<_> = shares.into_iter().zip(NAMED).filter(|(share, _)| *share >= least).collect();
+    let mut found: Vec<_> = shares
+        .into_iter()
+        .zip(NAMED)
+        .filter(|(share, _)| *share >= least)
+        .collect();
     found.sort_by(|(a, _), (b, _)| b.total_cmp(a));
     found.into_iter().map(|(_, (names, _))| names[0]).collect()
 }
 
 /// The factor that brightens `pixels` to the full range, at most [`MAX_GAIN`].
 fn gain(pixels: &[[u8; 3]]) -> f32 {
-    let mut brightness: Vec<u8> = pixels.iter().map(|pixel| pixel.iter().copied().max().unwrap_or(0)).collect();
+    let mut brightness: Vec<u8> = pixels
+        .iter()
+        .map(|pixel| pixel.iter().copied().max().unwrap_or(0))
+        .collect();
     let percentile = brightness.len() * 98 / 100;
     let (_, bright, _) = brightness.select_nth_unstable(percentile);
     (245.0 / f32::from(*bright).max(1.0)).clamp(1.0, MAX_GAIN)
@@ -129,7 +169,11 @@ fn distance_squared(a: [f32; 3], b: [f32; 3]) -> f32 {
 fn oklab(rgb: [f32; 3]) -> [f32; 3] {
     let [r, g, b] = rgb.map(|value| {
         let value = value / 255.0;
-        if value <= 0.04045 { value / 12.92 } else { ((value + 0.055) / 1.055).powf(2.4) }
+        if value <= 0.04045 {
+            value / 12.92
+        } else {
+            ((value + 0.055) / 1.055).powf(2.4)
+        }
     });
     let l = (0.412_221_46 * r + 0.536_332_55 * g + 0.051_445_995 * b).cbrt();
     let m = (0.211_903_5 * r + 0.680_699_5 * g + 0.107_396_96 * b).cbrt();
@@ -158,7 +202,10 @@ pub(crate) fn requested(words: &[String], is_thing: impl Fn(&str) -> bool) -> Op
 
 fn names(word: &str) -> Option<&'static [&'static str]> {
     let basic = NAMED.into_iter().map(|(names, _)| (names[0], names));
-    basic.chain(OTHER_WORDS).find(|(known, _)| *known == word).map(|(_, names)| names)
+    basic
+        .chain(OTHER_WORDS)
+        .find(|(known, _)| *known == word)
+        .map(|(_, names)| names)
 }
 
 #[cfg(test)]

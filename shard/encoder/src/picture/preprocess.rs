@@ -88,19 +88,33 @@ impl Axis {
         let offset = (output - visible).div_ceil(2);
         // Rounding must not exceed the source.
         let length = (f64::from(visible) * scale).min(f64::from(source) - start);
-        Self { start, length, offset, visible }
+        Self {
+            start,
+            length,
+            offset,
+            visible,
+        }
     }
 
     /// Squashes a part of the source, in fractions of it, into the output.
     fn squashed(source: u32, start: f32, length: f32, output: u32) -> Self {
         let [start, length] = [start, length.min(1.0 - start)].map(|fraction| f64::from(fraction) * f64::from(source));
-        Self { start, length: length.min(f64::from(source) - start), offset: 0, visible: output }
+        Self {
+            start,
+            length: length.min(f64::from(source) - start),
+            offset: 0,
+            visible: output,
+        }
     }
 
     /// Adapts to a source whose sides are divided by `divisor` and that begins at `start`.
     fn reduced(self, divisor: u32, start: f64) -> Self {
         let divisor = f64::from(divisor);
-        Self { start: start + self.start / divisor, length: self.length / divisor, ..self }
+        Self {
+            start: start + self.start / divisor,
+            length: self.length / divisor,
+            ..self
+        }
     }
 
     /// Number of source lines that the filter may read, and the first of them.
@@ -167,7 +181,8 @@ impl Preprocessing {
 
     /// Length of [`Preprocessing::pixels`].
     pub(crate) fn bytes(&self) -> usize {
-        self.output().map_or(0, |(width, height)| 3 * width as usize * height as usize)
+        self.output()
+            .map_or(0, |(width, height)| 3 * width as usize * height as usize)
     }
 
     /// Returns the pixels of a view of a picture, three bytes each, in sRGB. `resizer` keeps its buffers between
@@ -180,12 +195,18 @@ impl Preprocessing {
         let (width, height) = self.output().ok_or("the output size depends on the picture")?;
         let whole = full_size(picture);
         let squashed = |[left, top, across, down]: [f32; 4]| {
-            (Axis::squashed(whole.0, left, across, width), Axis::squashed(whole.1, top, down, height))
+            (
+                Axis::squashed(whole.0, left, across, width),
+                Axis::squashed(whole.1, top, down, height),
+            )
         };
         let (mut x, mut y) = match view {
             View::Published => {
                 let (resized_width, resized_height) = self.resized(whole.0, whole.1);
-                (Axis::new(whole.0, resized_width, width), Axis::new(whole.1, resized_height, height))
+                (
+                    Axis::new(whole.0, resized_width, width),
+                    Axis::new(whole.1, resized_height, height),
+                )
             }
             View::Squashed => squashed([0.0, 0.0, 1.0, 1.0]),
             View::Part(window) => squashed(window),
@@ -214,17 +235,40 @@ impl Preprocessing {
     /// overshoot is clamped to 0 and 255 after each pass.
     fn resample(&self, picture: &RgbImage, x: Axis, y: Axis, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
         let (rows, below) = y.source_lines(picture.height());
-        let source = Pixels { width: picture.width(), height: picture.height(), bytes: picture.as_raw() };
+        let source = Pixels {
+            width: picture.width(),
+            height: picture.height(),
+            bytes: picture.as_raw(),
+        };
         let algorithm = self.filter.algorithm();
         if self.filter == Filter::Nearest || u64::from(x.visible) * u64::from(rows) > MAX_INTERMEDIATE_PIXELS {
             // In one step, where the resizer may resize along y first.
-            let whole = CropBox { left: x.start, top: y.start, width: x.length, height: y.length };
+            let whole = CropBox {
+                left: x.start,
+                top: y.start,
+                width: x.length,
+                height: y.length,
+            };
             return resizer.resize(source, whole, (x.visible, y.visible), algorithm);
         }
-        let along_x = CropBox { left: x.start, top: below.into(), width: x.length, height: rows.into() };
+        let along_x = CropBox {
+            left: x.start,
+            top: below.into(),
+            width: x.length,
+            height: rows.into(),
+        };
         let intermediate = resizer.resize(source, along_x, (x.visible, rows), algorithm)?;
-        let intermediate = Pixels { width: x.visible, height: rows, bytes: &intermediate };
-        let along_y = CropBox { left: 0.0, top: y.start - f64::from(below), width: x.visible.into(), height: y.length };
+        let intermediate = Pixels {
+            width: x.visible,
+            height: rows,
+            bytes: &intermediate,
+        };
+        let along_y = CropBox {
+            left: 0.0,
+            top: y.start - f64::from(below),
+            width: x.visible.into(),
+            height: y.length,
+        };
         resizer.resize(intermediate, along_y, (x.visible, y.visible), algorithm)
     }
 
@@ -234,7 +278,13 @@ impl Preprocessing {
             // The number of each of the 256 values.
             let number = |value: usize| ((value as f64 * self.factor - self.mean[channel]) / self.std[channel]) as f32;
             let table: [f32; 256] = std::array::from_fn(number);
-            out.extend(pixels.as_chunks::<3>().0.iter().map(|pixel| table[usize::from(pixel[channel])]));
+            out.extend(
+                pixels
+                    .as_chunks::<3>()
+                    .0
+                    .iter()
+                    .map(|pixel| table[usize::from(pixel[channel])]),
+            );
         }
     }
 }
@@ -270,7 +320,9 @@ impl Filter {
     /// The filter with this number in Pillow.
     pub(crate) fn from_pillow(number: u64) -> Option<Self> {
         use Filter::*;
-        [Nearest, Lanczos, Bilinear, Bicubic, Box, Hamming].into_iter().find(|f| *f as u64 == number)
+        [Nearest, Lanczos, Bilinear, Bicubic, Box, Hamming]
+            .into_iter()
+            .find(|f| *f as u64 == number)
     }
 
     fn algorithm(self) -> Algorithm {

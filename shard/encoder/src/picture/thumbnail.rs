@@ -34,23 +34,45 @@ pub(crate) fn thumbnail(
     if is_reusable && let Some(stripped) = strip_metadata(file).filter(|jpeg| jpeg.len() <= MAX_REUSED.0) {
         return Ok(stripped);
     }
-    let pixels = Pixels { width, height, bytes: picture.as_raw() };
+    let pixels = Pixels {
+        width,
+        height,
+        bytes: picture.as_raw(),
+    };
     let (small_width, small_height) = thumbnail_size(width, height);
     if (small_width, small_height) == (width, height) && colours.is_none() {
         return jpeg(pixels, QUALITY);
     }
-    let whole = CropBox { left: 0.0, top: 0.0, width: width.into(), height: height.into() };
-    let mut small =
-        resizer.resize(pixels, whole, (small_width, small_height), Algorithm::Convolution(FilterType::Hamming))?;
+    let whole = CropBox {
+        left: 0.0,
+        top: 0.0,
+        width: width.into(),
+        height: height.into(),
+    };
+    let mut small = resizer.resize(
+        pixels,
+        whole,
+        (small_width, small_height),
+        Algorithm::Convolution(FilterType::Hamming),
+    )?;
     if let Some(colours) = colours {
         colours.apply(&mut small);
     }
-    jpeg(Pixels { width: small_width, height: small_height, bytes: &small }, QUALITY)
+    jpeg(
+        Pixels {
+            width: small_width,
+            height: small_height,
+            bytes: &small,
+        },
+        QUALITY,
+    )
 }
 
 fn thumbnail_size(width: u32, height: u32) -> (u32, u32) {
     let (short, long) = (f64::from(width.min(height)), f64::from(width.max(height)));
-    let scale = (f64::from(SHORT_SIDE) / short).min(f64::from(MAX_LONG_SIDE) / long).min(1.0);
+    let scale = (f64::from(SHORT_SIDE) / short)
+        .min(f64::from(MAX_LONG_SIDE) / long)
+        .min(1.0);
     let scaled = |side: u32| ((f64::from(side) * scale).round() as u32).max(1);
     (scaled(width), scaled(height))
 }
@@ -83,10 +105,32 @@ mod tests {
     fn a_small_jpeg_is_its_own_thumbnail() {
         let mut resizer = Resizer::new();
         let picture = RgbImage::from_pixel(400, 300, image::Rgb([9, 99, 199]));
-        let file = jpeg(Pixels { width: 400, height: 300, bytes: picture.as_raw() }, 90).unwrap();
+        let file = jpeg(
+            Pixels {
+                width: 400,
+                height: 300,
+                bytes: picture.as_raw(),
+            },
+            90,
+        )
+        .unwrap();
         assert_eq!(thumbnail(&file, &picture, None, &mut resizer).unwrap(), file);
-        let noise = RgbImage::from_fn(400, 300, |x, y| image::Rgb([(x * x * 7 + y * y * 13) as u8, (x * y) as u8, 0]));
-        let file = jpeg(Pixels { width: 400, height: 300, bytes: noise.as_raw() }, 95).unwrap();
-        assert!(thumbnail(&file, &noise, None, &mut resizer).unwrap().len() < file.len(), "{}", file.len());
+        let noise = RgbImage::from_fn(400, 300, |x, y| {
+            image::Rgb([(x * x * 7 + y * y * 13) as u8, (x * y) as u8, 0])
+        });
+        let file = jpeg(
+            Pixels {
+                width: 400,
+                height: 300,
+                bytes: noise.as_raw(),
+            },
+            95,
+        )
+        .unwrap();
+        assert!(
+            thumbnail(&file, &noise, None, &mut resizer).unwrap().len() < file.len(),
+            "{}",
+            file.len()
+        );
     }
 }

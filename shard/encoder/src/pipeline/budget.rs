@@ -61,7 +61,12 @@ impl Drop for Share<'_> {
     fn drop(&mut self) {
         let mut claims = self.budget.claims.lock();
         if let Some(Claim { tenant, size }) = claims.held[self.part].remove(&self.number) {
-            claims.used.charge(tenant, self.since.elapsed().mul_f64(size as f64 / self.budget.parts[0].max(1) as f64));
+            claims.used.charge(
+                tenant,
+                self.since
+                    .elapsed()
+                    .mul_f64(size as f64 / self.budget.parts[0].max(1) as f64),
+            );
         }
         self.budget.changed.notify_all();
     }
@@ -71,18 +76,33 @@ impl Budget {
     /// The memory for decoding, in bytes.
     pub(crate) fn new(memory: u64) -> Self {
         let parts = [max_picture_memory(memory), memory - max_picture_memory(memory)];
-        Self { parts, per_tenant: parts.map(|part| part - part / 4), ..Self::without_reserve(0) }
+        Self {
+            parts,
+            per_tenant: parts.map(|part| part - part / 4),
+            ..Self::without_reserve(0)
+        }
     }
 
     /// An amount that one tenant may have alone, while no other waits.
     pub(crate) fn without_reserve(total: u64) -> Self {
-        Self { parts: [total, 0], per_tenant: [total, 0], claims: Mutex::default(), changed: Condvar::new() }
+        Self {
+            parts: [total, 0],
+            per_tenant: [total, 0],
+            claims: Mutex::default(),
+            changed: Condvar::new(),
+        }
     }
 
     /// Reserves `size`, and waits until that is free. A claim of more than the part for any claim gets all of that part. `None`
     /// if `deadline` passes first.
     pub(crate) fn take(&self, tenant: u64, size: u64, deadline: Deadline) -> Option<Share<'_>> {
-        let (claim, mut claims) = (Claim { tenant, size: size.min(self.parts[0]) }, self.claims.lock());
+        let (claim, mut claims) = (
+            Claim {
+                tenant,
+                size: size.min(self.parts[0]),
+            },
+            self.claims.lock(),
+        );
         let number = claims.next;
         claims.next += 1;
         claims.waiting.insert(number, claim);
@@ -93,7 +113,13 @@ impl Budget {
                 if part == 0 || claims.waiting.len() == 1 {
                     claims.used.start(tenant);
                 }
-                break Some(Share { budget: self, size: claim.size, part, number, since: Instant::now() });
+                break Some(Share {
+                    budget: self,
+                    size: claim.size,
+                    part,
+                    number,
+                    since: Instant::now(),
+                });
             }
             if deadline.passed() {
                 break None;
@@ -112,14 +138,21 @@ impl Budget {
             claims.held[part].values().map(|held| held.size).sum::<u64>() + claim.size <= self.parts[part]
         };
         let is_in_share = |part: usize, Claim { tenant, size }: Claim| {
-            let own: u64 = claims.held[part].values().filter(|held| held.tenant == tenant).map(|held| held.size).sum();
+            let own: u64 = claims.held[part]
+                .values()
+                .filter(|held| held.tenant == tenant)
+                .map(|held| held.size)
+                .sum();
             own == 0 || own + size <= self.per_tenant[part]
         };
         if claim.size <= self.parts[1] / SMALL_DIVISOR && fits(1) && is_in_share(1, claim) {
             return Some(1);
         }
         let mut seen = HashSet::new();
-        let firsts = claims.waiting.iter().filter(|(_, waits)| seen.insert(waits.tenant) && is_in_share(0, **waits));
+        let firsts = claims
+            .waiting
+            .iter()
+            .filter(|(_, waits)| seen.insert(waits.tenant) && is_in_share(0, **waits));
         let (next, _) = firsts.min_by_key(|(_, waits)| claims.used.of(waits.tenant))?;
         (*next == number && fits(0)).then_some(0)
     }
@@ -134,7 +167,10 @@ mod tests {
     #[test]
     fn reserved_memory_is_unavailable_until_released() {
         let budget = Budget::new(63);
-        let (soon, later) = (|| Deadline::after(Duration::from_millis(10)), Deadline::after(Duration::from_secs(20)));
+        let (soon, later) = (
+            || Deadline::after(Duration::from_millis(10)),
+            Deadline::after(Duration::from_secs(20)),
+        );
         let first = budget.take(1, 34, later).unwrap();
         assert!(budget.take(1, 34, soon()).is_none());
         let second = budget.take(2, 22, soon()).unwrap();
@@ -158,7 +194,10 @@ mod tests {
         let small: Vec<_> = (0..4).map(|tenant| budget.take(tenant, 50, soon()).unwrap()).collect();
         assert!(budget.take(1, 50, soon()).is_none() && budget.take(1, 51, soon()).is_none());
         drop(large);
-        assert!(budget.take(1, 1400, soon()).is_some(), "what small ones hold is not missing from the rest");
+        assert!(
+            budget.take(1, 1400, soon()).is_some(),
+            "what small ones hold is not missing from the rest"
+        );
         drop(small);
     }
 
@@ -167,7 +206,11 @@ mod tests {
         let (budget, now) = (Budget::new(1600), Deadline::after(Duration::ZERO));
         let flood: Vec<_> = std::iter::from_fn(|| budget.take(1, 50, now)).collect();
         assert_eq!(flood.len(), 3 + 21);
-        assert!([budget.take(2, 350, now), budget.take(2, 50, now)].iter().all(Option::is_some));
+        assert!(
+            [budget.take(2, 350, now), budget.take(2, 50, now)]
+                .iter()
+                .all(Option::is_some)
+        );
     }
 
     #[test]
@@ -204,7 +247,10 @@ mod tests {
             let next = scope.spawn(|| budget.take(1, 90, later).map(drop));
             arrived(2);
             let soon = Deadline::after(Duration::from_millis(20));
-            assert!(budget.take(1, 90, soon).is_none(), "it would have room, but others came first");
+            assert!(
+                budget.take(1, 90, soon).is_none(),
+                "it would have room, but others came first"
+            );
             assert!(!large.is_finished() && !next.is_finished());
             drop(before);
             assert!(large.join().unwrap().is_some() && next.join().unwrap().is_some());

@@ -47,10 +47,17 @@ pub(super) enum Choice {
 /// A picture that stays also delays the `undecoded` ones behind it. So a GPU gets its batches even if a lone picture is quicker here.
 pub(super) fn choose(here: Load, undecoded: usize, offers: &[Offer]) -> Choice {
     let quickest = |needs_room: bool| {
-        let fitting = offers.iter().enumerate().filter(|(_, offer)| offer.has_room || !needs_room);
+        let fitting = offers
+            .iter()
+            .enumerate()
+            .filter(|(_, offer)| offer.has_room || !needs_room);
         fitting.min_by(|(_, a), (_, b)| a.finish.total_cmp(&b.finish))
     };
-    let of_all = Load { ahead: here.ahead + undecoded, ..here }.finish();
+    let of_all = Load {
+        ahead: here.ahead + undecoded,
+        ..here
+    }
+    .finish();
     match (quickest(true), quickest(false)) {
         (Some((at, offer)), _) if offer.finish * MARGIN < of_all => Choice::Helper(at),
         (_, Some((at, offer))) if !offer.has_room && offer.finish < here.finish() => Choice::Busy(at),
@@ -63,7 +70,13 @@ mod tests {
     use super::*;
 
     fn cpu(latency: f64, ahead: usize) -> Load {
-        Load { speed: Speed { latency, interval: latency / 2.0 }, ahead }
+        Load {
+            speed: Speed {
+                latency,
+                interval: latency / 2.0,
+            },
+            ahead,
+        }
     }
 
     #[test]
@@ -77,7 +90,16 @@ mod tests {
 
     #[test]
     fn a_backlog_goes_to_those_with_room_and_waits_for_a_busy_gpu() {
-        let (idle, busy) = (Offer { finish: 0.25, has_room: true }, Offer { finish: 0.3, has_room: false });
+        let (idle, busy) = (
+            Offer {
+                finish: 0.25,
+                has_room: true,
+            },
+            Offer {
+                finish: 0.3,
+                has_room: false,
+            },
+        );
         assert_eq!(choose(cpu(0.25, 0), 50, &[busy, idle]), Choice::Helper(1));
         assert_eq!(choose(cpu(0.25, 0), 50, &[busy]), Choice::Here);
         assert_eq!(choose(cpu(0.25, 1), 50, &[busy]), Choice::Busy(0));

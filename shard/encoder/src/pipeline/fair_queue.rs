@@ -25,7 +25,10 @@ pub struct Flow {
 
 impl Flow {
     /// The flow for callers that do not distinguish tenants.
-    pub const COMMON: Self = Self { client: 0, urgent: false };
+    pub const COMMON: Self = Self {
+        client: 0,
+        urgent: false,
+    };
 }
 
 /// The part of a flow that is for one set of models, so that pictures for a quick model pass those that wait for a slow one.
@@ -53,7 +56,11 @@ pub(crate) struct FairQueue<T> {
 impl<T> FairQueue<T> {
     /// At most `max_per_tenant` entries of one tenant are in progress at once.
     pub(crate) fn new(max_per_tenant: usize) -> Self {
-        Self { state: Mutex::new(State::new()), changed: Condvar::new(), max_per_tenant }
+        Self {
+            state: Mutex::new(State::new()),
+            changed: Condvar::new(),
+            max_per_tenant,
+        }
     }
 
     /// Adds `entry` to `lane`. Drops it if the queue is closed.
@@ -134,7 +141,8 @@ impl<T> FairQueue<T> {
     /// Like [`FairQueue::pop`] for a queue without a limit per tenant, but returns no entries if none comes within `time`.
     pub(crate) fn pop_within(&self, time: Duration, most: usize, batch_wait: Duration) -> Option<Vec<(Lane, T)>> {
         let mut state = self.state.lock();
-        self.changed.wait_while_for(&mut state, |state| state.lanes.is_empty() && !state.closed, time);
+        self.changed
+            .wait_while_for(&mut state, |state| state.lanes.is_empty() && !state.closed, time);
         match state.lanes.is_empty() && !state.closed {
             true => Some(Vec::new()),
             false => self.pop_locked(state, most, batch_wait, |_| true),
@@ -172,7 +180,12 @@ impl<T> FairQueue<T> {
 
     /// The sum of `cost` over all lanes. It gets a lane's first entry and its length.
     pub(crate) fn sum<S: std::iter::Sum>(&self, cost: impl Fn(&T, usize) -> S) -> S {
-        self.state.lock().lanes.iter().filter_map(|(_, entries)| Some(cost(&entries.front()?.1, entries.len()))).sum()
+        self.state
+            .lock()
+            .lanes
+            .iter()
+            .filter_map(|(_, entries)| Some(cost(&entries.front()?.1, entries.len())))
+            .sum()
     }
 
     /// Drops the entries whose callers have gone, so that they take no room.

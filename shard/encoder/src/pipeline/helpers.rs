@@ -45,12 +45,18 @@ pub(super) struct Account {
 
 impl Account {
     fn offer(&self, now: Instant) -> Option<Offer> {
-        let load = Load { ahead: self.load.ahead.max(self.lent.len()), ..self.load };
+        let load = Load {
+            ahead: self.load.ahead.max(self.lent.len()),
+            ..self.load
+        };
         // One batch runs, one waits, and one is under way.
         let has_work = load.wait() > 2.0 * load.speed.latency + self.transit;
         let has_room = !has_work && self.lent.iter().map(|(_, views)| views).sum::<usize>() < self.window;
         let is_usable = now >= self.avoided_until && now < self.heard_at + SILENCE;
-        is_usable.then_some(Offer { finish: load.finish() + self.transit, has_room })
+        is_usable.then_some(Offer {
+            finish: load.finish() + self.transit,
+            has_room,
+        })
     }
 
     pub(super) fn returned(&mut self, picture: (Flow, usize)) {
@@ -63,7 +69,12 @@ impl Account {
     pub(super) fn answered(&mut self, transit: Duration, ahead: usize, now: Instant) -> Duration {
         let transit = transit.as_secs_f64();
         self.transit += (transit - self.transit) / 8.0;
-        self.window = if transit < MAX_TRANSIT { self.window + 1 } else { self.window - 1 }.clamp(1, WINDOW.1);
+        self.window = if transit < MAX_TRANSIT {
+            self.window + 1
+        } else {
+            self.window - 1
+        }
+        .clamp(1, WINDOW.1);
         (self.load.ahead, self.heard_at) = (ahead, now);
         Duration::try_from_secs_f64(self.load.speed.interval).unwrap_or_default()
     }
@@ -76,10 +87,23 @@ impl Account {
 impl Helper {
     pub(crate) fn new(queue: &Arc<ModelQueue>, load: Load, send: Box<dyn Fn(Loan) + Send + Sync>) -> Self {
         let (now, lent) = (Instant::now(), Vec::new());
-        let account = Account { load, heard_at: now, avoided_until: now, transit: 0.0, window: WINDOW.0, lent };
-        let state = Arc::new(HelperState { send, account: Mutex::new(account) });
+        let account = Account {
+            load,
+            heard_at: now,
+            avoided_until: now,
+            transit: 0.0,
+            window: WINDOW.0,
+            lent,
+        };
+        let state = Arc::new(HelperState {
+            send,
+            account: Mutex::new(account),
+        });
         queue.helpers.lock().push(Arc::clone(&state));
-        Self { queue: Arc::clone(queue), state }
+        Self {
+            queue: Arc::clone(queue),
+            state,
+        }
     }
 
     /// Notes what the helper says of itself. It must do so each second. The times must be finite, and not negative.
@@ -99,7 +123,10 @@ impl Helper {
 
 impl Drop for Helper {
     fn drop(&mut self) {
-        self.queue.helpers.lock().retain(|other| !Arc::ptr_eq(other, &self.state));
+        self.queue
+            .helpers
+            .lock()
+            .retain(|other| !Arc::ptr_eq(other, &self.state));
         self.queue.wake_decoders();
     }
 }
@@ -110,7 +137,11 @@ impl ModelQueue {
         let offer =
             |helper: &Arc<HelperState>| Some((Arc::clone(helper), helper.account.lock().offer(Instant::now())?));
         let (mut helpers, offers): (Vec<_>, Vec<_>) = self.helpers.lock().iter().filter_map(offer).unzip();
-        match choose(Some(self).filter(|_| !offers.is_empty())?.load(), self.undecoded(flow.urgent), &offers) {
+        match choose(
+            Some(self).filter(|_| !offers.is_empty())?.load(),
+            self.undecoded(flow.urgent),
+            &offers,
+        ) {
             Choice::Here => None,
             Choice::Helper(at) => Some((helpers.swap_remove(at), offers[at], false)),
             Choice::Busy(at) => Some((helpers.swap_remove(at), offers[at], true)),
@@ -126,7 +157,10 @@ impl ModelQueue {
     /// Gives the next view of a picture to whoever will finish it first.
     pub(super) fn dispatch(self: &Arc<Self>, job: Decoded) {
         let (lane, deadline) = (job.ticket.lane, job.ticket.deadline);
-        match Some(lane.flow).filter(|_| !job.stays_here).and_then(|flow| self.best_helper(flow)) {
+        match Some(lane.flow)
+            .filter(|_| !job.stays_here)
+            .and_then(|flow| self.best_helper(flow))
+        {
             None => self.waiting.push(lane, deadline, job),
             Some((helper, offer, _)) => {
                 helper.account.lock().lent.push((lane.flow, job.inputs.len()));
@@ -144,7 +178,9 @@ impl ModelQueue {
         };
         let of_helper = |helper: &Arc<HelperState>| {
             let account = helper.account.lock();
-            account.offer(Instant::now()).map_or(0, |_| depth(account.load, account.transit))
+            account
+                .offer(Instant::now())
+                .map_or(0, |_| depth(account.load, account.transit))
         };
         depth(self.load(), 0.0) + self.helpers.lock().iter().map(of_helper).sum::<usize>()
     }

@@ -17,18 +17,27 @@ impl LatestStart {
         let left = deadline.left();
         let longest_wait = (left * 9 / 10).saturating_sub(work * 2).max(left / 2);
         if wait > longest_wait * 5 / 6 {
-            return Err(refused(&format!("would wait {wait:.1?} for the encoder, and has {left:.1?}")));
+            return Err(refused(&format!(
+                "would wait {wait:.1?} for the encoder, and has {left:.1?}"
+            )));
         }
         Ok(Self(Deadline::after(longest_wait)))
     }
 
     /// Refuses a query whose turn has come too late.
     pub(crate) fn check(self) -> Result<(), ApiError> {
-        if self.0.passed() { Err(refused("has waited for the encoder, and has too little time")) } else { Ok(()) }
+        if self.0.passed() {
+            Err(refused("has waited for the encoder, and has too little time"))
+        } else {
+            Ok(())
+        }
     }
 }
 
 fn refused(problem: &str) -> ApiError {
     let advice = "send fewer at once, or allow more time (grpc-timeout, up to --max-request-seconds)";
-    ApiError::new(Reason::Overloaded, format!("the query {problem} until its deadline: {advice}"))
+    ApiError::new(
+        Reason::Overloaded,
+        format!("the query {problem} until its deadline: {advice}"),
+    )
 }

@@ -47,14 +47,30 @@ impl Loan {
         let pixels = job.inputs.front().map(|input| input.pixels.clone()).unwrap_or_default();
         let (flow, deadline) = (job.ticket.lane.flow, job.ticket.deadline);
         let (is_of_job, is_last_view) = (queue.is_for_jobs(), job.is_last_run_of_model());
-        let inference = Inference { pixels, flow, is_of_job, is_last_view, deadline };
+        let inference = Inference {
+            pixels,
+            flow,
+            is_of_job,
+            is_last_view,
+            deadline,
+        };
         let expected = Duration::try_from_secs_f64(expected_seconds).unwrap_or_default();
-        Self { inference, job: Some(Box::new(job)), queue, helper, lent_at: Instant::now(), expected }
+        Self {
+            inference,
+            job: Some(Box::new(job)),
+            queue,
+            helper,
+            lent_at: Instant::now(),
+            expected,
+        }
     }
 
     fn take(&mut self) -> Option<Decoded> {
         let job = *self.job.take()?;
-        self.helper.account.lock().returned((self.inference.flow, job.inputs.len()));
+        self.helper
+            .account
+            .lock()
+            .returned((self.inference.flow, job.inputs.len()));
         Some(job)
     }
 
@@ -62,14 +78,24 @@ impl Loan {
     /// An unusable embedding counts as its failure.
     pub fn finish(mut self, mut embedding: Vec<f32>, held: Duration, ahead: usize) {
         let is_usable = normalise(&mut embedding, self.queue.setup.dimension).is_ok();
-        let Some(mut job) = Some(&mut self).filter(|_| is_usable).and_then(Self::take) else { return };
+        let Some(mut job) = Some(&mut self).filter(|_| is_usable).and_then(Self::take) else {
+            return;
+        };
         let end = Instant::now();
-        job.spent += self.helper.account.lock().answered((end - self.lent_at).saturating_sub(held), ahead, end);
+        job.spent += self
+            .helper
+            .account
+            .lock()
+            .answered((end - self.lent_at).saturating_sub(held), ahead, end);
         if job.is_last_run_of_model() {
-            self.queue.wait_estimate.inferred(self.inference.flow, std::mem::take(&mut job.spent));
+            self.queue
+                .wait_estimate
+                .inferred(self.inference.flow, std::mem::take(&mut job.spent));
         }
         LENT.with(&["done"]).inc();
-        job.ticket.trace.interval("inference on another node", self.lent_at, end, &[]);
+        job.ticket
+            .trace
+            .interval("inference on another node", self.lent_at, end, &[]);
         job.encoded.inference += end - self.lent_at;
         self.queue.wake_decoders();
         job.go_on(embedding, end);
@@ -79,7 +105,11 @@ impl Loan {
     pub fn take_back(mut self) {
         if let Some(job) = self.take() {
             LENT.with(&["taken_back"]).inc();
-            Decoded { stays_here: true, ..job }.pass_on();
+            Decoded {
+                stays_here: true,
+                ..job
+            }
+            .pass_on();
         }
     }
 

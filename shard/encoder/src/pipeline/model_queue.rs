@@ -75,7 +75,10 @@ pub(super) struct Counters {
 
 impl Counters {
     pub(super) fn read(&self) -> EncoderCounters {
-        EncoderCounters { images: self.images.load(Ordering::Relaxed), batches: self.batches.load(Ordering::Relaxed) }
+        EncoderCounters {
+            images: self.images.load(Ordering::Relaxed),
+            batches: self.batches.load(Ordering::Relaxed),
+        }
     }
 }
 
@@ -87,9 +90,15 @@ impl Workers {
         sessions: Vec<Box<dyn Infer>>,
     ) -> Result<Self, ApiError> {
         let pipeline = Arc::clone(&pipeline.shared);
-        let name = if pipeline.purpose == Purpose::Jobs { "omma-job-infer" } else { "omma-infer" };
+        let name = if pipeline.purpose == Purpose::Jobs {
+            "omma-job-infer"
+        } else {
+            "omma-infer"
+        };
         let engine = match setup.shared_cores {
-            true => Engine::Cpu { sessions: sessions.len() },
+            true => Engine::Cpu {
+                sessions: sessions.len(),
+            },
             false => Engine::Gpu { batch: setup.max_batch },
         };
         let queue = Arc::new(ModelQueue {
@@ -104,10 +113,15 @@ impl Workers {
             setup,
             pipeline,
         });
-        let mut workers = Self { queue, threads: Vec::new() };
+        let mut workers = Self {
+            queue,
+            threads: Vec::new(),
+        };
         for (number, session) in sessions.into_iter().enumerate() {
             let queue = Arc::clone(&workers.queue);
-            workers.threads.push(spawn(format!("{name}-{number}"), move || queue.infer_loop(session))?);
+            workers
+                .threads
+                .push(spawn(format!("{name}-{number}"), move || queue.infer_loop(session))?);
         }
         Ok(workers)
     }
@@ -132,7 +146,8 @@ impl Drop for Workers {
 impl ModelQueue {
     /// Whether another picture of `lane` may be decoded for this model.
     pub(super) fn has_room(&self, lane: Lane) -> bool {
-        self.helper_has_room(lane.flow).unwrap_or_else(|| self.waiting.has_room(lane, self.max_waiting))
+        self.helper_has_room(lane.flow)
+            .unwrap_or_else(|| self.waiting.has_room(lane, self.max_waiting))
     }
 
     pub(super) fn is_for_jobs(&self) -> bool {
@@ -155,14 +170,24 @@ impl ModelQueue {
     /// Without the pictures that wait to be decoded.
     pub(super) fn load(&self) -> Load {
         let (queued, pace) = (self.waiting.sum(|_, length| length), self.pace.lock());
-        Load { speed: pace.speed(Instant::now()), ahead: pace.ahead(queued) }
+        Load {
+            speed: pace.speed(Instant::now()),
+            ahead: pace.ahead(queued),
+        }
     }
 
     /// As other nodes are to see it. Pictures that wait to be decoded only count if that takes the model's cores.
     pub(crate) fn offered_load(&self) -> Load {
-        let undecoded = if self.setup.shared_cores { self.undecoded(false) + self.undecoded(true) } else { 0 };
+        let undecoded = if self.setup.shared_cores {
+            self.undecoded(false) + self.undecoded(true)
+        } else {
+            0
+        };
         let load = self.load();
-        Load { ahead: load.ahead + undecoded, ..load }
+        Load {
+            ahead: load.ahead + undecoded,
+            ..load
+        }
     }
 
     pub(crate) fn best_speed(&self) -> Speed {
@@ -174,7 +199,11 @@ impl ModelQueue {
         if is_for_jobs {
             os::lower_priority(job_share::NICENESS);
         }
-        let batch_wait = if self.setup.shared_cores { Duration::ZERO } else { CUDA_BATCH_WAIT };
+        let batch_wait = if self.setup.shared_cores {
+            Duration::ZERO
+        } else {
+            CUDA_BATCH_WAIT
+        };
         loop {
             let batch = match is_for_jobs {
                 true => self.waiting.pop_within(REST_AFTER, self.setup.max_batch, batch_wait),
@@ -193,8 +222,15 @@ impl ModelQueue {
                 .filter(|_| is_for_jobs && self.setup.shared_cores)
                 .map(|last| job_share::take_cores(last.lane.flow.client, self.setup.threads, last.deadline));
             let start = Instant::now();
-            let wanted: Vec<Decoded> =
-                batch.into_iter().filter_map(|job| Some(Decoded { ticket: job.ticket.wanted()?, ..job })).collect();
+            let wanted: Vec<Decoded> = batch
+                .into_iter()
+                .filter_map(|job| {
+                    Some(Decoded {
+                        ticket: job.ticket.wanted()?,
+                        ..job
+                    })
+                })
+                .collect();
             if !wanted.is_empty() {
                 self.infer(session.as_mut(), wanted);
             }
@@ -208,16 +244,25 @@ impl ModelQueue {
         let (steps, pictures) = (&self.setup.preprocessing, batch.len());
         self.pace.lock().begin(pictures, start);
         let mut joined = Vec::with_capacity(pictures * steps.bytes());
-        batch.iter().filter_map(|job| job.inputs.front()).for_each(|next| steps.normalise(&next.pixels, &mut joined));
+        batch
+            .iter()
+            .filter_map(|job| job.inputs.front())
+            .for_each(|next| steps.normalise(&next.pixels, &mut joined));
         let result = catch_unwind(AssertUnwindSafe(|| session.run(&joined, pictures)))
             .unwrap_or_else(|_| Err("the runtime panicked".into()));
         let end = Instant::now();
-        self.pace.lock().end(Run { start, end, pictures, is_fallback: session.is_fallback() });
+        self.pace.lock().end(Run {
+            start,
+            end,
+            pictures,
+            is_fallback: session.is_fallback(),
+        });
         let (share, mut finished) = ((end - start) / u32::try_from(batch.len()).unwrap_or(1), 0);
         for job in &mut batch {
             job.spent += share;
             if job.is_last_run_of_model() {
-                self.wait_estimate.inferred(job.ticket.lane.flow, std::mem::take(&mut job.spent));
+                self.wait_estimate
+                    .inferred(job.ticket.lane.flow, std::mem::take(&mut job.spent));
                 finished += u64::from(job.is_counted);
             }
         }
@@ -240,7 +285,9 @@ impl ModelQueue {
         }
         for (mut job, embedding) in batch.into_iter().zip(vectors) {
             job.ticket.trace.interval("inference queue", job.queued_at, start, &[]);
-            job.ticket.trace.interval("inference", start, end, &[("pictures", pictures as i64)]);
+            job.ticket
+                .trace
+                .interval("inference", start, end, &[("pictures", pictures as i64)]);
             job.encoded.queue += start.saturating_duration_since(job.queued_at);
             job.encoded.inference += end - start;
             if is_timed && job.inputs.len() == 1 {

@@ -27,7 +27,10 @@ impl Speed {
             session.run(&pictures, batch).map(|_| begun.elapsed().as_secs_f64())
         };
         let latency = time(1)?;
-        Ok(Self { latency, interval: if batch > 1 { time(batch)? } else { latency } / batch as f64 })
+        Ok(Self {
+            latency,
+            interval: if batch > 1 { time(batch)? } else { latency } / batch as f64,
+        })
     }
 }
 
@@ -62,13 +65,22 @@ pub(super) struct Pace {
 
 impl Pace {
     pub(super) fn new(engine: Engine, measured: Speed) -> Self {
-        Self { engine, recent: measured, best: measured, running: 0, changed: Instant::now() }
+        Self {
+            engine,
+            recent: measured,
+            best: measured,
+            running: 0,
+            changed: Instant::now(),
+        }
     }
 
     /// A run that takes long shows before it ends: a GPU may hang.
     pub(super) fn speed(&self, now: Instant) -> Speed {
         match now.saturating_duration_since(self.changed) {
-            since if self.running > 0 => Speed { latency: self.recent.latency.max(since.as_secs_f64()), ..self.recent },
+            since if self.running > 0 => Speed {
+                latency: self.recent.latency.max(since.as_secs_f64()),
+                ..self.recent
+            },
             since if since > FORGET_AFTER => self.best,
             _ => self.recent,
         }
@@ -89,8 +101,19 @@ impl Pace {
         self.running += pictures;
     }
 
-    pub(super) fn end(&mut self, Run { start, end, pictures, is_fallback }: Run) {
-        let (latency, alone) = ((end - start).as_secs_f64(), (end - start.max(self.changed).min(end)).as_secs_f64());
+    pub(super) fn end(
+        &mut self,
+        Run {
+            start,
+            end,
+            pictures,
+            is_fallback,
+        }: Run,
+    ) {
+        let (latency, alone) = (
+            (end - start).as_secs_f64(),
+            (end - start.max(self.changed).min(end)).as_secs_f64(),
+        );
         let interval = match self.engine {
             Engine::Cpu { sessions } => latency / (pictures * sessions) as f64,
             Engine::Gpu { batch } if pictures == batch || is_fallback => alone / pictures as f64,
@@ -100,8 +123,10 @@ impl Pace {
         self.recent.latency += NEW * (latency - self.recent.latency);
         self.recent.interval += NEW * (interval - self.recent.interval);
         let best = if is_fallback { self.recent } else { self.best };
-        self.best =
-            Speed { latency: best.latency.min(self.recent.latency), interval: best.interval.min(self.recent.interval) };
+        self.best = Speed {
+            latency: best.latency.min(self.recent.latency),
+            interval: best.interval.min(self.recent.interval),
+        };
         (self.running, self.changed) = (self.running - pictures, end);
     }
 }
@@ -119,9 +144,19 @@ mod tests {
         for _ in 0..50 {
             pace.begin(pictures, now);
             now += each;
-            pace.end(Run { start: now - 2 * each, end: now, pictures, is_fallback });
+            pace.end(Run {
+                start: now - 2 * each,
+                end: now,
+                pictures,
+                is_fallback,
+            });
         }
-        pace.end(Run { start: now - each, end: now + each, pictures, is_fallback });
+        pace.end(Run {
+            start: now - each,
+            end: now + each,
+            pictures,
+            is_fallback,
+        });
         now + each
     }
 
@@ -131,13 +166,22 @@ mod tests {
 
     #[test]
     fn the_rate_of_a_gpu_is_that_of_full_batches_until_the_cpu_takes_over() {
-        let mut pace = Pace::new(Engine::Gpu { batch: 32 }, Speed { latency: 0.01, interval: 0.01 });
+        let mut pace = Pace::new(
+            Engine::Gpu { batch: 32 },
+            Speed {
+                latency: 0.01,
+                interval: 0.01,
+            },
+        );
         let now = feed(&mut pace, 32, 64 * MS, false);
         assert_eq!(rate(pace.speed(now)), 500.0);
         let now = feed(&mut pace, 1, 3 * MS, false);
         assert_eq!(rate(pace.speed(now)), 500.0);
         let now = feed(&mut pace, 32, 128 * MS, false);
-        assert_eq!([now, now + 2 * FORGET_AFTER].map(|at| rate(pace.speed(at))), [250.0, 500.0]);
+        assert_eq!(
+            [now, now + 2 * FORGET_AFTER].map(|at| rate(pace.speed(at))),
+            [250.0, 500.0]
+        );
         let now = feed(&mut pace, 2, 500 * MS, true);
         assert_eq!(rate(pace.speed(now + 2 * FORGET_AFTER)), 4.0);
     }
@@ -146,6 +190,9 @@ mod tests {
     fn a_run_that_hangs_makes_its_node_slow() {
         let (mut pace, now) = (Pace::new(Engine::Cpu { sessions: 2 }, Speed::default()), Instant::now());
         pace.begin(1, now);
-        assert_eq!((pace.speed(now + 9000 * MS).latency, pace.ahead(0), pace.ahead(3)), (9.0, 0, 3));
+        assert_eq!(
+            (pace.speed(now + 9000 * MS).latency, pace.ahead(0), pace.ahead(3)),
+            (9.0, 0, 3)
+        );
     }
 }

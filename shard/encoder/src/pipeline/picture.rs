@@ -95,13 +95,18 @@ impl Decoded {
 
     /// Adds the `embedding`, of unit length, that the first input has got.
     fn add(&mut self, embedding: Vec<f32>) -> Result<(), InvalidVector> {
-        let Some(Input { model, view, .. }) = self.inputs.pop_front() else { return Ok(()) };
+        let Some(Input { model, view, .. }) = self.inputs.pop_front() else {
+            return Ok(());
+        };
         let Embeddings { whole, parts } = &mut self.encoded.embeddings[model];
         match view {
             View::Published => *whole = embedding,
             View::Part(window) => parts.push((boxes::from_array(window), embedding)),
             View::Squashed => {
-                whole.iter_mut().zip(&embedding).for_each(|(sum, new)| *sum += SQUASHED_SHARE * (new - *sum));
+                whole
+                    .iter_mut()
+                    .zip(&embedding)
+                    .for_each(|(sum, new)| *sum += SQUASHED_SHARE * (new - *sum));
                 normalise(whole, embedding.len())?;
             }
         }
@@ -110,18 +115,28 @@ impl Decoded {
 
     /// Passes the picture on with the `embedding` that its first input has got `now`.
     pub(super) fn go_on(mut self, mut embedding: Vec<f32>, now: Instant) {
-        let dimension = self.inputs.front().map_or(0, |input| self.ticket.models[input.model].setup.dimension);
+        let dimension = self
+            .inputs
+            .front()
+            .map_or(0, |input| self.ticket.models[input.model].setup.dimension);
         match normalise(&mut embedding, dimension).and_then(|()| self.add(embedding)) {
             Ok(()) => Self { queued_at: now, ..self }.pass_on(),
             Err(problem) => {
-                self.ticket.answer(Err(ApiError::new(Reason::Internal, format!("the model's output {problem}"))));
+                self.ticket.answer(Err(ApiError::new(
+                    Reason::Internal,
+                    format!("the model's output {problem}"),
+                )));
             }
         }
     }
 
     /// Queues the picture for its next run, or answers if there is none.
     pub(super) fn pass_on(self) {
-        match self.inputs.front().map(|input| Arc::clone(&self.ticket.models[input.model])) {
+        match self
+            .inputs
+            .front()
+            .map(|input| Arc::clone(&self.ticket.models[input.model]))
+        {
             Some(model) => model.dispatch(self),
             None => self.ticket.answer(Ok(self.encoded)),
         }

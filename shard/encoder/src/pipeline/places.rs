@@ -31,7 +31,12 @@ pub(crate) struct Place {
 
 impl Places {
     pub(crate) fn new(total: usize, what: &'static str, flag: Option<&'static str>) -> Arc<Self> {
-        Arc::new(Self { total, what, flag, held: Mutex::default() })
+        Arc::new(Self {
+            total,
+            what,
+            flag,
+            held: Mutex::default(),
+        })
     }
 
     /// The amount in use, and its limit.
@@ -42,10 +47,17 @@ impl Places {
     /// Takes `size`, or fails with `OVERLOADED`.
     pub(crate) fn take(self: &Arc<Self>, flow: Flow, size: usize) -> Result<Place, ApiError> {
         let (Self { total, what, flag, .. }, mut held) = (&**self, self.held.lock());
-        let (free, own) = (total - held.values().sum::<usize>(), held.get(&flow.client).copied().unwrap_or(0));
+        let (free, own) = (
+            total - held.values().sum::<usize>(),
+            held.get(&flow.client).copied().unwrap_or(0),
+        );
         if size <= free && own <= if flow.urgent { free } else { free / 2 } {
             held.insert(flow.client, own + size);
-            return Ok(Place { places: Arc::clone(self), tenant: flow.client, size });
+            return Ok(Place {
+                places: Arc::clone(self),
+                tenant: flow.client,
+                size,
+            });
         }
         let limit = flag.map_or_else(|| "a fixed limit".to_owned(), |flag| format!("see --{flag}"));
         let message =

@@ -17,7 +17,10 @@ mod tenants;
 fn published(models: usize, thumbnail: bool) -> Order {
     Order {
         framings: vec![crate::Framing::Published; models],
-        options: crate::Options { thumbnail, ..Default::default() },
+        options: crate::Options {
+            thumbnail,
+            ..Default::default()
+        },
     }
 }
 
@@ -33,7 +36,10 @@ impl Infer for Mean {
         std::thread::sleep(self.pause);
         self.batches.lock().push(batch);
         let each = pictures.len() / batch;
-        Ok(pictures.chunks_exact(each).map(|p| vec![p.iter().sum::<f32>() / each as f32, 1.0]).collect())
+        Ok(pictures
+            .chunks_exact(each)
+            .map(|p| vec![p.iter().sum::<f32>() / each as f32, 1.0])
+            .collect())
     }
 }
 
@@ -87,7 +93,15 @@ impl std::ops::Deref for WithModel {
 
 impl WithModel {
     async fn encode(&self, picture: Bytes, flow: Flow, deadline: Deadline) -> Result<Encoded, ApiError> {
-        self.pipeline.encode(picture, vec![self.model.queue.clone()], flow, deadline, published(1, false)).await
+        self.pipeline
+            .encode(
+                picture,
+                vec![self.model.queue.clone()],
+                flow,
+                deadline,
+                published(1, false),
+            )
+            .await
     }
 
     fn undecoded(&self) -> usize {
@@ -98,18 +112,37 @@ impl WithModel {
 /// Adds a model whose input is the picture's values times `factor`.
 fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Workers {
     let (resize, config) = (Some(Resize::Exact { width: 8, height: 8 }), &pipeline.shared.config);
-    let preprocessing =
-        Preprocessing { resize, filter: Filter::Bicubic, crop: None, factor, mean: [0.0; 3], std: [1.0; 3] };
+    let preprocessing = Preprocessing {
+        resize,
+        filter: Filter::Bicubic,
+        crop: None,
+        factor,
+        mean: [0.0; 3],
+        std: [1.0; 3],
+    };
     let (max_batch, shared_cores) = (config.max_batch, config.device == Device::Cpu);
-    let speed = crate::Speed { latency: 0.05, interval: 0.05 };
-    let setup = ModelSetup { preprocessing, dimension: 2, max_batch, shared_cores, threads: 1, speed };
+    let speed = crate::Speed {
+        latency: 0.05,
+        interval: 0.05,
+    };
+    let setup = ModelSetup {
+        preprocessing,
+        dimension: 2,
+        max_batch,
+        shared_cores,
+        threads: 1,
+        speed,
+    };
     Workers::start(pipeline, setup, workers).unwrap()
 }
 
 fn pipeline(config: EncoderConfig, workers: Vec<Box<dyn Infer>>) -> Arc<WithModel> {
     let budget = Arc::new(Budget::new(config.decode_memory));
     let pipeline = Pipeline::start(config, Purpose::Requests, budget).unwrap();
-    Arc::new(WithModel { model: model(&pipeline, 1.0, workers), pipeline })
+    Arc::new(WithModel {
+        model: model(&pipeline, 1.0, workers),
+        pipeline,
+    })
 }
 
 fn reason(answer: &Result<Encoded, ApiError>) -> Option<Reason> {
@@ -130,7 +163,10 @@ fn soon() -> Deadline {
 
 #[tokio::test]
 async fn each_caller_gets_the_vector_of_its_own_picture() {
-    let worker = Mean { pause: Duration::from_millis(3), ..Mean::default() };
+    let worker = Mean {
+        pause: Duration::from_millis(3),
+        ..Mean::default()
+    };
     let batches = Arc::clone(&worker.batches);
     let pipeline = pipeline(config(), vec![Box::new(worker.clone()), Box::new(worker)]);
     let mut calls = JoinSet::new();
@@ -139,21 +175,37 @@ async fn each_caller_gets_the_vector_of_its_own_picture() {
         calls.spawn(async move {
             let encoded = pipeline.encode(picture(gray), Flow::COMMON, soon()).await.unwrap();
             let mean = f32::from(gray + 50);
-            assert!((encoded.embeddings[0].whole[0] - mean / mean.hypot(1.0)).abs() < 1e-6, "{gray}: {encoded:?}");
+            assert!(
+                (encoded.embeddings[0].whole[0] - mean / mean.hypot(1.0)).abs() < 1e-6,
+                "{gray}: {encoded:?}"
+            );
         });
     }
     calls.join_all().await;
     let batches = batches.lock().clone();
-    assert_eq!(pipeline.counters(), EncoderCounters { images: 50, batches: batches.len() as u64 });
+    assert_eq!(
+        pipeline.counters(),
+        EncoderCounters {
+            images: 50,
+            batches: batches.len() as u64
+        }
+    );
     // Two workers take 3 ms per run, so pictures of different callers must have shared batches.
-    assert!(batches.iter().any(|&n| n > 1) && batches.iter().all(|&n| n <= 4), "{batches:?}");
+    assert!(
+        batches.iter().any(|&n| n > 1) && batches.iter().all(|&n| n <= 4),
+        "{batches:?}"
+    );
 }
 
 #[tokio::test]
 async fn pictures_without_a_caller_are_not_encoded() {
     let (release, held) = mpsc::channel();
     // One client's pictures are decoded one after the other, so that none overtakes the first.
-    let config = EncoderConfig { max_batch: 1, decode_threads: 1, ..config() };
+    let config = EncoderConfig {
+        max_batch: 1,
+        decode_threads: 1,
+        ..config()
+    };
     let pipeline = pipeline(config, vec![Box::new(Blocked(held))]);
     let first = {
         let pipeline = Arc::clone(&pipeline);
@@ -163,9 +215,15 @@ async fn pictures_without_a_caller_are_not_encoded() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     // Both wait behind the first: the deadline of one passes, the caller of the other goes away.
-    let late = pipeline.encode(picture(2), Flow::COMMON, Deadline::after(Duration::from_millis(20))).await;
+    let late = pipeline
+        .encode(picture(2), Flow::COMMON, Deadline::after(Duration::from_millis(20)))
+        .await;
     assert_eq!(reason(&late), Some(Reason::DeadlineExceeded));
-    let gone = tokio::time::timeout(Duration::from_millis(20), pipeline.encode(picture(3), Flow::COMMON, soon())).await;
+    let gone = tokio::time::timeout(
+        Duration::from_millis(20),
+        pipeline.encode(picture(3), Flow::COMMON, soon()),
+    )
+    .await;
     assert!(gone.is_err());
     drop(release);
     assert!(first.await.unwrap().is_ok());
@@ -183,29 +241,53 @@ async fn bad_pictures_and_bad_models_cause_one_error() {
         pipeline.encode(bytes, Flow::COMMON, soon()).await.unwrap_err()
     };
     let good = pipeline(config(), vec![Box::new(Mean::default())]);
-    for (bytes, told) in [(&b"no picture"[..], "not a picture of a known format"), (b"", "is empty")] {
+    for (bytes, told) in [
+        (&b"no picture"[..], "not a picture of a known format"),
+        (b"", "is empty"),
+    ] {
         let error = run(Arc::clone(&good), Bytes::from_static(bytes)).await;
-        assert!(error.reason == Reason::InvalidPicture && error.message.contains(told), "{error}");
+        assert!(
+            error.reason == Reason::InvalidPicture && error.message.contains(told),
+            "{error}"
+        );
     }
     let error = run(Arc::clone(&good), vec![7u8; 100_001].into()).await;
     assert_eq!(error.reason, Reason::PictureTooLarge);
-    assert_eq!(error.metadata, [("limit_name", "max-picture-bytes".to_owned()), ("limit", "100000".to_owned())]);
+    assert_eq!(
+        error.metadata,
+        [
+            ("limit_name", "max-picture-bytes".to_owned()),
+            ("limit", "100000".to_owned())
+        ]
+    );
     assert!(good.encode(picture(1), Flow::COMMON, soon()).await.is_ok());
 
     let nan = run(pipeline_of(|| Ok(vec![vec![f32::NAN, 1.0]])), picture(1)).await;
-    assert!(nan.reason == Reason::Internal && nan.message.contains("the model's output"), "{nan}");
+    assert!(
+        nan.reason == Reason::Internal && nan.message.contains("the model's output"),
+        "{nan}"
+    );
     let panics = pipeline_of(|| panic!("a runtime that panics"));
     for _ in 0..2 {
         let error = run(Arc::clone(&panics), picture(1)).await;
-        assert!(error.reason == Reason::Internal && error.message.contains("inference failed"), "{error}");
+        assert!(
+            error.reason == Reason::Internal && error.message.contains("inference failed"),
+            "{error}"
+        );
     }
 }
 
 #[tokio::test]
 async fn stopping_answers_all_callers() {
     let (release, held) = mpsc::channel();
-    let pipeline =
-        pipeline(EncoderConfig { max_batch: 1, decode_threads: 1, ..config() }, vec![Box::new(Blocked(held))]);
+    let pipeline = pipeline(
+        EncoderConfig {
+            max_batch: 1,
+            decode_threads: 1,
+            ..config()
+        },
+        vec![Box::new(Blocked(held))],
+    );
     let calls: Vec<_> = (0..3)
         .map(|_| {
             let pipeline = Arc::clone(&pipeline);
@@ -229,8 +311,23 @@ async fn stopping_answers_all_callers() {
 #[tokio::test]
 async fn a_flood_that_waits_for_inference_leaves_a_decoder_free() {
     let (release, held) = mpsc::channel();
-    let pipeline = pipeline(EncoderConfig { max_batch: 1, ..config() }, vec![Box::new(Blocked(held))]);
-    let (flood, polite) = (Flow { client: 1, urgent: false }, Flow { client: 2, urgent: false });
+    let pipeline = pipeline(
+        EncoderConfig {
+            max_batch: 1,
+            ..config()
+        },
+        vec![Box::new(Blocked(held))],
+    );
+    let (flood, polite) = (
+        Flow {
+            client: 1,
+            urgent: false,
+        },
+        Flow {
+            client: 2,
+            urgent: false,
+        },
+    );
     let mut calls = JoinSet::new();
     for _ in 0..20 {
         let pipeline = Arc::clone(&pipeline);
@@ -241,8 +338,13 @@ async fn a_flood_that_waits_for_inference_leaves_a_decoder_free() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     tokio::time::sleep(Duration::from_millis(100)).await;
-    let no_picture =
-        pipeline.encode(Bytes::from_static(b"text"), polite, Deadline::after(Duration::from_secs(5))).await;
+    let no_picture = pipeline
+        .encode(
+            Bytes::from_static(b"text"),
+            polite,
+            Deadline::after(Duration::from_secs(5)),
+        )
+        .await;
     assert_eq!(reason(&no_picture), Some(Reason::InvalidPicture));
     drop(release);
     assert!(calls.join_all().await.iter().all(Result::is_ok));
@@ -252,8 +354,24 @@ async fn a_flood_that_waits_for_inference_leaves_a_decoder_free() {
 async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
     let (release, held) = mpsc::channel();
     let workers: Vec<Box<dyn Infer>> = vec![Box::new(Blocked(held)), Box::new(Mean::default())];
-    let pipeline = pipeline(EncoderConfig { max_batch: 1, device: Device::Cpu, ..config() }, workers);
-    let (flood, polite) = (Flow { client: 1, urgent: false }, Flow { client: 2, urgent: false });
+    let pipeline = pipeline(
+        EncoderConfig {
+            max_batch: 1,
+            device: Device::Cpu,
+            ..config()
+        },
+        workers,
+    );
+    let (flood, polite) = (
+        Flow {
+            client: 1,
+            urgent: false,
+        },
+        Flow {
+            client: 2,
+            urgent: false,
+        },
+    );
     let mut calls = JoinSet::new();
     for _ in 0..20 {
         let pipeline = Arc::clone(&pipeline);
@@ -270,8 +388,18 @@ async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
 
     // With both workers blocked, two pictures are in progress and the rest waits where it can be refused.
     let (release, held): (Vec<_>, Vec<_>) = (0..2).map(|_| mpsc::channel()).unzip();
-    let workers = held.into_iter().map(|held| Box::new(Blocked(held)) as Box<dyn Infer>).collect();
-    let pipeline = self::pipeline(EncoderConfig { max_batch: 1, device: Device::Cpu, ..config() }, workers);
+    let workers = held
+        .into_iter()
+        .map(|held| Box::new(Blocked(held)) as Box<dyn Infer>)
+        .collect();
+    let pipeline = self::pipeline(
+        EncoderConfig {
+            max_batch: 1,
+            device: Device::Cpu,
+            ..config()
+        },
+        workers,
+    );
     let mut calls = JoinSet::new();
     for _ in 0..20 {
         let pipeline = Arc::clone(&pipeline);
@@ -299,14 +427,21 @@ async fn a_slow_picture_times_out_and_its_decoder_is_replaced() {
     let pipeline = pipeline(config, vec![Box::new(Mean::default())]);
     let mut out = Cursor::new(Vec::new());
     let noise = |x: u32, y: u32| (x.wrapping_mul(2_654_435_761) ^ y.wrapping_mul(40_503)).to_be_bytes()[0];
-    RgbImage::from_fn(4000, 4000, |x, y| image::Rgb([noise(x, y); 3])).write_to(&mut out, ImageFormat::Png).unwrap();
+    RgbImage::from_fn(4000, 4000, |x, y| image::Rgb([noise(x, y); 3]))
+        .write_to(&mut out, ImageFormat::Png)
+        .unwrap();
     let large = Bytes::from(out.into_inner());
     // More pictures than threads: each is answered long before its decode would end.
     for _ in 0..3 {
         let error = pipeline.encode(large.clone(), Flow::COMMON, soon()).await.unwrap_err();
-        assert!(error.reason == Reason::PictureTooLarge && error.message.contains("longer than 0.01 s"), "{error}");
+        assert!(
+            error.reason == Reason::PictureTooLarge && error.message.contains("longer than 0.01 s"),
+            "{error}"
+        );
     }
     // On a busy machine even a small picture may exceed the limit once in a while.
     let small = async { while pipeline.encode(picture(9), Flow::COMMON, soon()).await.is_err() {} };
-    tokio::time::timeout(Duration::from_secs(20), small).await.expect("no thread was left");
+    tokio::time::timeout(Duration::from_secs(20), small)
+        .await
+        .expect("no thread was left");
 }

@@ -24,7 +24,13 @@ impl WaitEstimate {
     /// `decoders`.
     pub(crate) fn new(decoders: usize, workers: usize, shared_cores: bool) -> Self {
         let [decoders, workers] = [decoders, workers].map(|threads| (threads as u32).max(1));
-        Self { decoders, workers, shared_cores, decoding: Cache::new(MAX_FLOWS), inference: Cache::new(MAX_FLOWS) }
+        Self {
+            decoders,
+            workers,
+            shared_cores,
+            decoding: Cache::new(MAX_FLOWS),
+            inference: Cache::new(MAX_FLOWS),
+        }
     }
 
     /// Records the time of one decode.
@@ -39,14 +45,19 @@ impl WaitEstimate {
 
     /// Estimated time of one picture, once its turn has come.
     pub(crate) fn work(&self, flow: Flow) -> Duration {
-        [&self.decoding, &self.inference].iter().filter_map(|times| times.get(&flow)).sum()
+        [&self.decoding, &self.inference]
+            .iter()
+            .filter_map(|times| times.get(&flow))
+            .sum()
     }
 
     /// Estimated wait of a picture with `ahead` others of its flow before it.
     pub(crate) fn wait(&self, flow: Flow, ahead: usize) -> Duration {
         let [decode, infer] = [&self.decoding, &self.inference].map(|times| times.get(&flow).unwrap_or_default());
         let on_cores = if self.shared_cores { decode + infer } else { decode };
-        (on_cores / self.decoders).max(infer / self.workers).saturating_mul(ahead as u32)
+        (on_cores / self.decoders)
+            .max(infer / self.workers)
+            .saturating_mul(ahead as u32)
     }
 }
 
@@ -62,14 +73,23 @@ mod tests {
 
     #[test]
     fn the_slower_pool_sets_the_pace_and_on_shared_cores_both_count() {
-        for (workers, shared_cores, decode, wait) in
-            [(2, false, 8, 15.), (2, false, 40, 30.), (4, true, 6, 12.), (1, true, 6, 30.)]
-        {
+        for (workers, shared_cores, decode, wait) in [
+            (2, false, 8, 15.),
+            (2, false, 40, 30.),
+            (4, true, 6, 12.),
+            (1, true, 6, 30.),
+        ] {
             let estimate = WaitEstimate::new(4, workers, shared_cores);
             for _ in 0..99 {
                 estimate.decoded(Flow::COMMON, Duration::from_millis(decode));
                 estimate.inferred(Flow::COMMON, Duration::from_millis(10));
-                estimate.decoded(Flow { client: 9, urgent: false }, Duration::from_secs(10));
+                estimate.decoded(
+                    Flow {
+                        client: 9,
+                        urgent: false,
+                    },
+                    Duration::from_secs(10),
+                );
             }
             assert_eq!((estimate.wait(Flow::COMMON, 3).as_secs_f64() * 1e3).round(), wait);
         }

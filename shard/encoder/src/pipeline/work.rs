@@ -42,8 +42,10 @@ impl Shared {
         };
         let mut decoder = Decoder::new(clock, self.config.decode_timeout);
         let has_room = |next: &Undecoded| next.ticket.models.iter().all(|model| model.has_room(next.ticket.lane));
-        while let Some((lane, undecoded)) =
-            self.to_decode.pop_ready(1, Duration::ZERO, has_room).and_then(|mut one| one.pop())
+        while let Some((lane, undecoded)) = self
+            .to_decode
+            .pop_ready(1, Duration::ZERO, has_room)
+            .and_then(|mut one| one.pop())
         {
             let start = Instant::now();
             self.decode(&mut decoder, undecoded, start);
@@ -53,7 +55,14 @@ impl Shared {
 
     /// Decodes a picture and passes it on, or answers with its error.
     fn decode(self: &Arc<Self>, decoder: &mut Decoder, undecoded: Undecoded, start: Instant) {
-        let Undecoded { picture, ticket, queued_at, latest_start, _bytes, _announced } = undecoded;
+        let Undecoded {
+            picture,
+            ticket,
+            queued_at,
+            latest_start,
+            _bytes,
+            _announced,
+        } = undecoded;
         drop(_announced);
         let Some(ticket) = ticket.wanted() else { return };
         if let Some(Err(error)) = latest_start.map(LatestStart::check) {
@@ -63,16 +72,27 @@ impl Shared {
         let (prepared, end) = (self.prepare(decoder, &picture, &ticket), Instant::now());
         let (queue, decode) = (start - queued_at, end - start);
         ticket.trace.interval("decode", start, end, &[]);
-        ticket.models.iter().for_each(|model| model.wait_estimate.decoded(ticket.lane.flow, decode));
+        ticket
+            .models
+            .iter()
+            .for_each(|model| model.wait_estimate.decoded(ticket.lane.flow, decode));
         match prepared {
             Ok((inputs, encoded)) => {
                 if self.purpose == Purpose::Requests {
                     DECODE_SECONDS.observe_duration(decode);
                 }
-                let _turn =
-                    ticket.models.iter().any(|model| model.setup.shared_cores).then(|| Turn::hold(self, ticket.lane));
+                let _turn = ticket
+                    .models
+                    .iter()
+                    .any(|model| model.setup.shared_cores)
+                    .then(|| Turn::hold(self, ticket.lane));
                 let embeddings = vec![Embeddings::default(); ticket.models.len()];
-                let encoded = Encoded { decode, queue, embeddings, ..encoded };
+                let encoded = Encoded {
+                    decode,
+                    queue,
+                    embeddings,
+                    ..encoded
+                };
                 Decoded {
                     inputs,
                     spent: Duration::ZERO,
@@ -96,13 +116,21 @@ impl Shared {
         file: &[u8],
         ticket: &Ticket,
     ) -> Result<(VecDeque<Input>, Encoded), ApiError> {
-        let models =
-            ticket.models.iter().map(|model| model.setup.preprocessing.clone()).zip(ticket.order.framings.clone());
+        let models = ticket
+            .models
+            .iter()
+            .map(|model| model.setup.preprocessing.clone())
+            .zip(ticket.order.framings.clone());
         let (max_pixels, options) = (self.config.max_picture_pixels, ticket.order.options);
-        let request = Request { max_pixels, models: models.collect(), options };
+        let request = Request {
+            max_pixels,
+            models: models.collect(),
+            options,
+        };
         let (tenant, mut share) = (ticket.lane.flow.client, None);
-        let _core =
-            (self.purpose == Purpose::Jobs).then(|| job_share::take_cores(tenant, 1, ticket.deadline)).transpose()?;
+        let _core = (self.purpose == Purpose::Jobs)
+            .then(|| job_share::take_cores(tenant, 1, ticket.deadline))
+            .transpose()?;
         decoder.prepare(&request, file, ticket.deadline, &mut |bytes| {
             // First, since it could otherwise wait for the memory that it holds itself.
             drop(share.take());

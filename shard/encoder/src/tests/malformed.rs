@@ -30,15 +30,30 @@ pub(crate) fn fields(line: &str) -> Vec<String> {
 fn timed(bytes: &[u8]) -> (Result<image::RgbImage, ApiError>, Duration) {
     let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
     let start = now();
-    let whole = Decode { max_pixels: DEFAULT_MAX_PICTURE_PIXELS, needed: u32::MAX, page: 0, reserve: &mut |_| Ok(()) };
-    (whole.run(bytes).map(|picture| picture.pixels).map_err(crate::error::not_decoded), now() - start)
+    let whole = Decode {
+        max_pixels: DEFAULT_MAX_PICTURE_PIXELS,
+        needed: u32::MAX,
+        page: 0,
+        reserve: &mut |_| Ok(()),
+    };
+    (
+        whole
+            .run(bytes)
+            .map(|picture| picture.pixels)
+            .map_err(crate::error::not_decoded),
+        now() - start,
+    )
 }
 
 /// Peak memory of this process, if the system reports it.
 fn peak_mebibytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-    line.trim().strip_suffix(" kB")?.parse::<u64>().ok().map(|kib| kib / 1024)
+    line.trim()
+        .strip_suffix(" kB")?
+        .parse::<u64>()
+        .ok()
+        .map(|kib| kib / 1024)
 }
 
 #[test]
@@ -55,7 +70,10 @@ fn every_file_gets_an_answer() {
         let verdict = result.as_ref().map_or_else(|error| error.reason.name(), |_| "decoded");
         *counts.entry((format!("Pillow: {pillow}"), verdict)).or_default() += 1;
         if pillow == "decodes" && result.is_err() || pillow != "decodes" && result.is_ok() {
-            println!("{path} ({note}): Pillow {pillow}, here {:?}", result.as_ref().map(|i| i.dimensions()));
+            println!(
+                "{path} ({note}): Pillow {pillow}, here {:?}",
+                result.as_ref().map(|i| i.dimensions())
+            );
         }
         if took > slowest.0 {
             slowest = (took, path.clone());
@@ -65,12 +83,22 @@ fn every_file_gets_an_answer() {
             Err(error) => !note.starts_with("VALID") || error.message.contains("libheif: install it"),
         };
         if !right || took >= LIMIT {
-            failures.push(format!("{path} ({note}): {:?} in {took:?}", result.as_ref().map(|i| i.dimensions())));
+            failures.push(format!(
+                "{path} ({note}): {:?} in {took:?}",
+                result.as_ref().map(|i| i.dimensions())
+            ));
         }
     }
-    println!("{counts:#?}\nslowest: {slowest:?}, peak memory of the process: {:?} MiB", peak_mebibytes());
+    println!(
+        "{counts:#?}\nslowest: {slowest:?}, peak memory of the process: {:?} MiB",
+        peak_mebibytes()
+    );
     assert!(counts.values().sum::<usize>() > 400, "{counts:?}");
     assert!(failures.is_empty(), "{failures:#?}");
     // Memory for one picture, and as much again for the tests that run at the same time.
-    assert!(peak_mebibytes().is_none_or(|peak| peak < 1024), "{:?} MiB", peak_mebibytes());
+    assert!(
+        peak_mebibytes().is_none_or(|peak| peak < 1024),
+        "{:?} MiB",
+        peak_mebibytes()
+    );
 }

@@ -5,19 +5,41 @@ use omma_common::error::Reason;
 use super::*;
 
 fn tiny(name: &str) -> ModelSource {
-    ModelSource::Directory(Path::new(env!("CARGO_MANIFEST_DIR")).join("models/fixtures/publishers").join(name))
+    ModelSource::Directory(
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("models/fixtures/publishers")
+            .join(name),
+    )
 }
 
 #[tokio::test]
 async fn a_model_gives_the_same_embedding_alone_with_others_and_for_a_job() {
     let (encoder, picture) = (encoder(), picture(1, ImageFormat::Png));
     let models = [tiny("siglip"), ModelSource::BuiltIn, tiny("dinov2")].map(|source| encoder.load(&source).unwrap());
-    assert_eq!(models.each_ref().map(|model| model.info().takes_words), [true, true, false]);
-    let together = encoder.encode(picture.clone(), &models, Flow::COMMON, deadline(), false).await.unwrap();
+    assert_eq!(
+        models.each_ref().map(|model| model.info().takes_words),
+        [true, true, false]
+    );
+    let together = encoder
+        .encode(picture.clone(), &models, Flow::COMMON, deadline(), false)
+        .await
+        .unwrap();
     for (model, embedding) in models.iter().zip(together.embeddings) {
-        let alone = encoder.encode(picture.clone(), std::slice::from_ref(model), Flow::COMMON, deadline(), false);
+        let alone = encoder.encode(
+            picture.clone(),
+            std::slice::from_ref(model),
+            Flow::COMMON,
+            deadline(),
+            false,
+        );
         assert_eq!(alone.await.unwrap().embeddings[0], embedding);
-        assert_eq!(encoder.encode_in_background(picture.clone(), model, 0, deadline()).await.unwrap(), embedding);
+        assert_eq!(
+            encoder
+                .encode_in_background(picture.clone(), model, 0, deadline())
+                .await
+                .unwrap(),
+            embedding
+        );
     }
     assert_eq!(models[0].counters().images, 3);
 }
@@ -25,20 +47,37 @@ async fn a_model_gives_the_same_embedding_alone_with_others_and_for_a_job() {
 #[test]
 fn the_default_model_is_not_loaded_again() {
     let copy = ModelSource::Directory(Path::new(env!("CARGO_MANIFEST_DIR")).join("models/efficientnet-lite0"));
-    assert!(Arc::ptr_eq(&encoder().load(&copy).unwrap().0, &encoder().default_model().0));
+    assert!(Arc::ptr_eq(
+        &encoder().load(&copy).unwrap().0,
+        &encoder().default_model().0
+    ));
     assert_eq!(encoder().memory_needed(&copy).unwrap(), 0);
     assert!(encoder().memory_needed(&ModelSource::BuiltInCompact).unwrap() > 50 << 20);
 }
 
 #[tokio::test]
 async fn jobs_obey_the_limits_and_notice_changed_files() {
-    let encoder = Encoder::start(EncoderConfig { max_picture_pixels: 1000, workers: 1, ..config() }).unwrap();
+    let encoder = Encoder::start(EncoderConfig {
+        max_picture_pixels: 1000,
+        workers: 1,
+        ..config()
+    })
+    .unwrap();
     let folder = fixture("planes.onnx");
     let model = encoder.load(&ModelSource::Directory(folder.path().to_owned())).unwrap();
-    let large = encoder.encode_in_background(picture(1, ImageFormat::Png), &model, 0, deadline()).await;
+    let large = encoder
+        .encode_in_background(picture(1, ImageFormat::Png), &model, 0, deadline())
+        .await;
     assert_eq!(large.unwrap_err().reason, Reason::PictureTooLarge);
     let other = fixture("batch1.onnx");
-    std::fs::copy(other.path().join("onnx/model.onnx"), folder.path().join("onnx/model.onnx")).unwrap();
-    let error = encoder.encode_in_background(small_picture(), &model, 0, deadline()).await.unwrap_err();
+    std::fs::copy(
+        other.path().join("onnx/model.onnx"),
+        folder.path().join("onnx/model.onnx"),
+    )
+    .unwrap();
+    let error = encoder
+        .encode_in_background(small_picture(), &model, 0, deadline())
+        .await
+        .unwrap_err();
     assert!(error.message.contains("have changed"), "{error}");
 }

@@ -51,11 +51,18 @@ impl TextTower {
         picture: [usize; 3],
     ) -> Result<Self, Problem> {
         let tokenizer = files.tokenizer.as_ref().ok_or_else(|| {
-            format!("{} has no tokenizer.json beside it, which turns texts into tokens", files.graph.display())
+            format!(
+                "{} has no tokenizer.json beside it, which turns texts into tokens",
+                files.graph.display()
+            )
         })?;
         let tokenizer = std::fs::read(tokenizer).map_err(unreadable(tokenizer))?;
         let mut settings = TextSettings::read(&files.folders)?;
-        let table = if let OnnxGraph::Built(model, _) = graph { Some(TokenTable(model.clone())) } else { None };
+        let table = if let OnnxGraph::Built(model, _) = graph {
+            Some(TokenTable(model.clone()))
+        } else {
+            None
+        };
         if let Some(table) = &table {
             settings.longest = table.positions()?;
         }
@@ -65,7 +72,10 @@ impl TextTower {
         let (session, parsed) = std::thread::scope(|scope| {
             let parsing = std::thread::Builder::new().spawn_scoped(scope, || tokens::parse(&tokenizer))?;
             let session = crate::inference::session::build(runtime, "text tower", graph, how);
-            Ok::<_, Problem>((session, parsing.join().unwrap_or_else(|_| Err("its parser panicked".into()))))
+            Ok::<_, Problem>((
+                session,
+                parsing.join().unwrap_or_else(|_| Err("its parser panicked".into())),
+            ))
         })?;
         let mut session = TextSession::new(session?, settings.pooling, picture, table)?;
         let name = name(digest, &tokenizer, &settings.canonical(session.length));
@@ -78,7 +88,12 @@ impl TextTower {
             vector::normalise(&mut vector, dimension).map_err(|e| format!("the text tower's output {e}"))?;
             Ok(vector)
         })?;
-        Ok(Self { name, dimension, tokenizer, queue })
+        Ok(Self {
+            name,
+            dimension,
+            tokenizer,
+            queue,
+        })
     }
 
     /// Checks that its embeddings have the dimension of the pictures'.
@@ -123,9 +138,11 @@ fn test_tower(session: &mut TextSession, tokenizer: &TextTokenizer) -> Result<us
     }
     tokenizer.pad(&mut short);
     if cosine(&vector, &session.run(&short)?) < MIN_PADDING_COSINE {
-        return Err("its embeddings depend on the padding, and no file says how long texts must be: \
+        return Err(
+            "its embeddings depend on the padding, and no file says how long texts must be: \
                     config.json is missing, or the graph was exported without its causal mask"
-            .into());
+                .into(),
+        );
     }
     Ok(vector.len())
 }

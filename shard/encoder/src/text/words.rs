@@ -35,7 +35,10 @@ pub struct TextEmbedding {
 
 /// The text has no words, or only such as "the".
 pub(crate) fn nothing() -> ApiError {
-    ApiError::new(Reason::InvalidArgument, "the text names nothing that a picture could show")
+    ApiError::new(
+        Reason::InvalidArgument,
+        "the text names nothing that a picture could show",
+    )
 }
 
 /// Those of the [`omma_common::words::asked`] of a text that are everyday English, whatever the model: the table has them.
@@ -65,8 +68,10 @@ impl Words {
     pub(crate) fn embed(&self, text: &str) -> Result<TextEmbedding, ApiError> {
         let words = split(text);
         let (mut embedding, mut unknown, mut colours) = (vec![0.0; self.table.dimension], Vec::new(), Vec::new());
-        let is_thing =
-            |word: &str| self.longest_phrase(&[word.to_owned()]).is_some_and(|(_, meaning)| !meaning.parts.is_empty());
+        let is_thing = |word: &str| {
+            self.longest_phrase(&[word.to_owned()])
+                .is_some_and(|(_, meaning)| !meaning.parts.is_empty())
+        };
         let mut rest = words.as_slice();
         while let [first, others @ ..] = rest {
             let phrase = self.longest_phrase(rest);
@@ -94,7 +99,11 @@ impl Words {
         }
         let dimension = embedding.len();
         let embedding = (names_things && vector::normalise(&mut embedding, dimension).is_ok()).then_some(embedding);
-        Ok(TextEmbedding { embedding, unknown, colours })
+        Ok(TextEmbedding {
+            embedding,
+            unknown,
+            colours,
+        })
     }
 
     /// The longest known phrase at the start of `words`: its number of words, and its meaning.
@@ -102,7 +111,10 @@ impl Words {
         (1..=self.table.longest.min(words.len())).rev().find_map(|length| {
             let phrase = without_accents(&words[..length].join(" "));
             let known = |phrase: &str| self.table.meanings.get(phrase).copied();
-            Some((length, known(&phrase).or_else(|| singulars(&phrase).find_map(|one| known(&one)))?))
+            Some((
+                length,
+                known(&phrase).or_else(|| singulars(&phrase).find_map(|one| known(&one)))?,
+            ))
         })
     }
 }
@@ -118,7 +130,11 @@ fn split(text: &str) -> Vec<String> {
 
 /// Removes accents, which the table does not have: "cafe" for "café".
 fn without_accents(phrase: &str) -> String {
-    DecomposingNormalizerBorrowed::new_nfd().normalize(phrase).chars().filter(|c| !is_accent(*c)).collect()
+    DecomposingNormalizerBorrowed::new_nfd()
+        .normalize(phrase)
+        .chars()
+        .filter(|c| !is_accent(*c))
+        .collect()
 }
 
 /// Whether `c` is a combining accent.

@@ -67,11 +67,27 @@ impl Config {
         };
         let tower = |name: &str, heads| {
             // Old files of CLIP have both, and the first counts.
-            let sections = [&file[format!("{name}_config_dict")], &file[format!("{name}_config")], &file];
-            let section = sections.into_iter().find(|section| section.is_object()).unwrap_or(&file);
-            TowerConfig { heads, activation, epsilon }.with(section)
+            let sections = [
+                &file[format!("{name}_config_dict")],
+                &file[format!("{name}_config")],
+                &file,
+            ];
+            let section = sections
+                .into_iter()
+                .find(|section| section.is_object())
+                .unwrap_or(&file);
+            TowerConfig {
+                heads,
+                activation,
+                epsilon,
+            }
+            .with(section)
         };
-        Ok(Self { architecture, pictures: tower("vision", 12)?, texts: tower("text", text_heads)? })
+        Ok(Self {
+            architecture,
+            pictures: tower("vision", 12)?,
+            texts: tower("text", text_heads)?,
+        })
     }
 }
 
@@ -84,17 +100,30 @@ impl TowerConfig {
             Some("gelu") => Activation::Gelu,
             Some("gelu_pytorch_tanh" | "gelu_new") => Activation::TanhGelu,
             Some("quick_gelu") => Activation::QuickGelu,
-            Some(other) => return Err(format!("its activation is {other:.40}, and Omma only runs the kinds of GELU")),
+            Some(other) => {
+                return Err(format!(
+                    "its activation is {other:.40}, and Omma only runs the kinds of GELU"
+                ));
+            }
         };
         Ok(Self {
-            heads: section["num_attention_heads"].as_u64().map_or(self.heads, |heads| heads as usize),
+            heads: section["num_attention_heads"]
+                .as_u64()
+                .map_or(self.heads, |heads| heads as usize),
             activation,
-            epsilon: section["layer_norm_eps"].as_f64().map_or(self.epsilon, |epsilon| epsilon as f32),
+            epsilon: section["layer_norm_eps"]
+                .as_f64()
+                .map_or(self.epsilon, |epsilon| epsilon as f32),
         })
     }
 
     /// Text for the identifier of the vector space. It must never change.
     pub(super) fn canonical(&self, architecture: Architecture) -> String {
-        format!("{architecture:?};{};{:?};{:08x};", self.heads, self.activation, self.epsilon.to_bits())
+        format!(
+            "{architecture:?};{};{:?};{:08x};",
+            self.heads,
+            self.activation,
+            self.epsilon.to_bits()
+        )
     }
 }

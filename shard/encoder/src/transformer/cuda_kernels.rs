@@ -17,7 +17,14 @@ fn operators(source: &ModelSource, precision: Precision) -> BTreeSet<String> {
         OnnxGraph::Built(transformer, tower) => transformer.graph(tower, precision).unwrap().model,
         OnnxGraph::File(path) => std::fs::read(path).unwrap(),
     };
-    onnx::Model::decode(&*bytes).unwrap().graph.unwrap().nodes.into_iter().map(|node| node.op_type).collect()
+    onnx::Model::decode(&*bytes)
+        .unwrap()
+        .graph
+        .unwrap()
+        .nodes
+        .into_iter()
+        .map(|node| node.op_type)
+        .collect()
 }
 
 /// Whether `names` has the class of an operator's kernel, for all types or for that of `precision`.
@@ -30,7 +37,11 @@ fn has_kernel(names: &[&[u8]], operator: &str, precision: Precision) -> bool {
         "BatchNormalization" => "BatchNorm",
         other => other,
     };
-    let typed = if precision == Precision::Float16 { "INS_9MLFloat16E" } else { "If" };
+    let typed = if precision == Precision::Float16 {
+        "INS_9MLFloat16E"
+    } else {
+        "If"
+    };
     ["E", "ILb", typed].iter().any(|rest| {
         let mangled = format!("{}{class}{rest}", class.len());
         names.iter().any(|name| name.starts_with(mangled.as_bytes()))
@@ -43,18 +54,34 @@ fn each_operator_for_a_gpu_has_a_cuda_kernel() {
     let library = std::fs::read(std::env::var_os("OMMA_CUDA_PROVIDER").expect("OMMA_CUDA_PROVIDER is set")).unwrap();
     let after =
         |prefix: &'static str| memchr::memmem::find_iter(&library, prefix).map(|at| &library[at + prefix.len()..]);
-    let names = Vec::from_iter(["\0N11onnxruntime4cuda", "\0N11onnxruntime7contrib4cuda"].into_iter().flat_map(after));
+    let names = Vec::from_iter(
+        ["\0N11onnxruntime4cuda", "\0N11onnxruntime7contrib4cuda"]
+            .into_iter()
+            .flat_map(after),
+    );
     let lacking = |source: &ModelSource, precision| {
-        Vec::from_iter(operators(source, precision).into_iter().filter(|own| !has_kernel(&names, own, precision)))
+        Vec::from_iter(
+            operators(source, precision)
+                .into_iter()
+                .filter(|own| !has_kernel(&names, own, precision)),
+        )
     };
     assert_eq!(lacking(&ModelSource::BuiltIn, Precision::Float), [""; 0]);
-    for folder in
-        std::fs::read_dir(fixtures()).unwrap().flatten().map(|entry| entry.path()).filter(|path| path.is_dir())
+    for folder in std::fs::read_dir(fixtures())
+        .unwrap()
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|path| path.is_dir())
     {
         let source = ModelSource::Directory(folder);
         for precision in [Precision::Float16, Precision::Float] {
             assert_eq!(lacking(&source, precision), [""; 0], "{source:?} in {precision}");
         }
-        assert!(lacking(&source, Precision::Int8).iter().any(|own| own == "MatMulIntegerToFloat"), "{source:?}");
+        assert!(
+            lacking(&source, Precision::Int8)
+                .iter()
+                .any(|own| own == "MatMulIntegerToFloat"),
+            "{source:?}"
+        );
     }
 }

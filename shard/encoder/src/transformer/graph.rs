@@ -40,7 +40,10 @@ pub(super) struct GraphBuilder {
 
 impl GraphBuilder {
     pub(super) fn new(is_half: bool) -> Self {
-        Self { is_half, ..Self::default() }
+        Self {
+            is_half,
+            ..Self::default()
+        }
     }
 
     /// Declares an input of floats. A side that is `None` may have any size.
@@ -51,7 +54,11 @@ impl GraphBuilder {
 
     /// Converts between the two kinds of floats, if the graph has both.
     fn cast(&mut self, x: Value, to: i32) -> Value {
-        if self.is_half { self.op_with("Cast", &[&x], [Attribute::int("to", to.into())]) } else { x }
+        if self.is_half {
+            self.op_with("Cast", &[&x], [Attribute::int("to", to.into())])
+        } else {
+            x
+        }
     }
 
     /// A constant that `compute` makes of others, in 32 bits. The runtime does that once and on the CPU, which lacks 16-bit kernels.
@@ -74,7 +81,12 @@ impl GraphBuilder {
             outputs: vec![output.clone()],
             op_type: operator.to_owned(),
             attributes: with.into(),
-            domain: if RUNTIME_OPERATORS.contains(&operator) { RUNTIME_DOMAIN } else { "" }.to_owned(),
+            domain: if RUNTIME_OPERATORS.contains(&operator) {
+                RUNTIME_DOMAIN
+            } else {
+                ""
+            }
+            .to_owned(),
         });
         Value(output)
     }
@@ -95,7 +107,11 @@ impl GraphBuilder {
     }
 
     pub(super) fn integers(&mut self, numbers: &[i64]) -> Value {
-        self.constant(onnx::INT64, &[numbers.len()], numbers.iter().flat_map(|n| n.to_le_bytes()).collect())
+        self.constant(
+            onnx::INT64,
+            &[numbers.len()],
+            numbers.iter().flat_map(|n| n.to_le_bytes()).collect(),
+        )
     }
 
     pub(super) fn floats(&mut self, shape: &[usize], numbers: &[f32]) -> Value {
@@ -113,13 +129,27 @@ impl GraphBuilder {
     pub(super) fn constant(&mut self, data_type: i32, shape: &[usize], bytes: Vec<u8>) -> Value {
         let name = format!("constant{}", self.graph.initializers.len());
         let dims = shape.iter().map(|side| *side as i64).collect();
-        let mut tensor = onnx::Tensor { dims, data_type, name: name.clone(), ..Default::default() };
+        let mut tensor = onnx::Tensor {
+            dims,
+            data_type,
+            name: name.clone(),
+            ..Default::default()
+        };
         if bytes.len() <= MAX_INLINE_BYTES {
             tensor.raw_data = Some(bytes);
         } else {
             let [offset, length] = [self.weights.len(), bytes.len()].map(|number| number.to_string());
-            let entries = [("location", WEIGHTS_FILE.to_owned()), ("offset", offset), ("length", length)];
-            tensor.external_data = entries.map(|(key, value)| onnx::Entry { key: key.to_owned(), value }).into();
+            let entries = [
+                ("location", WEIGHTS_FILE.to_owned()),
+                ("offset", offset),
+                ("length", length),
+            ];
+            tensor.external_data = entries
+                .map(|(key, value)| onnx::Entry {
+                    key: key.to_owned(),
+                    value,
+                })
+                .into();
             tensor.data_location = onnx::EXTERNAL;
             self.weights.extend_from_slice(&bytes);
         }
@@ -132,13 +162,28 @@ impl GraphBuilder {
         const OUTPUT: &str = "embedding";
         let embeddings = self.cast(embeddings.clone(), onnx::FLOAT);
         self.op("Flatten", &[&embeddings]);
-        self.graph.nodes.last_mut().into_iter().for_each(|node| node.outputs = vec![OUTPUT.to_owned()]);
+        self.graph
+            .nodes
+            .last_mut()
+            .into_iter()
+            .for_each(|node| node.outputs = vec![OUTPUT.to_owned()]);
         self.graph.outputs.push(ValueInfo::floats(OUTPUT, &[None, None]));
         self.graph.name = "omma".to_owned();
         let sets = [("", OPSET), (RUNTIME_DOMAIN, 1)];
-        let opset_import =
-            sets.map(|(domain, version)| onnx::OperatorSet { domain: domain.to_owned(), version }).into();
-        let model = onnx::Model { ir_version: IR_VERSION, graph: Some(self.graph), opset_import };
-        BuiltGraph { model: model.encode_to_vec(), weights: self.weights.into() }
+        let opset_import = sets
+            .map(|(domain, version)| onnx::OperatorSet {
+                domain: domain.to_owned(),
+                version,
+            })
+            .into();
+        let model = onnx::Model {
+            ir_version: IR_VERSION,
+            graph: Some(self.graph),
+            opset_import,
+        };
+        BuiltGraph {
+            model: model.encode_to_vec(),
+            weights: self.weights.into(),
+        }
     }
 }

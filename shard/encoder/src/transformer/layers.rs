@@ -20,7 +20,12 @@ pub(super) struct BlockNames {
 /// The names in CLIP and SigLIP.
 pub(super) const CLIP_BLOCK: BlockNames = BlockNames {
     norms: ["layer_norm1", "layer_norm2"],
-    attention: ["self_attn.q_proj", "self_attn.k_proj", "self_attn.v_proj", "self_attn.out_proj"],
+    attention: [
+        "self_attn.q_proj",
+        "self_attn.k_proj",
+        "self_attn.v_proj",
+        "self_attn.out_proj",
+    ],
 };
 
 /// Which tokens the blocks return. The last block computes no others.
@@ -48,7 +53,11 @@ impl<'a> Layers<'a> {
             graph: GraphBuilder::new(precision == Precision::Float16),
             tensors: &model.tensors,
             precision,
-            config: if is_for_texts { model.config.texts } else { model.config.pictures },
+            config: if is_for_texts {
+                model.config.texts
+            } else {
+                model.config.pictures
+            },
             is_causal: is_for_texts && architecture == Architecture::Clip,
         }
     }
@@ -69,7 +78,10 @@ impl<'a> Layers<'a> {
     }
 
     pub(super) fn norm(&mut self, x: &Value, name: &str) -> Result<Value, Problem> {
-        let (scale, bias) = (self.weights(&format!("{name}.weight"))?, self.weights(&format!("{name}.bias"))?);
+        let (scale, bias) = (
+            self.weights(&format!("{name}.weight"))?,
+            self.weights(&format!("{name}.bias"))?,
+        );
         let epsilon = Attribute::float("epsilon", self.config.epsilon);
         Ok(self.graph.op_with("LayerNormalization", &[x, &scale, &bias], [epsilon]))
     }
@@ -83,7 +95,13 @@ impl<'a> Layers<'a> {
     pub(super) fn linear(&mut self, x: &Operand, name: &str) -> Result<Value, Problem> {
         let weights = format!("{name}.weight");
         let ([_, inputs], tensor) = (self.tensors.shape(&weights)?, self.tensors.read(&weights)?);
-        let product = x.times(&mut self.graph, &Matrix { numbers: &tensor.numbers, inputs });
+        let product = x.times(
+            &mut self.graph,
+            &Matrix {
+                numbers: &tensor.numbers,
+                inputs,
+            },
+        );
         self.optional("Add", product, &format!("{name}.bias"))
     }
 
@@ -91,22 +109,34 @@ impl<'a> Layers<'a> {
     fn attend(&mut self, [queries, keys, values]: [&Value; 3], is_causal: bool) -> Value {
         let heads = Attribute::int("num_heads", self.config.heads as i64);
         let causal = Attribute::int("unidirectional", is_causal.into());
-        self.graph.op_with("MultiHeadAttention", &[queries, keys, values], [heads, causal])
+        self.graph
+            .op_with("MultiHeadAttention", &[queries, keys, values], [heads, causal])
     }
 
     pub(super) fn mlp(&mut self, x: &Value, name: &str) -> Result<Value, Problem> {
         let is_gated = self.config.activation == Activation::SwiGlu;
-        let names = if is_gated { ["weights_in", "weights_out"] } else { ["fc1", "fc2"] };
+        let names = if is_gated {
+            ["weights_in", "weights_out"]
+        } else {
+            ["fc1", "fc2"]
+        };
         let [first, second] = names.map(|layer| format!("{name}.{layer}"));
         let x = self.operand(x, &first)?;
-        let (x, [_, width]) = (self.linear(&x, &first)?, self.tensors.shape(&format!("{second}.weight"))?);
+        let (x, [_, width]) = (
+            self.linear(&x, &first)?,
+            self.tensors.shape(&format!("{second}.weight"))?,
+        );
         let x = match self.config.activation {
             Activation::Gelu => self.graph.op("Gelu", &[&x]),
             Activation::TanhGelu => self.graph.op("FastGelu", &[&x]),
-            Activation::QuickGelu => self.graph.op_with("QuickGelu", &[&x], [Attribute::float("alpha", 1.702)]),
+            Activation::QuickGelu => self
+                .graph
+                .op_with("QuickGelu", &[&x], [Attribute::float("alpha", 1.702)]),
             Activation::SwiGlu => {
                 let [gate, x] = [0, width as i64].map(|from| self.graph.slice(&x, -1, from, from + width as i64));
-                let gate = self.graph.op_with("QuickGelu", &[&gate], [Attribute::float("alpha", 1.0)]);
+                let gate = self
+                    .graph
+                    .op_with("QuickGelu", &[&gate], [Attribute::float("alpha", 1.0)]);
                 self.graph.op("Mul", &[&gate, &x])
             }
         };
@@ -122,11 +152,19 @@ impl<'a> Layers<'a> {
         names: &BlockNames,
         output: Output,
     ) -> Result<Value, Problem> {
-        let exists = |number: &usize| self.tensors.contains(&format!("{prefix}.{number}.{}.weight", names.norms[0]));
+        let exists = |number: &usize| {
+            self.tensors
+                .contains(&format!("{prefix}.{number}.{}.weight", names.norms[0]))
+        };
         // Without any block, the first one tells which tensor is missing.
         let last = (1..).take_while(exists).count();
         (0..=last).try_fold(x, |x, number| {
-            self.block(&x, &format!("{prefix}.{number}"), names, if number == last { output } else { Output::All })
+            self.block(
+                &x,
+                &format!("{prefix}.{number}"),
+                names,
+                if number == last { output } else { Output::All },
+            )
         })
     }
 
@@ -139,7 +177,11 @@ impl<'a> Layers<'a> {
         let (x, asking) = match output {
             Output::All => (x.clone(), all),
             Output::First | Output::Last => {
-                let (start, end) = if output == Output::First { (0, 1) } else { (-1, i64::MAX) };
+                let (start, end) = if output == Output::First {
+                    (0, 1)
+                } else {
+                    (-1, i64::MAX)
+                };
                 let [x, normed] = [x, &normed].map(|tokens| self.graph.slice(tokens, 1, start, end));
                 (x, self.operand(&normed, &queries)?)
             }

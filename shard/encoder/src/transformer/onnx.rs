@@ -134,27 +134,58 @@ pub(super) struct Dimension {
 
 impl Attribute {
     pub(super) fn float(name: &str, value: f32) -> Self {
-        Self { name: name.to_owned(), kind: 1, f: Some(value), ..Self::default() }
+        Self {
+            name: name.to_owned(),
+            kind: 1,
+            f: Some(value),
+            ..Self::default()
+        }
     }
 
     pub(super) fn int(name: &str, value: i64) -> Self {
-        Self { name: name.to_owned(), kind: 2, i: Some(value), ..Self::default() }
+        Self {
+            name: name.to_owned(),
+            kind: 2,
+            i: Some(value),
+            ..Self::default()
+        }
     }
 
     pub(super) fn text(name: &str, value: &str) -> Self {
-        Self { name: name.to_owned(), kind: 3, s: Some(value.to_owned()), ..Self::default() }
+        Self {
+            name: name.to_owned(),
+            kind: 3,
+            s: Some(value.to_owned()),
+            ..Self::default()
+        }
     }
 
     pub(super) fn ints(name: &str, values: &[i64]) -> Self {
-        Self { name: name.to_owned(), kind: 7, ints: values.to_vec(), ..Self::default() }
+        Self {
+            name: name.to_owned(),
+            kind: 7,
+            ints: values.to_vec(),
+            ..Self::default()
+        }
     }
 }
 
 impl ValueInfo {
     /// A tensor of floats. A side that is `None` may have any size.
     pub(super) fn floats(name: &str, shape: &[Option<usize>]) -> Self {
-        let dims = shape.iter().map(|side| Dimension { value: side.map(|side| side as i64) }).collect();
-        let tensor = Some(TensorType { elem_type: FLOAT, shape: Some(Shape { dims }) });
-        Self { name: name.to_owned(), kind: Some(Type { tensor }) }
+        let dims = shape
+            .iter()
+            .map(|side| Dimension {
+                value: side.map(|side| side as i64),
+            })
+            .collect();
+        let tensor = Some(TensorType {
+            elem_type: FLOAT,
+            shape: Some(Shape { dims }),
+        });
+        Self {
+            name: name.to_owned(),
+            kind: Some(Type { tensor }),
+        }
     }
 }

@@ -31,8 +31,10 @@ const SIGLIP_EMBEDDING: EmbeddingNames = EmbeddingNames {
     positions: "vision_model.embeddings.position_embedding.weight",
     class: None,
 };
-const CLIP_EMBEDDING: EmbeddingNames =
-    EmbeddingNames { class: Some("vision_model.embeddings.class_embedding"), ..SIGLIP_EMBEDDING };
+const CLIP_EMBEDDING: EmbeddingNames = EmbeddingNames {
+    class: Some("vision_model.embeddings.class_embedding"),
+    ..SIGLIP_EMBEDDING
+};
 const DINO_EMBEDDING: EmbeddingNames = EmbeddingNames {
     patches: "embeddings.patch_embeddings.projection",
     positions: "embeddings.position_embeddings",
@@ -73,23 +75,38 @@ impl Layers<'_> {
     /// Declares the input, and makes a token of each patch. That is a product of matrices: for a convolution, cuDNN would plan anew
     /// whenever the size of the batch changes.
     fn tokens(&mut self, [height, width]: [usize; 2], names: &EmbeddingNames) -> Result<Value, Problem> {
-        let mut x = self.graph.input("pixel_values", &[None, Some(3), Some(height), Some(width)]);
+        let mut x = self
+            .graph
+            .input("pixel_values", &[None, Some(3), Some(height), Some(width)]);
         let kernel = format!("{}.weight", names.patches);
         let [channels, _, patch, _] = self.tensors.shape(&kernel)?;
         let (rows, columns, inputs) = (height / patch, width / patch, 3 * patch * patch);
-        for (axis, side) in [(2, height), (3, width)].into_iter().filter(|(_, side)| side % patch != 0) {
+        for (axis, side) in [(2, height), (3, width)]
+            .into_iter()
+            .filter(|(_, side)| side % patch != 0)
+        {
             x = self.graph.slice(&x, axis, 0, (side - side % patch) as i64);
         }
-        let x = self.graph.reshape(&x, &[0, 3, rows, patch, columns, patch].map(|side| side as i64));
+        let x = self
+            .graph
+            .reshape(&x, &[0, 3, rows, patch, columns, patch].map(|side| side as i64));
         let x = self.graph.transpose(&x, &[0, 2, 4, 1, 3, 5]);
         let x = self.graph.reshape(&x, &[0, -1, inputs as i64]);
         let kernel = self.tensors.read(&kernel)?.numbers;
         if kernel.len() != channels * inputs {
-            return Err(
-                format!("its tensor {}.weight is not for square patches of three colours", names.patches).into()
-            );
+            return Err(format!(
+                "its tensor {}.weight is not for square patches of three colours",
+                names.patches
+            )
+            .into());
         }
-        let x = Operand::Floats(x).times(&mut self.graph, &Matrix { numbers: &kernel, inputs });
+        let x = Operand::Floats(x).times(
+            &mut self.graph,
+            &Matrix {
+                numbers: &kernel,
+                inputs,
+            },
+        );
         let x = self.optional("Add", x, &format!("{}.bias", names.patches))?;
         let (positions, class) = self.positions(names, channels, [rows, columns])?;
         let x = self.graph.op("Add", &[&x, &positions]);
@@ -106,7 +123,11 @@ impl Layers<'_> {
         [rows, columns]: [usize; 2],
     ) -> Result<(Value, Option<Value>), Problem> {
         let all = self.tensors.read(names.positions)?.numbers;
-        let (of_class, of_patches) = all.split_at(if names.class.is_some() { channels.min(all.len()) } else { 0 });
+        let (of_class, of_patches) = all.split_at(if names.class.is_some() {
+            channels.min(all.len())
+        } else {
+            0
+        });
         let side = (of_patches.len() / channels).isqrt();
         if side == 0 || side * side * channels != of_patches.len() {
             return Err(format!("its tensor {} is not a square of patches", names.positions).into());
@@ -114,23 +135,36 @@ impl Layers<'_> {
         let grid = self.graph.precomputed(|graph| {
             let mut grid = graph.floats(&[1, side, side, channels], of_patches);
             if [rows, columns] != [side, side] {
-                let (none, size) = (Value::default(), graph.integers(&[1, channels, rows, columns].map(|n| n as i64)));
+                let (none, size) = (
+                    Value::default(),
+                    graph.integers(&[1, channels, rows, columns].map(|n| n as i64)),
+                );
                 grid = graph.transpose(&grid, &[0, 3, 1, 2]);
-                grid = graph.op_with("Resize", &[&grid, &none, &none, &size], [Attribute::text("mode", "cubic")]);
+                grid = graph.op_with(
+                    "Resize",
+                    &[&grid, &none, &none, &size],
+                    [Attribute::text("mode", "cubic")],
+                );
                 grid = graph.transpose(&grid, &[0, 2, 3, 1]);
             }
             graph.reshape(&grid, &[1, -1, channels as i64])
         });
-        let Some(class) = names.class else { return Ok((grid, None)) };
+        let Some(class) = names.class else {
+            return Ok((grid, None));
+        };
         let (class, position) = (self.weights(class)?, self.graph.floats(&[1, 1, channels], of_class));
         Ok((grid, Some(self.graph.op("Add", &[&class, &position]))))
     }
 
     /// Repeats a token of the shape `[1, 1, width]` for each picture of the batch `x`.
     fn for_each_picture(&mut self, token: &Value, x: &Value) -> Value {
-        let (batch, ones) =
-            (self.graph.op_with("Shape", &[x], [Attribute::int("end", 1)]), self.graph.integers(&[1, 1]));
-        let shape = self.graph.op_with("Concat", &[&batch, &ones], [Attribute::int("axis", 0)]);
+        let (batch, ones) = (
+            self.graph.op_with("Shape", &[x], [Attribute::int("end", 1)]),
+            self.graph.integers(&[1, 1]),
+        );
+        let shape = self
+            .graph
+            .op_with("Concat", &[&batch, &ones], [Attribute::int("axis", 0)]);
         self.graph.op("Expand", &[token, &shape])
     }
 
@@ -142,10 +176,13 @@ impl Layers<'_> {
         self.precision = Precision::Float;
         let [weights, biases] = ["weight", "bias"].map(|part| format!("{head}.attention.in_proj_{part}"));
         let [_, inputs] = self.tensors.shape(&weights)?;
-        let (weights, biases) = (self.tensors.read(&weights)?.numbers, self.tensors.read(&biases)?.numbers);
+        let (weights, biases) = (
+            self.tensors.read(&weights)?.numbers,
+            self.tensors.read(&biases)?.numbers,
+        );
         if [weights.len(), biases.len()] != [3 * inputs * inputs, 3 * inputs] {
             return Err(
-                format!("its tensors {head}.attention.in_proj_… are not those of queries, keys and values").into()
+                format!("its tensors {head}.attention.in_proj_… are not those of queries, keys and values").into(),
             );
         }
         let probe = self.weights(&format!("{head}.probe"))?;
@@ -157,8 +194,17 @@ impl Layers<'_> {
             let matrix = graph.floats(&[inputs, inputs], numbers);
             graph.reshape(&matrix, &[heads, -1, inputs as i64])
         });
-        let query = Operand::Floats(probe).times(graph, &Matrix { numbers: of_queries, inputs });
-        let (query, scale) = (graph.op("Add", &[&query, &query_bias]), (heads as f32 / inputs as f32).sqrt());
+        let query = Operand::Floats(probe).times(
+            graph,
+            &Matrix {
+                numbers: of_queries,
+                inputs,
+            },
+        );
+        let (query, scale) = (
+            graph.op("Add", &[&query, &query_bias]),
+            (heads as f32 / inputs as f32).sqrt(),
+        );
         let (query, scale) = (graph.reshape(&query, &[heads, 1, -1]), graph.floats(&[], &[scale]));
         let query = graph.op("Mul", &[&query, &scale]);
         let query = graph.op("MatMul", &[&query, &of_keys]);

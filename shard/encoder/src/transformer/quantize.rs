@@ -72,7 +72,9 @@ impl Operand {
         if precision != Precision::Int8 || !inputs.is_multiple_of(BLOCK) {
             return Self::Floats(x.clone());
         }
-        let identity: Vec<f32> = (0..BLOCK * BLOCK).map(|at| f32::from(at / BLOCK == at % BLOCK)).collect();
+        let identity: Vec<f32> = (0..BLOCK * BLOCK)
+            .map(|at| f32::from(at / BLOCK == at % BLOCK))
+            .collect();
         let rotation = graph.floats(&[BLOCK, BLOCK], &rotated(&identity));
         let (shape, blocks) = (graph.op("Shape", &[x]), graph.reshape(x, &[-1, BLOCK as i64]));
         let blocks = graph.op("MatMul", &[&blocks, &rotation]);
@@ -83,7 +85,10 @@ impl Operand {
         let [least, step, one] = [1e-12, 1.0 / MAX_INTEGER, 1.0].map(|number| graph.floats(&[], &[number]));
         let largest = graph.op("Max", &[&largest, &least]);
         let scales = graph.op("Mul", &[&largest, &step]);
-        let (scaled, zero) = (graph.op("Div", &[x, &scales]), graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]));
+        let (scaled, zero) = (
+            graph.op("Div", &[x, &scales]),
+            graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]),
+        );
         Self::Bytes(graph.op("QuantizeLinear", &[&scaled, &one, &zero]), scales)
     }
 
@@ -134,9 +139,16 @@ fn quantized(weights: &Matrix<'_>) -> (Vec<u8>, Vec<f32>) {
     for row in weights.numbers.chunks_exact(weights.inputs).map(rotated) {
         // Positive floats are ordered like their bits.
         let bits = |n: f32| n.abs().to_bits();
-        let of_pairs = row.as_chunks().0.iter().map(|&[a, b]| bits(a).max(bits(b)).max(bits(a + b)));
+        let of_pairs = row
+            .as_chunks()
+            .0
+            .iter()
+            .map(|&[a, b]| bits(a).max(bits(b)).max(bits(a + b)));
         let largest = f32::from_bits(of_pairs.fold(0, u32::max)).max(1e-30);
-        bytes.extend(row.iter().map(|n| (n * (MAX_INTEGER / largest) + ROUND).to_bits() as u8));
+        bytes.extend(
+            row.iter()
+                .map(|n| (n * (MAX_INTEGER / largest) + ROUND).to_bits() as u8),
+        );
         scales.push(largest / MAX_INTEGER);
     }
     (bytes, scales)
@@ -150,7 +162,10 @@ fn transposed<T: Copy + Default>(matrix: &[T], columns: usize) -> Vec<T> {
     for (band, first) in matrix.chunks(BAND * columns).zip((0..).step_by(BAND)) {
         let end = first + band.len() / columns;
         for (column, into) in result.chunks_exact_mut(rows).enumerate() {
-            into[first..end].iter_mut().enumerate().for_each(|(row, into)| *into = band[row * columns + column]);
+            into[first..end]
+                .iter_mut()
+                .enumerate()
+                .for_each(|(row, into)| *into = band[row * columns + column]);
         }
     }
     result
@@ -173,10 +188,17 @@ mod tests {
         let product = Operand::new(&mut graph, &x, token.len(), Precision::Int8).times(&mut graph, weights);
         let graph = OnnxGraph::Bytes(graph.finish(&product).model.leak());
         let runtime = runtime::load(crate::tests::config().runtime_library.as_deref()).unwrap();
-        let how = Execution { device: Device::Cpu, threads: 1, precision: None };
+        let how = Execution {
+            device: Device::Cpu,
+            threads: 1,
+            precision: None,
+        };
         let mut session = session::build(&runtime, "product", &graph, how).unwrap();
         let token = ort::value::Tensor::from_array(([1, 1, token.len()], token)).unwrap();
-        session::floats(&session.run(ort::inputs![token]).unwrap()[0]).unwrap().1.into_owned()
+        session::floats(&session.run(ort::inputs![token]).unwrap()[0])
+            .unwrap()
+            .1
+            .into_owned()
     }
 
     #[test]
@@ -185,7 +207,13 @@ mod tests {
         for first in (0..81).step_by(27) {
             let weight = |at: usize| ((first + at / 32) / 3usize.pow(at as u32 % 4) % 3) as f32 - 1.0;
             let weights: Vec<f32> = (0..27 * 32).map(weight).collect();
-            let products = product(rotated(&[1.0; 32]), &Matrix { numbers: &rotated(&weights), inputs: 32 });
+            let products = product(
+                rotated(&[1.0; 32]),
+                &Matrix {
+                    numbers: &rotated(&weights),
+                    inputs: 32,
+                },
+            );
             for (row, product) in weights.chunks(32).zip(products) {
                 assert!((product - row.iter().sum::<f32>()).abs() < 0.3, "{product} for {row:?}");
             }
@@ -196,7 +224,13 @@ mod tests {
     fn one_large_channel_does_not_erase_the_others() {
         // Without the rotation, 1 is less than half a step, and the product is 0.
         let ones: Vec<f32> = (0..32).map(|at| f32::from(at >= BLOCK)).collect();
-        let product = product([&[300.0][..], &ones[1..]].concat(), &Matrix { numbers: &ones, inputs: 32 })[0];
+        let product = product(
+            [&[300.0][..], &ones[1..]].concat(),
+            &Matrix {
+                numbers: &ones,
+                inputs: 32,
+            },
+        )[0];
         assert!((product - 16.0).abs() < 1.5, "{product}");
     }
 

@@ -63,12 +63,19 @@ fn file_names(folder: &Path) -> Result<Option<BTreeSet<String>>, Problem> {
         (true, _) => BTreeSet::from([WHOLE.to_owned()]),
         (false, true) => {
             let index = serde_json::from_slice::<Index>(&std::fs::read(&index).map_err(unreadable(&index))?);
-            index.map_err(|e| format!("its {INDEX} is not valid: {e}"))?.weight_map.into_values().collect()
+            index
+                .map_err(|e| format!("its {INDEX} is not valid: {e}"))?
+                .weight_map
+                .into_values()
+                .collect()
         }
         (false, false) => return Ok(None),
     };
     let is_beside = |name: &str| Path::new(name).file_name().is_some_and(|file| *file == *name);
-    match names.iter().find(|name| !is_beside(name) || !folder.join(name).is_file()) {
+    match names
+        .iter()
+        .find(|name| !is_beside(name) || !folder.join(name).is_file())
+    {
         Some(name) => Err(format!("its {INDEX} names {name:?}, which is no file in its folder").into()),
         None => Ok(Some(names)),
     }
@@ -77,11 +84,15 @@ fn file_names(folder: &Path) -> Result<Option<BTreeSet<String>>, Problem> {
 impl Tensors {
     /// Reads the headers of the model in `folder`; `None` if it has no such files.
     pub(super) fn open(folder: &Path) -> Result<Option<Self>, Problem> {
-        let Some(names) = file_names(folder)? else { return Ok(None) };
+        let Some(names) = file_names(folder)? else {
+            return Ok(None);
+        };
         let mut tensors = Self::default();
         for name in names {
             let file = File::open(folder.join(&name)).map_err(unreadable(&folder.join(&name)))?;
-            tensors.add(file).map_err(|problem| format!("its {name} is damaged or incomplete: {problem}"))?;
+            tensors
+                .add(file)
+                .map_err(|problem| format!("its {name} is damaged or incomplete: {problem}"))?;
         }
         Ok(Some(tensors))
     }
@@ -99,12 +110,25 @@ impl Tensors {
         headers.remove("__metadata__");
         let (file, start) = (Arc::new(file), 8 + length);
         for (name, header) in headers {
-            let Header { dtype, shape, data_offsets: [first, end] } = serde_json::from_value(header)?;
+            let Header {
+                dtype,
+                shape,
+                data_offsets: [first, end],
+            } = serde_json::from_value(header)?;
             if first > end || end > size.saturating_sub(start) {
                 return Err(format!("the tensor {name} ends after the file").into());
             }
             let (offset, bytes) = (start + first, usize::try_from(end - first)?);
-            self.0.insert(name, Stored { file: Arc::clone(&file), dtype, shape, offset, bytes });
+            self.0.insert(
+                name,
+                Stored {
+                    file: Arc::clone(&file),
+                    dtype,
+                    shape,
+                    offset,
+                    bytes,
+                },
+            );
         }
         Ok(())
     }
@@ -115,7 +139,11 @@ impl Tensors {
 
     /// Numbers in some tensors.
     pub(super) fn count(&self, is_used: impl Fn(&str) -> bool) -> u64 {
-        let used = self.0.keys().filter(|name| is_used(name)).filter_map(|name| self.floats(name).ok());
+        let used = self
+            .0
+            .keys()
+            .filter(|name| is_used(name))
+            .filter_map(|name| self.floats(name).ok());
         used.map(|(stored, width)| (stored.bytes / width) as u64).sum()
     }
 
@@ -127,12 +155,17 @@ impl Tensors {
             "F16" | "BF16" => 2,
             other => return Err(format!("its tensor {name} has the type {other:.20}, not F32, F16 or BF16").into()),
         };
-        let bytes = stored.shape.iter().try_fold(width, |bytes: usize, side| bytes.checked_mul(*side));
+        let bytes = stored
+            .shape
+            .iter()
+            .try_fold(width, |bytes: usize, side| bytes.checked_mul(*side));
         match bytes == Some(stored.bytes) && stored.bytes > 0 {
             true => Ok((stored, width)),
-            false => {
-                Err(format!("its tensor {name} has {} bytes for the shape {:?}", stored.bytes, stored.shape).into())
-            }
+            false => Err(format!(
+                "its tensor {name} has {} bytes for the shape {:?}",
+                stored.bytes, stored.shape
+            )
+            .into()),
         }
     }
 
@@ -146,7 +179,10 @@ impl Tensors {
 
     pub(super) fn read(&self, name: &str) -> Result<Tensor, Problem> {
         let (stored, _) = self.floats(name)?;
-        Ok(Tensor { shape: stored.shape.clone(), numbers: stored.read(0, stored.bytes)? })
+        Ok(Tensor {
+            shape: stored.shape.clone(),
+            numbers: stored.read(0, stored.bytes)?,
+        })
     }
 
     /// One row of a matrix.
@@ -166,7 +202,9 @@ impl Tensors {
             hasher.update(format!("{name};{};{};{};", stored.dtype, sides.join("x"), stored.bytes).as_bytes());
             for from in (0..stored.bytes).step_by(buffer.len()) {
                 let piece = (stored.bytes - from).min(buffer.len());
-                stored.file.read_exact_at(&mut buffer[..piece], stored.offset + from as u64)?;
+                stored
+                    .file
+                    .read_exact_at(&mut buffer[..piece], stored.offset + from as u64)?;
                 hasher.update(&buffer[..piece]);
             }
         }
@@ -179,9 +217,24 @@ impl Stored {
         let mut bytes = vec![0; length];
         self.file.read_exact_at(&mut bytes, self.offset + from as u64)?;
         Ok(match self.dtype.as_str() {
-            "F16" => bytes.as_chunks().0.iter().map(|bytes| f16::from_le_bytes(*bytes).to_f32()).collect(),
-            "BF16" => bytes.as_chunks().0.iter().map(|bytes| bf16::from_le_bytes(*bytes).to_f32()).collect(),
-            _ => bytes.as_chunks().0.iter().map(|bytes| f32::from_le_bytes(*bytes)).collect(),
+            "F16" => bytes
+                .as_chunks()
+                .0
+                .iter()
+                .map(|bytes| f16::from_le_bytes(*bytes).to_f32())
+                .collect(),
+            "BF16" => bytes
+                .as_chunks()
+                .0
+                .iter()
+                .map(|bytes| bf16::from_le_bytes(*bytes).to_f32())
+                .collect(),
+            _ => bytes
+                .as_chunks()
+                .0
+                .iter()
+                .map(|bytes| f32::from_le_bytes(*bytes))
+                .collect(),
         })
     }
 }

@@ -19,7 +19,12 @@ pub(super) fn fixtures() -> PathBuf {
 
 fn start(folder: &Path, precision: Precision) -> Result<Encoder, ApiError> {
     let model = ModelSource::Directory(folder.to_owned());
-    Encoder::start(EncoderConfig { model, device: Device::Cpu, precision: Some(precision), ..config() })
+    Encoder::start(EncoderConfig {
+        model,
+        device: Device::Cpu,
+        precision: Some(precision),
+        ..config()
+    })
 }
 
 /// A copy of a model, in which the bytes of `file` are changed.
@@ -59,8 +64,15 @@ async fn every_architecture_agrees_with_transformers_in_all_precisions_and_one_s
         for (precision, least) in [(Float, 0.999_99), (Float16, 0.999_9), (Int8, 0.995)] {
             let check = |what: &str, ours: Vec<f32>, theirs: &Value| {
                 let theirs = theirs.as_array().unwrap();
-                let cosine: f64 = ours.iter().zip(theirs).map(|(a, b)| f64::from(*a) * b.as_f64().unwrap()).sum();
-                assert!(ours.len() == theirs.len() && cosine > least, "{name}, {precision:?}, {what}: {cosine}");
+                let cosine: f64 = ours
+                    .iter()
+                    .zip(theirs)
+                    .map(|(a, b)| f64::from(*a) * b.as_f64().unwrap())
+                    .sum();
+                assert!(
+                    ours.len() == theirs.len() && cosine > least,
+                    "{name}, {precision:?}, {what}: {cosine}"
+                );
             };
             let encoder = start(&fixtures().join(name), precision).unwrap();
             let encoded = encoder.embed(picture.clone()).await.unwrap();
@@ -68,11 +80,20 @@ async fn every_architecture_agrees_with_transformers_in_all_precisions_and_one_s
             for (text, theirs) in expected["texts"].as_object().into_iter().flatten() {
                 check(
                     text,
-                    encoder.default_model().embed_text(text, 0, deadline()).await.unwrap().embedding.unwrap(),
+                    encoder
+                        .default_model()
+                        .embed_text(text, 0, deadline())
+                        .await
+                        .unwrap()
+                        .embedding
+                        .unwrap(),
                     theirs,
                 );
             }
-            let long = encoder.default_model().embed_text(&"a dog ".repeat(150), 0, deadline()).await;
+            let long = encoder
+                .default_model()
+                .embed_text(&"a dog ".repeat(150), 0, deadline())
+                .await;
             assert_eq!(long.is_ok(), expected.get("texts").is_some(), "{name}: {long:?}");
             spaces.push(encoder.default_model().info().space_id.clone());
         }
@@ -86,14 +107,29 @@ fn an_embedding_depends_neither_on_its_batch_nor_on_the_threads() {
     for name in ["siglip", "clip", "dinov2"] {
         let model = Model::read(&ModelSource::Directory(fixtures().join(name))).unwrap();
         let open = |threads| {
-            PictureSession::open(&runtime, &model, Execution { device: Device::Cpu, threads, precision: Some(Int8) })
+            PictureSession::open(
+                &runtime,
+                &model,
+                Execution {
+                    device: Device::Cpu,
+                    threads,
+                    precision: Some(Int8),
+                },
+            )
         };
         let picture = |scale: f32| (0..3 * 32 * 32).map(move |i| scale * (i as f32).sin());
-        let alone = open(1).unwrap().run(&picture(1.0).collect::<Vec<_>>(), 1).unwrap().remove(0);
+        let alone = open(1)
+            .unwrap()
+            .run(&picture(1.0).collect::<Vec<_>>(), 1)
+            .unwrap()
+            .remove(0);
         let batch: Vec<f32> = [1000.0, 1.0, 0.0].into_iter().flat_map(picture).collect();
         let together = open(3).unwrap().run(&batch, 3).unwrap();
         assert!(together.iter().flatten().all(|number| number.is_finite()), "{name}");
-        assert!(alone.iter().zip(&together[1]).all(|(a, b)| (a - b).abs() < 1e-4), "{name}: {alone:?} {together:?}");
+        assert!(
+            alone.iter().zip(&together[1]).all(|(a, b)| (a - b).abs() < 1e-4),
+            "{name}: {alone:?} {together:?}"
+        );
     }
 }
 
@@ -109,7 +145,11 @@ fn the_space_follows_the_tower_for_pictures_alone() {
         config["vision_config"]["num_attention_heads"] = 4.into();
         *bytes = config.to_string().into();
     });
-    assert!([weights, settings].iter().all(|other| info(other.path()).space_id != original.space_id));
+    assert!(
+        [weights, settings]
+            .iter()
+            .all(|other| info(other.path()).space_id != original.space_id)
+    );
     let texts = info(changed("siglip", "model.safetensors", flip("text_model.head.bias")).path());
     assert!(texts.space_id == original.space_id && texts.text_tower != original.text_tower);
 }
@@ -118,24 +158,52 @@ fn the_space_follows_the_tower_for_pictures_alone() {
 fn errors_say_what_is_wrong_with_the_files() {
     let weights = "model.safetensors";
     for (folder, says) in [
-        (changed("dinov2", "config.json", replace("\"dinov2\"", "\"resnet\"")), "resnet, and Omma runs SigLIP"),
-        (changed("dinov2", "config.json", replace("\"gelu\"", "\"relu\"")), "activation is relu"),
-        (changed("dinov2", "config.json", replace("_heads\": 2", "_heads\": 5")), "cannot be used"),
-        (changed("dinov2", weights, |bytes| bytes.truncate(bytes.len() - 1)), "damaged or incomplete"),
-        (changed("dinov2", weights, |bytes| bytes[..8].fill(0xff)), "damaged or incomplete"),
+        (
+            changed("dinov2", "config.json", replace("\"dinov2\"", "\"resnet\"")),
+            "resnet, and Omma runs SigLIP",
+        ),
+        (
+            changed("dinov2", "config.json", replace("\"gelu\"", "\"relu\"")),
+            "activation is relu",
+        ),
+        (
+            changed("dinov2", "config.json", replace("_heads\": 2", "_heads\": 5")),
+            "cannot be used",
+        ),
+        (
+            changed("dinov2", weights, |bytes| bytes.truncate(bytes.len() - 1)),
+            "damaged or incomplete",
+        ),
+        (
+            changed("dinov2", weights, |bytes| bytes[..8].fill(0xff)),
+            "damaged or incomplete",
+        ),
         (changed("dinov2", weights, Vec::clear), "damaged or incomplete"),
         (
             changed("dinov2", weights, replace("1.mlp.fc1.weight", "1.mlp.fc7.weight")),
             "no tensor encoder.layer.1.mlp.fc1",
         ),
-        (changed("dinov2", weights, replace("\"F32\"", "\"I32\"")), "has the type I32"),
-        (changed("dinov2", weights, replace("[1,1,32]", "[1,0,32]")), "bytes for the shape"),
         (
-            changed("clip", "model.safetensors.index.json", replace("\"model-0", "\"../model-0")),
+            changed("dinov2", weights, replace("\"F32\"", "\"I32\"")),
+            "has the type I32",
+        ),
+        (
+            changed("dinov2", weights, replace("[1,1,32]", "[1,0,32]")),
+            "bytes for the shape",
+        ),
+        (
+            changed(
+                "clip",
+                "model.safetensors.index.json",
+                replace("\"model-0", "\"../model-0"),
+            ),
             "no file in its folder",
         ),
     ] {
-        let message = start(folder.path(), Int8).err().unwrap_or_else(|| panic!("{says}")).message;
+        let message = start(folder.path(), Int8)
+            .err()
+            .unwrap_or_else(|| panic!("{says}"))
+            .message;
         assert!(message.contains(says), "{says}: {message}");
     }
 }

@@ -19,7 +19,10 @@ pub(super) fn graph(mut layers: Layers<'_>, architecture: Architecture) -> Resul
     let x = layers.graph.input("inputs_embeds", &[Some(1), None, Some(width)]);
     let x = layers.blocks(x, "text_model.encoder.layers", &CLIP_BLOCK, Output::Last)?;
     let x = layers.norm(&x, "text_model.final_layer_norm")?;
-    let x = layers.linear(&Operand::Floats(x), if is_clip { "text_projection" } else { "text_model.head" })?;
+    let x = layers.linear(
+        &Operand::Floats(x),
+        if is_clip { "text_projection" } else { "text_model.head" },
+    )?;
     Ok(layers.graph.finish(&x))
 }
 
@@ -36,10 +39,17 @@ impl TokenTable {
     pub(crate) fn input(&self, ids: &[i64], mask: &[i64]) -> Result<([usize; 3], Vec<f32>), Problem> {
         // CLIP reads the text's end token, and SigLIP the last token of the padding.
         let reads_padding = self.0.architecture() == Architecture::Siglip;
-        let tokens = if reads_padding { ids.len() } else { mask.iter().take_while(|mask| **mask == 1).count() };
+        let tokens = if reads_padding {
+            ids.len()
+        } else {
+            mask.iter().take_while(|mask| **mask == 1).count()
+        };
         let (tensors, mut numbers) = (&self.0.tensors, Vec::new());
         for (position, id) in ids.iter().take(tokens).enumerate() {
-            let (token, position) = (tensors.row(TOKENS, usize::try_from(*id)?)?, tensors.row(POSITIONS, position)?);
+            let (token, position) = (
+                tensors.row(TOKENS, usize::try_from(*id)?)?,
+                tensors.row(POSITIONS, position)?,
+            );
             numbers.extend(token.iter().zip(position).map(|(token, position)| token + position));
         }
         Ok(([1, tokens, numbers.len() / tokens.max(1)], numbers))

@@ -101,7 +101,10 @@ impl Bounds {
 
     /// The range with only this value.
     pub(super) fn equal_to(value: Scalar) -> Self {
-        Self { lower: Some((value, Ordering::Equal)), upper: Some((value, Ordering::Equal)) }
+        Self {
+            lower: Some((value, Ordering::Equal)),
+            upper: Some((value, Ordering::Equal)),
+        }
     }
 
     /// Whether a value is below, inside or above the range; `None` if they cannot be compared.
@@ -139,7 +142,11 @@ mod tests {
             (0, f64::MIN_POSITIVE, Ordering::Less),
         ] {
             let (a, b) = (Scalar::Integer(n), Scalar::Float(Float(x)));
-            assert_eq!((a.compare(b), b.compare(a)), (Some(want), Some(want.reverse())), "{n} {x}");
+            assert_eq!(
+                (a.compare(b), b.compare(a)),
+                (Some(want), Some(want.reverse())),
+                "{n} {x}"
+            );
         }
         assert_eq!(Scalar::Integer(1).compare(Scalar::Time((1, 0))), None);
         assert_eq!(Float(0.0).cmp(&Float(-0.0)), Ordering::Equal);

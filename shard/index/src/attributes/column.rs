@@ -73,12 +73,16 @@ impl Column {
             Some(Kind::StringValue(text)) => self.texts.equal_to(text),
             Some(Kind::BoolValue(false)) => self.falses.to_rows(),
             Some(Kind::BoolValue(true)) => self.trues.to_rows(),
-            _ => Scalar::of(value).map(|s| self.between(&Bounds::equal_to(s), rows)).unwrap_or_default(),
+            _ => Scalar::of(value)
+                .map(|s| self.between(&Bounds::equal_to(s), rows))
+                .unwrap_or_default(),
         }
     }
 
     pub(super) fn within(&self, range: &RangeCondition, rows: usize) -> RoaringBitmap {
-        Bounds::of(range).map(|bounds| self.between(&bounds, rows)).unwrap_or_default()
+        Bounds::of(range)
+            .map(|bounds| self.between(&bounds, rows))
+            .unwrap_or_default()
     }
 
     fn between(&self, bounds: &Bounds, rows: usize) -> RoaringBitmap {

@@ -37,10 +37,17 @@ pub fn compact(index: &RwLock<AttributeIndex>) {
     let (living, keys, numbering, names) = {
         let mut index = index.write();
         index.changes = Some(Vec::new());
-        (index.living.clone(), index.keys.clone(), index.numbering, index.columns.keys().cloned().collect::<Vec<_>>())
+        (
+            index.living.clone(),
+            index.keys.clone(),
+            index.numbering,
+            index.columns.keys().cloned().collect::<Vec<_>>(),
+        )
     };
     let mut new_rows = vec![None; keys.len()];
-    (0..).zip(&living).for_each(|(new, old)| new_rows[old as usize] = Some(new));
+    (0..)
+        .zip(&living)
+        .for_each(|(new, old)| new_rows[old as usize] = Some(new));
     let mut compacted = AttributeIndex {
         keys: living.iter().map(|row| keys.key(row)).collect(),
         ids: index.read().ids.renumbered(&new_rows, living.len() as usize, b""),
@@ -80,9 +87,12 @@ impl AttributeIndex {
         let lives = |key| index.keys.row_of(key).is_some_and(|row| index.living.contains(row));
         for change in changes {
             match change {
-                Change::Added { key, id, inserted, attributes } if lives(key) => {
-                    self.add(key, &id, inserted, &attributes)
-                }
+                Change::Added {
+                    key,
+                    id,
+                    inserted,
+                    attributes,
+                } if lives(key) => self.add(key, &id, inserted, &attributes),
                 Change::Added { .. } => {}
                 Change::Updated { key, old, new } => self.update_again(key, old, new),
                 Change::Dropped(name) => self.remove_attribute(&name),

@@ -27,7 +27,10 @@ impl CountedValue {
     /// The string, from the attribute's value in that record.
     pub fn text_in<'a>(&self, value: &'a AttributeValue) -> Option<&'a str> {
         let Self::StringOf(_, wanted) = self else { return None };
-        omma_common::words::strings(value).iter().find(|text| string_digest(text) == *wanted).map(String::as_str)
+        omma_common::words::strings(value)
+            .iter()
+            .find(|text| string_digest(text) == *wanted)
+            .map(String::as_str)
     }
 
     fn tie_break(&self) -> TieBreak {
@@ -48,7 +51,9 @@ impl AttributeIndex {
         period: Period,
         most: usize,
     ) -> (Vec<(CountedValue, u64)>, bool) {
-        let Some(column) = self.columns.get(attribute) else { return (Vec::new(), false) };
+        let Some(column) = self.columns.get(attribute) else {
+            return (Vec::new(), false);
+        };
         let keep_best = |counts: &mut Vec<(CountedValue, u64)>| {
             if counts.len() > most {
                 counts.select_nth_unstable_by_key(most, |(value, count)| (Reverse(*count), value.tie_break()));
@@ -83,13 +88,22 @@ fn column_counts(
     let count = |row: u32| rows.contains(row);
     let booleans = [(false, &column.falses), (true, &column.trues)]
         .map(|(value, posting)| (Kind::BoolValue(value), posting.among(rows).0));
-    let integers = scalars(&column.integers, count, |n| n).into_iter().map(|(n, c)| (Kind::IntegerValue(n), c));
+    let integers = scalars(&column.integers, count, |n| n)
+        .into_iter()
+        .map(|(n, c)| (Kind::IntegerValue(n), c));
     let floats = scalars(&column.floats, count, |x| (x.0 + 0.0).to_bits()).into_iter();
     let floats = floats.map(|(bits, c)| (Kind::FloatValue(f64::from_bits(bits)), c));
     let times = by_period(&column.times, count, period).into_iter();
     let times = times.map(|((seconds, nanos), c)| (Kind::TimestampValue(Timestamp { seconds, nanos }), c));
-    let known = booleans.into_iter().filter(|(_, count)| *count > 0).chain(integers).chain(floats).chain(times);
-    known.map(|(kind, count)| (CountedValue::Known(AttributeValue { kind: Some(kind) }), count)).chain(strings)
+    let known = booleans
+        .into_iter()
+        .filter(|(_, count)| *count > 0)
+        .chain(integers)
+        .chain(floats)
+        .chain(times);
+    known
+        .map(|(kind, count)| (CountedValue::Known(AttributeValue { kind: Some(kind) }), count))
+        .chain(strings)
 }
 
 fn by_period(times: &Ordered<Time>, is_selected: impl Fn(u32) -> bool, period: Period) -> HashMap<Time, u64> {
@@ -99,15 +113,18 @@ fn by_period(times: &Ordered<Time>, is_selected: impl Fn(u32) -> bool, period: P
     }
     let mut counts = HashMap::new();
     // By days first, since the calendar is slow.
-    for (seconds, count) in scalars(times, is_selected, |(seconds, _)| seconds.saturating_sub(seconds.rem_euclid(DAY)))
-    {
+    for (seconds, count) in scalars(times, is_selected, |(seconds, _)| {
+        seconds.saturating_sub(seconds.rem_euclid(DAY))
+    }) {
         let text = Timestamp { seconds, nanos: 0 }.to_string();
         let first_day = match period {
             Period::Month => format!("{text:.7}-01"),
             Period::Year => format!("{text:.4}-01-01"),
             _ => text,
         };
-        *counts.entry((first_day.parse().map_or(seconds, |first: Timestamp| first.seconds), 0)).or_default() += count;
+        *counts
+            .entry((first_day.parse().map_or(seconds, |first: Timestamp| first.seconds), 0))
+            .or_default() += count;
     }
     counts
 }
@@ -138,14 +155,19 @@ mod tests {
     #[test]
     fn times_are_counted_by_their_periods() {
         let (mut index, time) = (AttributeIndex::default(), |text: &str| timestamp(text.parse().unwrap()));
-        for (key, text) in
-            (1..).zip(["1969-12-31T23:59:59.5Z", "1969-12-31T00:00:00Z", "1969-12-01T10:00:00Z", "1969-02-28"])
-        {
+        for (key, text) in (1..).zip([
+            "1969-12-31T23:59:59.5Z",
+            "1969-12-31T00:00:00Z",
+            "1969-12-01T10:00:00Z",
+            "1969-02-28",
+        ]) {
             index.insert(key, &BTreeMap::from([("a".to_owned(), time(text))]));
         }
-        for (period, first, count) in
-            [(Period::Day, "1969-12-31", 2), (Period::Month, "1969-12-01", 3), (Period::Year, "1969-01-01", 4)]
-        {
+        for (period, first, count) in [
+            (Period::Day, "1969-12-31", 2),
+            (Period::Month, "1969-12-01", 3),
+            (Period::Year, "1969-01-01", 4),
+        ] {
             let (counts, _) = index.counts("a", &index.select(&Filter::default()), period, 1);
             assert_eq!(counts, [(CountedValue::Known(time(first)), count)]);
         }
@@ -155,15 +177,31 @@ mod tests {
     fn values_of_removed_records_are_not_counted() {
         let mut index = AttributeIndex::default();
         let list = strings(["red", "blue"]);
-        let values = [string("red"), list.clone(), integer(5), float(-0.0), float(0.0), boolean(true), string("gone")];
-        (1..).zip(values).for_each(|(key, value)| index.insert(key, &BTreeMap::from([("a".to_owned(), value)])));
+        let values = [
+            string("red"),
+            list.clone(),
+            integer(5),
+            float(-0.0),
+            float(0.0),
+            boolean(true),
+            string("gone"),
+        ];
+        (1..)
+            .zip(values)
+            .for_each(|(key, value)| index.insert(key, &BTreeMap::from([("a".to_owned(), value)])));
         index.remove(7);
         let selection = index.select(&Filter::default());
         let (counts, truncated) = index.counts("a", &selection, Period::Unspecified, 9);
         assert!(!truncated);
-        assert_eq!(counts.iter().map(|(_, count)| count).collect::<Vec<_>>(), [&2, &2, &1, &1, &1]);
+        assert_eq!(
+            counts.iter().map(|(_, count)| count).collect::<Vec<_>>(),
+            [&2, &2, &1, &1, &1]
+        );
         let texts: Vec<_> = counts.iter().filter_map(|(value, _)| value.text_in(&list)).collect();
-        assert!(texts.contains(&"red") && texts.contains(&"blue") && texts.len() == 2, "{counts:?}");
+        assert!(
+            texts.contains(&"red") && texts.contains(&"blue") && texts.len() == 2,
+            "{counts:?}"
+        );
         let (one, truncated) = index.counts("a", &selection, Period::Unspecified, 1);
         assert_eq!((one.len(), one[0].1, truncated), (1, 2, true));
         assert!(index.counts("other", &selection, Period::Unspecified, 1).0.is_empty());

@@ -33,13 +33,19 @@ impl<'a> Rows<'a> {
             Self::Few(few) => (few, None),
             Self::Many(many) => (&[][..], Some(many)),
         };
-        few.iter().map(|row| u32::from_le_bytes(*row)).chain(many.into_iter().flatten())
+        few.iter()
+            .map(|row| u32::from_le_bytes(*row))
+            .chain(many.into_iter().flatten())
     }
 
     /// Number of rows that are also in `others`, and the first of them.
     pub(super) fn among(self, others: &RoaringBitmap) -> (u64, Option<u32>) {
         let common = || self.iter().filter(|row| others.contains(*row));
-        let count = if let Self::Many(many) = self { many.intersection_len(others) } else { common().count() as u64 };
+        let count = if let Self::Many(many) = self {
+            many.intersection_len(others)
+        } else {
+            common().count() as u64
+        };
         (count, (count > 0).then(|| common().next()).flatten())
     }
 }
@@ -70,7 +76,12 @@ fn entries(block: &[u8], mut start: usize) -> impl Iterator<Item = Entry<'_>> {
         let count_at = start + 1 + usize::from(*block.get(start)?);
         let end = count_at + 1 + 4 * usize::from(block[count_at]);
         let (key, rows) = (&block[start + 1..count_at], block[count_at + 1..end].as_chunks().0);
-        Some(Entry { key, rows, start: std::mem::replace(&mut start, end), end })
+        Some(Entry {
+            key,
+            rows,
+            start: std::mem::replace(&mut start, end),
+            end,
+        })
     })
 }
 
@@ -86,7 +97,10 @@ pub(super) struct Dictionary {
 impl Dictionary {
     /// The block in which a key belongs, the offset there, and its entry if it has one.
     fn find(&self, key: &[u8]) -> (usize, usize, Option<Entry<'_>>) {
-        let at = self.blocks.partition_point(|block| &block[1..][..usize::from(block[0])] <= key).saturating_sub(1);
+        let at = self
+            .blocks
+            .partition_point(|block| &block[1..][..usize::from(block[0])] <= key)
+            .saturating_sub(1);
         let block = self.blocks.get(at).map_or(&[][..], Vec::as_slice);
         match entries(block, 0).find(|entry| entry.key >= key) {
             Some(entry) => (at, entry.start, Some(entry).filter(|entry| entry.key == key)),
@@ -107,26 +121,38 @@ impl Dictionary {
     pub(super) fn from<'a>(&'a self, first: &[u8]) -> impl Iterator<Item = (&'a [u8], Rows<'a>)> + use<'a> {
         let (at, offset, _) = self.find(first);
         let starts = std::iter::once(offset).chain(std::iter::repeat(0));
-        let all = self.blocks[at..].iter().zip(starts).flat_map(|(block, start)| entries(block, start));
+        let all = self.blocks[at..]
+            .iter()
+            .zip(starts)
+            .flat_map(|(block, start)| entries(block, start));
         all.map(|entry| (entry.key, self.rows(&entry)))
     }
 
     /// The rows of the keys that begin with `prefix`.
     pub(super) fn beginning_with<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = Rows<'a>> {
-        self.from(prefix).take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, rows)| rows)
+        self.from(prefix)
+            .take_while(move |(key, _)| key.starts_with(prefix))
+            .map(|(_, rows)| rows)
     }
 
     pub(super) fn insert(&mut self, key: &[u8], row: u32) {
         match self.frequent.get_mut(key) {
             Some(many) => drop(many.insert(row)),
-            None => {
-                self.change(key, |rows| rows.binary_search(&row).err().into_iter().for_each(|at| rows.insert(at, row)))
-            }
+            None => self.change(key, |rows| {
+                rows.binary_search(&row)
+                    .err()
+                    .into_iter()
+                    .for_each(|at| rows.insert(at, row))
+            }),
         }
     }
 
     pub(super) fn remove(&mut self, key: &[u8], row: u32) {
-        if self.frequent.get_mut(key).is_none_or(|many| many.remove(row) && many.is_empty()) {
+        if self
+            .frequent
+            .get_mut(key)
+            .is_none_or(|many| many.remove(row) && many.is_empty())
+        {
             self.frequent.remove(key);
             self.change(key, |rows| rows.retain(|own| *own != row));
         }
@@ -174,8 +200,12 @@ impl Dictionary {
             block.reserve_exact(length + GROWTH_BYTES.min(block.len()) - block.len());
         }
         block.splice(part, entry);
-        let middle =
-            || entries(block, 0).map(|entry| entry.start).skip(1).min_by_key(|start| start.abs_diff(length / 2));
+        let middle = || {
+            entries(block, 0)
+                .map(|entry| entry.start)
+                .skip(1)
+                .min_by_key(|start| start.abs_diff(length / 2))
+        };
         if length == 0 {
             self.blocks.remove(at);
         } else if let Some(middle) = (length > BLOCK_BYTES).then(middle).flatten() {
@@ -202,7 +232,11 @@ impl Dictionary {
     pub(super) fn memory_bytes(&self) -> usize {
         let allocation = |bytes: usize| if bytes == 0 { 0 } else { bytes + ALLOCATION_BYTES };
         let blocks: usize = self.blocks.iter().map(|block| allocation(block.capacity())).sum();
-        let frequent: usize = self.frequent.iter().map(|(key, many)| allocation(key.len()) + bitmap_bytes(many)).sum();
+        let frequent: usize = self
+            .frequent
+            .iter()
+            .map(|(key, many)| allocation(key.len()) + bitmap_bytes(many))
+            .sum();
         allocation(self.blocks.capacity() * size_of::<Vec<u8>>()) + blocks + table_bytes(&self.frequent) + frequent
     }
 }

@@ -9,7 +9,9 @@ use super::{AttributeIndex, export};
 /// # Panics
 /// If the index changes when it is exported and read again.
 pub fn attributes(bytes: &[u8]) {
-    let Ok(mut index) = AttributeIndex::restore(bytes) else { return };
+    let Ok(mut index) = AttributeIndex::restore(bytes) else {
+        return;
+    };
     index.remove(4096);
     let index = RwLock::new(index);
     let first = exported(&index);

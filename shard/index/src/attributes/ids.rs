@@ -16,7 +16,9 @@ struct Chunk {
 
 impl Ids {
     pub(super) fn len(&self) -> usize {
-        self.0.last().map_or(0, |last| (self.0.len() - 1) * CHUNK + last.ends.len())
+        self.0
+            .last()
+            .map_or(0, |last| (self.0.len() - 1) * CHUNK + last.ends.len())
     }
 
     /// Appends the id of the next row.
@@ -43,7 +45,10 @@ impl Ids {
     /// The ids after rows were renumbered; their order stays. A number that no row gets has the id `new`.
     pub(super) fn renumbered(&self, new_rows: &[Option<u32>], rows: usize, new: &[u8]) -> Self {
         let mut ids = Self::default();
-        for (old, row) in (0..).zip(new_rows).filter_map(|(old, row)| Some((old, (*row)? as usize))) {
+        for (old, row) in (0..)
+            .zip(new_rows)
+            .filter_map(|(old, row)| Some((old, (*row)? as usize)))
+        {
             while ids.len() < row {
                 ids.push(new);
             }
@@ -56,7 +61,10 @@ impl Ids {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.0.iter().map(|chunk| chunk.text.capacity() + chunk.ends.capacity() * size_of::<u32>()).sum()
+        self.0
+            .iter()
+            .map(|chunk| chunk.text.capacity() + chunk.ends.capacity() * size_of::<u32>())
+            .sum()
     }
 }
 

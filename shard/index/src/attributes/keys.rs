@@ -24,7 +24,10 @@ impl Keys {
     }
 
     pub(super) fn last(&self) -> Option<u64> {
-        self.growing.last().or_else(|| self.full.last().and_then(|chunk| chunk.last())).copied()
+        self.growing
+            .last()
+            .or_else(|| self.full.last().and_then(|chunk| chunk.last()))
+            .copied()
     }
 
     /// Appends a key, which must be greater than all others.
@@ -41,7 +44,9 @@ impl Keys {
     /// The key of an existing row.
     pub(super) fn key(&self, row: u32) -> u64 {
         let row = row as usize;
-        self.full.get(row / CHUNK).map_or_else(|| self.growing[row % CHUNK], |chunk| chunk[row % CHUNK])
+        self.full
+            .get(row / CHUNK)
+            .map_or_else(|| self.growing[row % CHUNK], |chunk| chunk[row % CHUNK])
     }
 
     /// Number of rows with keys up to `key`.
@@ -68,7 +73,12 @@ impl Keys {
 
     /// All of them, by row.
     pub(super) fn all(&self) -> Vec<u64> {
-        self.full.iter().flat_map(|chunk| chunk.iter()).chain(&self.growing).copied().collect()
+        self.full
+            .iter()
+            .flat_map(|chunk| chunk.iter())
+            .chain(&self.growing)
+            .copied()
+            .collect()
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
@@ -92,7 +102,10 @@ mod tests {
     fn rows_and_keys_map_to_each_other() {
         for count in [0u64, 1, 4095, 4096, 4097, 10_000] {
             let keys: Keys = (1..=count).map(|i| i * 3).collect();
-            assert_eq!((keys.len() as u64, keys.last()), (count, (count > 0).then_some(count * 3)));
+            assert_eq!(
+                (keys.len() as u64, keys.last()),
+                (count, (count > 0).then_some(count * 3))
+            );
             for row in (0..count as u32).step_by(7) {
                 assert_eq!(keys.row_of(keys.key(row)), Some(row));
                 assert_eq!(keys.row_of(keys.key(row) + 1), None);

@@ -16,27 +16,32 @@ pub fn matches(filter: &Filter, id: &str, attributes: &BTreeMap<String, Attribut
         None => true,
         // The coordinator parses texts.
         Some(Condition::Text(_)) => false,
-        Some(Condition::Equals(c)) => {
-            attributes.get(&c.attribute).zip(c.value.as_ref()).is_some_and(|(stored, wanted)| equal(stored, wanted))
-        }
-        Some(Condition::In(c)) => {
-            attributes.get(&c.attribute).is_some_and(|stored| c.values.iter().any(|wanted| equal(stored, wanted)))
-        }
+        Some(Condition::Equals(c)) => attributes
+            .get(&c.attribute)
+            .zip(c.value.as_ref())
+            .is_some_and(|(stored, wanted)| equal(stored, wanted)),
+        Some(Condition::In(c)) => attributes
+            .get(&c.attribute)
+            .is_some_and(|stored| c.values.iter().any(|wanted| equal(stored, wanted))),
         Some(Condition::Range(c)) => {
             let value = attributes.get(&c.attribute).and_then(Scalar::of);
-            value.zip(Bounds::of(c)).is_some_and(|(value, bounds)| bounds.compare(value) == Some(Ordering::Equal))
+            value
+                .zip(Bounds::of(c))
+                .is_some_and(|(value, bounds)| bounds.compare(value) == Some(Ordering::Equal))
         }
         Some(Condition::Ids(c)) => c.ids.iter().any(|wanted| wanted == id),
         Some(Condition::Exists(c)) => attributes.contains_key(&c.attribute),
         Some(Condition::Within(circle)) => super::places::matches(circle, attributes),
         Some(Condition::Contains(c)) if c.attribute == ID => words::contain([id].into_iter(), &c.text),
-        Some(Condition::Contains(c)) => {
-            attributes.get(&c.attribute).is_some_and(|own| words::contain(words::indexed(own), &c.text))
-        }
+        Some(Condition::Contains(c)) => attributes
+            .get(&c.attribute)
+            .is_some_and(|own| words::contain(words::indexed(own), &c.text)),
         Some(Condition::BeginsWith(c)) if c.attribute == ID => id.starts_with(&c.text),
-        Some(Condition::BeginsWith(c)) => {
-            attributes.get(&c.attribute).into_iter().flat_map(words::strings).any(|own| own.starts_with(&c.text))
-        }
+        Some(Condition::BeginsWith(c)) => attributes
+            .get(&c.attribute)
+            .into_iter()
+            .flat_map(words::strings)
+            .any(|own| own.starts_with(&c.text)),
         Some(Condition::AllOf(list)) => list.filters.iter().all(|part| matches(part, id, attributes)),
         Some(Condition::AnyOf(list)) => list.filters.iter().any(|part| matches(part, id, attributes)),
         Some(Condition::Not(part)) => !matches(part, id, attributes),
@@ -48,6 +53,8 @@ fn equal(stored: &AttributeValue, wanted: &AttributeValue) -> bool {
         (Some(Kind::StringValue(a)), Some(Kind::StringValue(b))) => a == b,
         (Some(Kind::StringListValue(list)), Some(Kind::StringValue(b))) => list.values.contains(b),
         (Some(Kind::BoolValue(a)), Some(Kind::BoolValue(b))) => a == b,
-        _ => Scalar::of(stored).zip(Scalar::of(wanted)).is_some_and(|(a, b)| a.compare(b) == Some(Ordering::Equal)),
+        _ => Scalar::of(stored)
+            .zip(Scalar::of(wanted))
+            .is_some_and(|(a, b)| a.compare(b) == Some(Ordering::Equal)),
     }
 }

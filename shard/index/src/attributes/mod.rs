@@ -99,7 +99,12 @@ impl AttributeIndex {
         let Some(row) = self.keys.row_of(key) else { return };
         self.living.insert(row);
         if let Some(changes) = &mut self.changes {
-            changes.push(Change::Added { key, id: id.to_owned(), inserted, attributes: attributes.clone() });
+            changes.push(Change::Added {
+                key,
+                id: id.to_owned(),
+                inserted,
+                attributes: attributes.clone(),
+            });
         }
         for (name, value) in attributes {
             match self.columns.get_mut(name) {
@@ -143,7 +148,11 @@ impl AttributeIndex {
 
     /// The records that satisfy a filter now. A condition on ids visits all records.
     pub fn select(&self, filter: &Filter) -> Selection {
-        Selection { rows: self.rows(filter, None) & &self.living, keys: self.keys.clone(), numbering: self.numbering }
+        Selection {
+            rows: self.rows(filter, None) & &self.living,
+            keys: self.keys.clone(),
+            numbering: self.numbering,
+        }
     }
 
     /// As [`AttributeIndex::select`], but looks ids up.
@@ -158,7 +167,11 @@ impl AttributeIndex {
     /// As [`AttributeIndex::select`]; `None` if no record satisfies the filter. Then it is quicker.
     pub fn select_any(&self, filter: &Filter) -> Option<Selection> {
         let rows = Some(self.rows(filter, None) & &self.living).filter(|rows| !rows.is_empty())?;
-        Some(Selection { rows, keys: self.keys.clone(), numbering: self.numbering })
+        Some(Selection {
+            rows,
+            keys: self.keys.clone(),
+            numbering: self.numbering,
+        })
     }
 
     /// Keeps in a current `selection` only the records whose ids are wanted. Visits each of them.
@@ -169,9 +182,15 @@ impl AttributeIndex {
 
     /// The different integers that the records of a current `selection` have in an attribute, ascending.
     pub fn integers(&self, attribute: &str, selection: &Selection) -> Vec<i64> {
-        let all = self.columns.get(attribute).into_iter().flat_map(|column| column.integers.all());
-        let mut found: Vec<i64> =
-            all.filter(|(_, row)| selection.rows.contains(*row)).map(|(value, _)| value).collect();
+        let all = self
+            .columns
+            .get(attribute)
+            .into_iter()
+            .flat_map(|column| column.integers.all());
+        let mut found: Vec<i64> = all
+            .filter(|(_, row)| selection.rows.contains(*row))
+            .map(|(value, _)| value)
+            .collect();
         // The standard sort detects two sorted runs and merges them.
         found.sort();
         found.dedup();
@@ -181,17 +200,22 @@ impl AttributeIndex {
     /// Whether a record has a time up to `until` in an attribute. Takes microseconds.
     pub fn has_time_until(&self, attribute: &str, until: &Timestamp) -> bool {
         let lives = |row| self.living.contains(row);
-        self.columns.get(attribute).is_some_and(|f| f.times.any_until((until.seconds, until.nanos), lives))
+        self.columns
+            .get(attribute)
+            .is_some_and(|f| f.times.any_until((until.seconds, until.nanos), lives))
     }
 
     /// Whether a record has an attribute. Takes microseconds.
     pub fn has_any(&self, attribute: &str) -> bool {
-        self.columns.get(attribute).is_some_and(|column| column.present.among(&self.living).0 > 0)
+        self.columns
+            .get(attribute)
+            .is_some_and(|column| column.present.among(&self.living).0 > 0)
     }
 
     /// Number of records with keys above `after`, up to `last`. Takes microseconds.
     pub fn count_between(&self, after: u64, last: u64) -> u64 {
-        self.living.range_cardinality(self.keys.rows_until(after)..self.keys.rows_until(last.max(after)))
+        self.living
+            .range_cardinality(self.keys.rows_until(after)..self.keys.rows_until(last.max(after)))
     }
 
     /// Approximate memory, in bytes.
@@ -223,21 +247,26 @@ impl AttributeIndex {
                 Some(key_of) => c.ids.iter().filter_map(|id| self.keys.row_of(key_of(id)?)).collect(),
                 None => {
                     let wanted: HashSet<_> = c.ids.iter().map(String::as_bytes).collect();
-                    self.living.iter().filter(|row| wanted.contains(self.ids.get(*row))).collect()
+                    self.living
+                        .iter()
+                        .filter(|row| wanted.contains(self.ids.get(*row)))
+                        .collect()
                 }
             },
             Some(Condition::Range(c)) => column(&c.attribute).map(|f| f.within(c, count)).unwrap_or_default(),
             Some(Condition::Exists(c)) => column(&c.attribute).map(Column::present).unwrap_or_default(),
             Some(Condition::Within(circle)) => places::rows(circle, column),
-            Some(Condition::Contains(c)) => {
-                column(&c.attribute).map(|f| f.texts.containing(&c.text)).unwrap_or_default()
-            }
-            Some(Condition::BeginsWith(c)) if c.attribute == ID => {
-                self.living.iter().filter(|row| self.ids.get(*row).starts_with(c.text.as_bytes())).collect()
-            }
-            Some(Condition::BeginsWith(c)) => {
-                column(&c.attribute).map(|f| f.texts.beginning_with(&c.text)).unwrap_or_default()
-            }
+            Some(Condition::Contains(c)) => column(&c.attribute)
+                .map(|f| f.texts.containing(&c.text))
+                .unwrap_or_default(),
+            Some(Condition::BeginsWith(c)) if c.attribute == ID => self
+                .living
+                .iter()
+                .filter(|row| self.ids.get(*row).starts_with(c.text.as_bytes()))
+                .collect(),
+            Some(Condition::BeginsWith(c)) => column(&c.attribute)
+                .map(|f| f.texts.beginning_with(&c.text))
+                .unwrap_or_default(),
             Some(Condition::AllOf(list)) => {
                 let mut all = self.living.clone();
                 for part in &list.filters {
@@ -248,9 +277,10 @@ impl AttributeIndex {
                 }
                 all
             }
-            Some(Condition::AnyOf(list)) => {
-                list.filters.iter().fold(RoaringBitmap::new(), |any, part| any | self.rows(part, key_of))
-            }
+            Some(Condition::AnyOf(list)) => list
+                .filters
+                .iter()
+                .fold(RoaringBitmap::new(), |any, part| any | self.rows(part, key_of)),
             Some(Condition::Not(part)) => &self.living - self.rows(part, key_of),
         }
     }
@@ -259,7 +289,9 @@ impl AttributeIndex {
     fn open_gap(&mut self, key: u64, id: &str) {
         let mut keys = self.keys.all();
         let at = keys.partition_point(|&k| k < key);
-        let new_rows: Vec<_> = (0..keys.len()).map(|row| Some((row + usize::from(row >= at)) as u32)).collect();
+        let new_rows: Vec<_> = (0..keys.len())
+            .map(|row| Some((row + usize::from(row >= at)) as u32))
+            .collect();
         keys.insert(at, key);
         self.renumber(keys, &new_rows, id);
     }

@@ -60,7 +60,9 @@ pub struct PageOptions<'a> {
 impl AttributeIndex {
     /// A page in the order of an attribute, with the keys of its records. Visits all records that have one of the page's values.
     pub fn page(&self, order: Order<'_>, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
-        let Some(column) = self.columns.get(order.attribute) else { return Vec::new() };
+        let Some(column) = self.columns.get(order.attribute) else {
+            return Vec::new();
+        };
         let selected = options.among.map_or(&self.living, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
         page.offer_values(&column.integers, Scalar::Integer, order.descending, selected);
@@ -81,7 +83,9 @@ impl AttributeIndex {
     pub fn page_shuffled(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
         let selected = options.among.map_or(&self.living, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
-        selected.iter().for_each(|row| page.offer(omma_common::slot::shuffled(self.ids.get(row)), row));
+        selected
+            .iter()
+            .for_each(|row| page.offer(omma_common::slot::shuffled(self.ids.get(row)), row));
         page.finish()
     }
 }
@@ -99,7 +103,12 @@ struct PageBuilder<'a, const N: usize> {
 impl<'a, const N: usize> PageBuilder<'a, N> {
     fn new(index: &'a AttributeIndex, options: PageOptions<'a>) -> Self {
         let after = options.after.split_at(N.min(options.after.len()));
-        Self { index, options, after, first: BinaryHeap::new() }
+        Self {
+            index,
+            options,
+            after,
+            first: BinaryHeap::new(),
+        }
     }
 
     /// Whether the page is full, and ends before this position.
@@ -121,7 +130,9 @@ impl<'a, const N: usize> PageBuilder<'a, N> {
 
     fn finish(self) -> Vec<(SortKey, u64)> {
         let first = self.first.into_sorted_vec().into_iter();
-        first.map(|(value, id, row)| ([&value[..], id].concat(), self.index.keys.key(row))).collect()
+        first
+            .map(|(value, id, row)| ([&value[..], id].concat(), self.index.keys.key(row)))
+            .collect()
     }
 }
 
@@ -168,7 +179,11 @@ fn sortable(value: Scalar) -> (u8, u64, u32) {
         // The greatest float that is not greater, and the difference.
         Scalar::Integer(n) => {
             let near = n as f64;
-            let below = if near as i128 > i128::from(n) { near.next_down() } else { near };
+            let below = if near as i128 > i128::from(n) {
+                near.next_down()
+            } else {
+                near
+            };
             (0, sortable_float(below), (i128::from(n) - below as i128) as u32)
         }
         Scalar::Float(Float(x)) => (0, sortable_float(x), 0),

@@ -33,13 +33,24 @@ pub(super) struct Ordered<T> {
 impl<T> Default for Ordered<T> {
     fn default() -> Self {
         let (old, recent, stale, dead, prefixes) = Default::default();
-        Self { old, recent, stale, dead, prefixes }
+        Self {
+            old,
+            recent,
+            stale,
+            dead,
+            prefixes,
+        }
     }
 }
 
 impl<T: Copy> Clone for Ordered<T> {
     fn clone(&self) -> Self {
-        Self { old: self.old.clone(), recent: self.recent.clone(), stale: self.stale.clone(), ..Self::default() }
+        Self {
+            old: self.old.clone(),
+            recent: self.recent.clone(),
+            stale: self.stale.clone(),
+            ..Self::default()
+        }
     }
 }
 
@@ -100,7 +111,11 @@ impl<T: Ord + Copy> Ordered<T> {
         // Removed rows never return, so the next call can start here.
         self.dead.fetch_max(from + dead, MemoryOrdering::Relaxed);
         rest.get(dead).is_some_and(|(value, _)| *value <= limit)
-            || self.recent.iter().take_while(|(value, _)| *value <= limit).any(|(_, row)| lives(*row))
+            || self
+                .recent
+                .iter()
+                .take_while(|(value, _)| *value <= limit)
+                .any(|(_, row)| lives(*row))
     }
 
     /// The rows whose values are in a range: `compare` returns `Less` below it, `Equal` inside and `Greater` above.
@@ -110,25 +125,41 @@ impl<T: Ord + Copy> Ordered<T> {
             let first = entries.partition_point(|(value, _)| compare(*value) == Ordering::Less);
             first..first + entries[first..].partition_point(|(value, _)| compare(*value) == Ordering::Equal)
         });
-        let old = if old.len() * PARTS > rows { self.wide(rows, old) } else { bitmap(rows, &self.old[old]) };
+        let old = if old.len() * PARTS > rows {
+            self.wide(rows, old)
+        } else {
+            bitmap(rows, &self.old[old])
+        };
         (old - &self.stale) | bitmap(rows, &self.recent[recent])
     }
 
     /// The rows of a range of `old`: those before its end, less those before its start. A row is there once at most.
     fn wide(&self, rows: usize, range: Range<usize>) -> RoaringBitmap {
         let (part, mut bits) = (self.old.len().div_ceil(PARTS), vec![0; rows.div_ceil(8)]);
-        let all = || self.old.chunks(part).scan(bits.clone(), |bits, more| Some(flip(bits, more).to_vec())).collect();
+        let all = || {
+            self.old
+                .chunks(part)
+                .scan(bits.clone(), |bits, more| Some(flip(bits, more).to_vec()))
+                .collect()
+        };
         let prefixes = self.prefixes.get_or_init(all);
         for end in [range.start, range.end] {
             let prefix = prefixes[..end / part].last().map_or(&[][..], Vec::as_slice);
-            flip(&mut bits, &self.old[end - end % part..end]).iter_mut().zip(prefix).for_each(|(own, bit)| *own ^= bit);
+            flip(&mut bits, &self.old[end - end % part..end])
+                .iter_mut()
+                .zip(prefix)
+                .for_each(|(own, bit)| *own ^= bit);
         }
         RoaringBitmap::from_lsb0_bytes(0, &bits)
     }
 
     /// All values with their rows, unordered.
     pub(super) fn all(&self) -> impl Iterator<Item = (T, u32)> + '_ {
-        self.old.iter().filter(|(_, row)| !self.stale.contains(*row)).chain(&self.recent).copied()
+        self.old
+            .iter()
+            .filter(|(_, row)| !self.stale.contains(*row))
+            .chain(&self.recent)
+            .copied()
     }
 
     /// Calls `each` with the values and rows of the long list, then with those of the short one. Each list is visited in order, from its
@@ -145,8 +176,13 @@ impl<T: Ord + Copy> Ordered<T> {
                 false => each(*value, *row),
             };
             let _ = match descending {
-                true => entries[..entries.partition_point(|entry| !skipped(entry.0))].iter().rev().try_for_each(each),
-                false => entries[entries.partition_point(|entry| skipped(entry.0))..].iter().try_for_each(each),
+                true => entries[..entries.partition_point(|entry| !skipped(entry.0))]
+                    .iter()
+                    .rev()
+                    .try_for_each(each),
+                false => entries[entries.partition_point(|entry| skipped(entry.0))..]
+                    .iter()
+                    .try_for_each(each),
             };
         }
     }
@@ -168,7 +204,10 @@ impl<T: Ord + Copy> Ordered<T> {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        let allocations = [&self.old, &self.recent].iter().filter(|list| list.capacity() > 0).count();
+        let allocations = [&self.old, &self.recent]
+            .iter()
+            .filter(|list| list.capacity() > 0)
+            .count();
         let bits: usize = self.prefixes.get().into_iter().flatten().map(Vec::len).sum();
         (self.old.len() + self.recent.capacity()) * size_of::<(T, u32)>() + allocations * super::ALLOCATION_BYTES + bits
     }
@@ -185,7 +224,9 @@ fn bitmap<T>(rows: usize, entries: &[(T, u32)]) -> RoaringBitmap {
 }
 
 fn flip<'a, T>(bits: &'a mut [u8], entries: &[(T, u32)]) -> &'a mut [u8] {
-    entries.iter().for_each(|(_, row)| bits[*row as usize / 8] ^= 1 << (row % 8));
+    entries
+        .iter()
+        .for_each(|(_, row)| bits[*row as usize / 8] ^= 1 << (row % 8));
     bits
 }
 

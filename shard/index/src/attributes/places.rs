@@ -32,7 +32,9 @@ pub(super) fn matches(circle: &WithinCondition, attributes: &BTreeMap<String, At
         Some(Kind::IntegerValue(degrees)) => Some(degrees as f64),
         _ => None,
     });
-    latitude.zip(longitude).is_some_and(|(latitude, longitude)| contains(circle, latitude, longitude))
+    latitude
+        .zip(longitude)
+        .is_some_and(|(latitude, longitude)| contains(circle, latitude, longitude))
 }
 
 /// The rows whose places are in the circle. Only those in its band of latitudes are computed.
@@ -45,10 +47,16 @@ pub(super) fn rows<'a>(circle: &WithinCondition, column: impl Fn(&str) -> Option
     let (least, most, mut band) = (circle.latitude - reach, circle.latitude + reach, HashMap::new());
     let mut add = |latitude: f64, row| {
         band.insert(row, latitude);
-        if latitude > most { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if latitude > most {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
     };
     latitudes.floats.visit(false, |x| x.0 < least, |x, row| add(x.0, row));
-    latitudes.integers.visit(false, |n| (n as f64) < least, |n, row| add(n as f64, row));
+    latitudes
+        .integers
+        .visit(false, |n| (n as f64) < least, |n, row| add(n as f64, row));
     // Most rows are not in the band, and a bitmap tells that sooner.
     let in_band: RoaringBitmap = band.keys().collect();
     let floats = longitudes.floats.all().map(|(x, row)| (x.0, row));
@@ -65,7 +73,12 @@ mod tests {
     use super::*;
 
     fn circle(latitude: f64, longitude: f64, meters: f64) -> WithinCondition {
-        WithinCondition { attribute: "p".to_owned(), latitude, longitude, meters }
+        WithinCondition {
+            attribute: "p".to_owned(),
+            latitude,
+            longitude,
+            meters,
+        }
     }
 
     #[test]

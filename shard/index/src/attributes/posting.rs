@@ -105,5 +105,7 @@ pub(super) fn bitmap_bytes(rows: &RoaringBitmap) -> usize {
 
 /// Replaces rows by their new numbers, and drops rows without one. The order stays.
 pub(super) fn renumbered(rows: &RoaringBitmap, new_rows: &[Option<u32>]) -> RoaringBitmap {
-    rows.iter().filter_map(|row| new_rows.get(row as usize).copied().flatten()).collect()
+    rows.iter()
+        .filter_map(|row| new_rows.get(row as usize).copied().flatten())
+        .collect()
 }

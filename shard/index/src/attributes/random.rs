@@ -17,9 +17,14 @@ use rand::seq::IndexedRandom;
 fn value(rng: &mut StdRng) -> AttributeValue {
     let kind = match rng.random_range(0..8) {
         0 | 1 => Kind::StringValue(text(rng)),
-        2 => Kind::StringListValue(StringList { values: (0..rng.random_range(0..3)).map(|_| text(rng)).collect() }),
+        2 => Kind::StringListValue(StringList {
+            values: (0..rng.random_range(0..3)).map(|_| text(rng)).collect(),
+        }),
         3 => Kind::BoolValue(rng.random()),
-        4 => Kind::TimestampValue(prost_types::Timestamp { seconds: rng.random_range(-1..2), nanos: 7 }),
+        4 => Kind::TimestampValue(prost_types::Timestamp {
+            seconds: rng.random_range(-1..2),
+            nanos: 7,
+        }),
         5 => Kind::FloatValue(*[-0.0, 0.5, 1.0, 9_007_199_254_740_992.0, -1e300].choose(rng).unwrap()),
         6 => Kind::IntegerValue(*[9_007_199_254_740_993, i64::MIN, i64::MAX].choose(rng).unwrap()),
         _ => Kind::IntegerValue(rng.random_range(-1..2)),
@@ -29,7 +34,17 @@ fn value(rng: &mut StdRng) -> AttributeValue {
 
 fn text(rng: &mut StdRng) -> String {
     let long = |end: &str| format!("{}{end}", "red ".repeat(40));
-    [String::new(), "red".into(), "green".into(), "Red".into(), long("green"), long("re")].choose(rng).unwrap().clone()
+    [
+        String::new(),
+        "red".into(),
+        "green".into(),
+        "Red".into(),
+        long("green"),
+        long("re"),
+    ]
+    .choose(rng)
+    .unwrap()
+    .clone()
 }
 
 fn name(rng: &mut StdRng) -> String {
@@ -47,8 +62,14 @@ pub(crate) fn filter(rng: &mut StdRng, depth: usize) -> Filter {
     };
     let attribute = name(rng);
     let condition = match rng.random_range(0..kinds) {
-        0 => Condition::Equals(EqualsCondition { attribute, value: Some(value(rng)) }),
-        1 => Condition::In(InCondition { attribute, values: (0..3).map(|_| value(rng)).collect() }),
+        0 => Condition::Equals(EqualsCondition {
+            attribute,
+            value: Some(value(rng)),
+        }),
+        1 => Condition::In(InCondition {
+            attribute,
+            values: (0..3).map(|_| value(rng)).collect(),
+        }),
         2 => Condition::Exists(ExistsCondition { attribute }),
         3 | 4 => {
             let lower = match rng.random_range(0..3) {
@@ -61,11 +82,22 @@ pub(crate) fn filter(rng: &mut StdRng, depth: usize) -> Filter {
                 1 => Some(Upper::LessThan(value(rng))),
                 _ => Some(Upper::AtMost(value(rng))),
             };
-            Condition::Range(RangeCondition { attribute, lower, upper })
+            Condition::Range(RangeCondition {
+                attribute,
+                lower,
+                upper,
+            })
         }
         5 => {
-            let own = TextCondition { attribute, text: ["re", "red", "green red"].choose(rng).unwrap().to_string() };
-            if rng.random() { Condition::Contains(own) } else { Condition::BeginsWith(own) }
+            let own = TextCondition {
+                attribute,
+                text: ["re", "red", "green red"].choose(rng).unwrap().to_string(),
+            };
+            if rng.random() {
+                Condition::Contains(own)
+            } else {
+                Condition::BeginsWith(own)
+            }
         }
         6 => Condition::AllOf(parts(rng)),
         7 => Condition::AnyOf(parts(rng)),

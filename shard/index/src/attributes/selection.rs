@@ -32,7 +32,9 @@ impl Selection {
     }
 
     fn rows_of(&self, keys: RangeInclusive<u64>) -> Range<u32> {
-        keys.start().checked_sub(1).map_or(0, |before| self.keys.rows_until(before))..self.keys.rows_until(*keys.end())
+        keys.start()
+            .checked_sub(1)
+            .map_or(0, |before| self.keys.rows_until(before))..self.keys.rows_until(*keys.end())
     }
 
     /// The records' keys, ascending.
@@ -42,22 +44,33 @@ impl Selection {
 
     /// Those that are greater than `key`.
     pub fn keys_after(&self, key: u64) -> impl Iterator<Item = u64> {
-        self.rows.range(self.keys.rows_until(key)..).map(|row| self.keys.key(row))
+        self.rows
+            .range(self.keys.rows_until(key)..)
+            .map(|row| self.keys.key(row))
     }
 
     /// Leaves out the records with these keys.
     pub fn remove_keys(&mut self, keys: impl Iterator<Item = u64>) {
-        keys.filter_map(|key| self.keys.row_of(key)).for_each(|row| _ = self.rows.remove(row));
+        keys.filter_map(|key| self.keys.row_of(key))
+            .for_each(|row| _ = self.rows.remove(row));
     }
 
     /// Leaves out the records of another selection of the same index, which may be from another moment.
     pub fn remove_all(&mut self, other: &Self) {
-        if self.numbering == other.numbering { self.rows -= &other.rows } else { self.remove_keys(other.keys()) }
+        if self.numbering == other.numbering {
+            self.rows -= &other.rows
+        } else {
+            self.remove_keys(other.keys())
+        }
     }
 
     /// The records that are also in `other`, which is from the same moment.
     pub fn intersection(&self, other: &Self) -> Self {
-        Self { rows: &self.rows & &other.rows, keys: self.keys.clone(), numbering: self.numbering }
+        Self {
+            rows: &self.rows & &other.rows,
+            keys: self.keys.clone(),
+            numbering: self.numbering,
+        }
     }
 }
 
@@ -71,6 +84,8 @@ impl AllowList for Selection {
     }
 
     fn for_each(&self, within: RangeInclusive<u64>, each: &mut dyn FnMut(usize, u64)) {
-        self.rows.range(self.rows_of(within)).for_each(|row| each(row as usize, self.keys.key(row)));
+        self.rows
+            .range(self.rows_of(within))
+            .for_each(|row| each(row as usize, self.keys.key(row)));
     }
 }

@@ -34,34 +34,55 @@ fn damaged(why: impl std::fmt::Display) -> StoredError {
 pub fn export(index: &RwLock<AttributeIndex>, out: &mut dyn Write) -> std::io::Result<()> {
     let (numbering, keys, living, names) = {
         let index = index.read();
-        (index.numbering, index.keys.clone(), index.living.clone(), Vec::from_iter(index.columns.keys().cloned()))
+        (
+            index.numbering,
+            index.keys.clone(),
+            index.living.clone(),
+            Vec::from_iter(index.columns.keys().cloned()),
+        )
     };
     let unchanged = || {
         let index = Some(index.read()).filter(|index| index.numbering == numbering);
         index.ok_or_else(|| std::io::Error::other("the attribute index was compacted during its export"))
     };
     let mut write = |piece: StoredAttributes| {
-        let bytes = StoredAttributes { format: FORMAT, ..piece }.encode_to_vec();
+        let bytes = StoredAttributes {
+            format: FORMAT,
+            ..piece
+        }
+        .encode_to_vec();
         out.write_all(&[&(bytes.len() as u32).to_le_bytes(), &bytes[..]].concat())
     };
     let (mut rows, mut last) = (living.iter().peekable(), 0);
     while rows.peek().is_some() {
         let (index, mut piece, mut ids) = (unchanged()?, StoredAttributes::default(), Vec::new());
         for row in rows.by_ref().take(PIECE) {
-            piece.key_steps.push(keys.key(row) - std::mem::replace(&mut last, keys.key(row)));
+            piece
+                .key_steps
+                .push(keys.key(row) - std::mem::replace(&mut last, keys.key(row)));
             piece.id_lengths.push(index.ids.get(row).len() as u32);
             ids.extend(index.ids.get(row));
         }
         drop(index);
-        write(StoredAttributes { ids: ids.into(), ..piece })?;
+        write(StoredAttributes {
+            ids: ids.into(),
+            ..piece
+        })?;
     }
     let mut new_rows = vec![None; keys.len()];
-    (0..).zip(&living).for_each(|(new, old)| new_rows[old as usize] = Some(new));
+    (0..)
+        .zip(&living)
+        .for_each(|(new, old)| new_rows[old as usize] = Some(new));
     for name in names {
-        let Some(mut column) = unchanged()?.columns.get(&name).cloned() else { continue };
+        let Some(mut column) = unchanged()?.columns.get(&name).cloned() else {
+            continue;
+        };
         if column.renumber(&new_rows) {
             let named = |piece| StoredAttributes {
-                columns: vec![StoredColumn { name: name.clone(), ..piece }],
+                columns: vec![StoredColumn {
+                    name: name.clone(),
+                    ..piece
+                }],
                 ..Default::default()
             };
             pieces(&column).map(named).try_for_each(&mut write)?;
@@ -87,7 +108,11 @@ impl AttributeIndex {
             }
             index.read_rows(&piece)?;
             for stored in piece.columns {
-                read_column(index.columns.entry(stored.name.clone()).or_default(), stored, index.keys.len() as u32)?;
+                read_column(
+                    index.columns.entry(stored.name.clone()).or_default(),
+                    stored,
+                    index.keys.len() as u32,
+                )?;
             }
         }
     }
@@ -99,10 +124,17 @@ impl AttributeIndex {
         }
         let mut text = &piece.ids[..];
         for length in &piece.id_lengths {
-            self.ids.push(text.split_off(..*length as usize).ok_or_else(|| damaged("an id is truncated"))?);
+            self.ids.push(
+                text.split_off(..*length as usize)
+                    .ok_or_else(|| damaged("an id is truncated"))?,
+            );
         }
         let agree = self.ids.len() == self.keys.len() && text.is_empty();
-        if agree { Ok(()) } else { Err(damaged("there are more ids than keys, or fewer")) }
+        if agree {
+            Ok(())
+        } else {
+            Err(damaged("there are more ids than keys, or fewer"))
+        }
     }
 }
 
@@ -131,21 +163,41 @@ fn pieces(column: &Column) -> impl Iterator<Item = StoredColumn> {
     let [present, falses, trues] =
         [&column.present, &column.falses, &column.trues].map(|rows| write_bitmap(&rows.to_rows()));
     let posting = |(key, rows): (&[u8], Rows)| match rows {
-        Rows::Few(_) => StoredPosting { key: key.to_vec().into(), rows: rows.iter().collect(), bitmap: Bytes::new() },
-        Rows::Many(many) => StoredPosting { key: key.to_vec().into(), rows: Vec::new(), bitmap: write_bitmap(many) },
+        Rows::Few(_) => StoredPosting {
+            key: key.to_vec().into(),
+            rows: rows.iter().collect(),
+            bitmap: Bytes::new(),
+        },
+        Rows::Many(many) => StoredPosting {
+            key: key.to_vec().into(),
+            rows: Vec::new(),
+            bitmap: write_bitmap(many),
+        },
     };
     let [mut strings, mut words] = [&column.texts.strings, &column.texts.words].map(|own| own.from(&[]).map(posting));
     let (mut integers, mut floats, mut times) = (column.integers.all(), column.floats.all(), column.times.all());
     let values = std::iter::from_fn(move || {
-        let mut piece = StoredColumn { strings: strings.by_ref().take(PIECE).collect(), ..StoredColumn::default() };
+        let mut piece = StoredColumn {
+            strings: strings.by_ref().take(PIECE).collect(),
+            ..StoredColumn::default()
+        };
         piece.words = words.by_ref().take(PIECE).collect();
         (piece.integers, piece.integer_rows) = integers.by_ref().take(PIECE).unzip();
         (piece.floats, piece.float_rows) = floats.by_ref().take(PIECE).map(|(value, row)| (value.0, row)).unzip();
-        let times = times.by_ref().take(PIECE).map(|((seconds, nanos), row)| (seconds, nanos as u32, row));
+        let times = times
+            .by_ref()
+            .take(PIECE)
+            .map(|((seconds, nanos), row)| (seconds, nanos as u32, row));
         (piece.seconds, piece.nanos, piece.time_rows) = times.collect();
         (piece != StoredColumn::default()).then_some(piece)
     });
-    std::iter::once(StoredColumn { present, falses, trues, ..StoredColumn::default() }).chain(values)
+    std::iter::once(StoredColumn {
+        present,
+        falses,
+        trues,
+        ..StoredColumn::default()
+    })
+    .chain(values)
 }
 
 /// Adds a piece to `column`, whose sorted lists must then be merged.
@@ -161,16 +213,30 @@ fn read_column(column: &mut Column, stored: StoredColumn, rows: u32) -> Result<(
     let lengths_agree = stored.integers.len() == stored.integer_rows.len()
         && stored.floats.len() == stored.float_rows.len()
         && [stored.nanos.len(), stored.time_rows.len()] == [stored.seconds.len(); 2];
-    if !lengths_agree || ![&stored.integer_rows, &stored.float_rows, &stored.time_rows].iter().all(|r| known(r)) {
+    if !lengths_agree
+        || ![&stored.integer_rows, &stored.float_rows, &stored.time_rows]
+            .iter()
+            .all(|r| known(r))
+    {
         return Err(damaged("values and rows do not agree"));
     }
     if !stored.present.is_empty() {
-        (column.present, column.falses, column.trues) =
-            (bitmap(&stored.present)?, bitmap(&stored.falses)?, bitmap(&stored.trues)?);
+        (column.present, column.falses, column.trues) = (
+            bitmap(&stored.present)?,
+            bitmap(&stored.falses)?,
+            bitmap(&stored.trues)?,
+        );
     }
-    column.integers.append(stored.integers.into_iter().zip(stored.integer_rows));
-    column.floats.append(stored.floats.into_iter().map(Float).zip(stored.float_rows));
-    let times = stored.seconds.into_iter().zip(stored.nanos.into_iter().map(|nanos| nanos as i32));
+    column
+        .integers
+        .append(stored.integers.into_iter().zip(stored.integer_rows));
+    column
+        .floats
+        .append(stored.floats.into_iter().map(Float).zip(stored.float_rows));
+    let times = stored
+        .seconds
+        .into_iter()
+        .zip(stored.nanos.into_iter().map(|nanos| nanos as i32));
     column.times.append(times.zip(stored.time_rows));
     read_postings(&mut column.texts.strings, stored.strings, rows)?;
     read_postings(&mut column.texts.words, stored.words, rows)

@@ -28,7 +28,10 @@ fn selected(index: &AttributeIndex, filter: &Filter) -> Vec<u64> {
 
 fn agrees(index: &AttributeIndex, records: &Records, rng: &mut StdRng) -> Result<(), TestCaseError> {
     for filter in std::iter::once(Filter::default()).chain((0..12).map(|i| filter(rng, i % 3))) {
-        let want = records.iter().filter(|(_, attributes)| matches(&filter, "", attributes)).map(|(key, _)| *key);
+        let want = records
+            .iter()
+            .filter(|(_, attributes)| matches(&filter, "", attributes))
+            .map(|(key, _)| *key);
         prop_assert_eq!(selected(index, &filter), want.collect::<Vec<_>>(), "{:?}", filter);
     }
     Ok(())
@@ -91,7 +94,11 @@ fn numbered(count: u64) -> AttributeIndex {
 
 fn below(n: i64) -> Filter {
     let upper = Some(Upper::LessThan(integer(n)));
-    Filter::from(Condition::Range(RangeCondition { attribute: "n".into(), lower: None, upper }))
+    Filter::from(Condition::Range(RangeCondition {
+        attribute: "n".into(),
+        lower: None,
+        upper,
+    }))
 }
 
 #[test]
@@ -103,12 +110,21 @@ fn a_selection_stays_as_it_was() {
     let index = RwLock::new(index);
     compact(&index);
     assert_eq!(
-        (selection.len(), selection.contains(3), selection.contains(10), selection.contains(11)),
+        (
+            selection.len(),
+            selection.contains(3),
+            selection.contains(10),
+            selection.contains(11)
+        ),
         (10, true, true, false)
     );
     assert_ne!(selection.numbering, index.read().numbering);
     selection.remove_all(&index.read().select(&below(6)));
-    assert_eq!(Vec::from_iter(selection.keys()), [3, 6, 7, 8, 9, 10], "the rows have other numbers now");
+    assert_eq!(
+        Vec::from_iter(selection.keys()),
+        [3, 6, 7, 8, 9, 10],
+        "the rows have other numbers now"
+    );
 }
 
 #[test]
@@ -140,7 +156,9 @@ fn a_compaction_keeps_concurrent_changes() {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut records: Records = (1..=9_000).map(|key| (key, attributes(&mut rng))).collect();
     let index = RwLock::new(AttributeIndex::default());
-    records.iter().for_each(|(key, attributes)| index.write().insert(*key, attributes));
+    records
+        .iter()
+        .for_each(|(key, attributes)| index.write().insert(*key, attributes));
     (1..=6_000).for_each(|key| {
         index.write().remove(key);
         records.remove(&key);
@@ -169,7 +187,12 @@ fn a_compaction_keeps_concurrent_changes() {
         }
     });
     let index = index.into_inner();
-    assert!(index.keys.len() < records.len() + 4096, "{} rows for {} records", index.keys.len(), records.len());
+    assert!(
+        index.keys.len() < records.len() + 4096,
+        "{} rows for {} records",
+        index.keys.len(),
+        records.len()
+    );
     agrees(&index, &records, &mut rng).unwrap();
 }
 
@@ -179,7 +202,10 @@ fn an_export_has_the_living_records() {
     [7, 100].into_iter().for_each(|key| index.write().remove(key));
     let mut back = AttributeIndex::restore(&fuzzing::exported(&index)[..]).unwrap();
     back.remove(9);
-    assert_eq!(selected(&back, &Filter::default()), (1..100).filter(|k| ![7, 9].contains(k)).collect::<Vec<_>>());
+    assert_eq!(
+        selected(&back, &Filter::default()),
+        (1..100).filter(|k| ![7, 9].contains(k)).collect::<Vec<_>>()
+    );
     assert_eq!(selected(&back, &below(10)), [1, 2, 3, 4, 5, 6, 8]);
     assert_eq!(back.last_key(), Some(99));
 }
@@ -202,7 +228,11 @@ proptest! {
 fn an_index_of_an_earlier_format_is_refused() {
     use omma_proto::internal::v1::StoredAttributes;
     use prost::Message;
-    let stored = StoredAttributes { format: 1, key_steps: vec![4096, 1], ..StoredAttributes::default() };
+    let stored = StoredAttributes {
+        format: 1,
+        key_steps: vec![4096, 1],
+        ..StoredAttributes::default()
+    };
     assert!(AttributeIndex::restore(&stored.encode_to_vec()[..]).is_err());
 }
 

@@ -32,7 +32,9 @@ fn key(text: &str) -> Cow<'_, [u8]> {
 /// The digest of the string with this [`key`].
 pub(super) fn digest(key: &[u8]) -> StringDigest {
     let stored = key.last_chunk().filter(|_| key.len() > MAX_PREFIX_BYTES);
-    stored.copied().unwrap_or_else(|| string_digest(&String::from_utf8_lossy(key)))
+    stored
+        .copied()
+        .unwrap_or_else(|| string_digest(&String::from_utf8_lossy(key)))
 }
 
 impl Texts {
@@ -50,7 +52,9 @@ impl Texts {
     }
 
     fn change(&mut self, value: &AttributeValue, change: impl Fn(&mut Dictionary, &[u8])) {
-        words::strings(value).iter().for_each(|text| change(&mut self.strings, &key(text)));
+        words::strings(value)
+            .iter()
+            .for_each(|text| change(&mut self.strings, &key(text)));
         words::indexed(value).for_each(|text| words::written(text, |word| change(&mut self.words, word.as_bytes())));
         if score::is_long(value) {
             change(&mut self.words, LONG);
@@ -68,7 +72,11 @@ impl Texts {
 
     pub(super) fn containing(&self, text: &str) -> RoaringBitmap {
         let of = |word: &String| union(self.words.get(word.as_bytes()));
-        words::asked(text).iter().map(of).reduce(|all, own| all & own).unwrap_or_default()
+        words::asked(text)
+            .iter()
+            .map(of)
+            .reduce(|all, own| all & own)
+            .unwrap_or_default()
     }
 
     /// The rows whose values are [`score::is_long`].
@@ -83,7 +91,10 @@ impl Texts {
         let singular = words::singular(asked).and_then(get);
         let mistyped = words::may_be_mistyped(asked).then(|| self.one_error_from(text));
         [
-            (TextFit::Exact, union(asked.compounds.iter().chain([text]).filter_map(|word| get(word)))),
+            (
+                TextFit::Exact,
+                union(asked.compounds.iter().chain([text]).filter_map(|word| get(word))),
+            ),
             (TextFit::Prefix, union(longer.into_iter().flatten().chain(singular))),
             (TextFit::Typo, union(mistyped.into_iter().flatten())),
         ]

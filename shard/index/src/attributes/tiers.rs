@@ -45,11 +45,21 @@ impl AttributeIndex {
             sums = next;
         }
         let mut tiers: Vec<(f32, Selection)> = Vec::new();
-        for (score, rows) in sums.into_iter().rev().filter_map(|(sum, rows)| Some((score::of_points(sum, most)?, rows)))
+        for (score, rows) in sums
+            .into_iter()
+            .rev()
+            .filter_map(|(sum, rows)| Some((score::of_points(sum, most)?, rows)))
         {
             match tiers.last_mut() {
                 Some((last, tier)) if *last == score => tier.rows |= rows,
-                _ => tiers.push((score, Selection { rows, keys: self.keys.clone(), numbering: self.numbering })),
+                _ => tiers.push((
+                    score,
+                    Selection {
+                        rows,
+                        keys: self.keys.clone(),
+                        numbering: self.numbering,
+                    },
+                )),
             }
         }
         tiers
@@ -62,7 +72,11 @@ impl AttributeIndex {
             .into_iter()
             .filter(|(score, _)| *score >= least)
             .fold(RoaringBitmap::new(), |all, (_, tier)| all | tier.rows);
-        Selection { rows, keys: self.keys.clone(), numbering: self.numbering }
+        Selection {
+            rows,
+            keys: self.keys.clone(),
+            numbering: self.numbering,
+        }
     }
 
     /// The living rows that match one word, by the points of their best match.
@@ -71,9 +85,18 @@ impl AttributeIndex {
         for (name, column) in attributes.iter().filter_map(|name| self.columns.get_key_value(name)) {
             let equal = integer(&word.text)
                 .map(|own| (TextFit::Exact, column.integers.within(self.keys.len(), |n| n.cmp(&own))));
-            for (fit, rows) in column.texts.fitting(word).into_iter().chain(equal).filter(|(_, rows)| !rows.is_empty())
+            for (fit, rows) in column
+                .texts
+                .fitting(word)
+                .into_iter()
+                .chain(equal)
+                .filter(|(_, rows)| !rows.is_empty())
             {
-                let casual = if score::is_path(name) { rows.clone() } else { column.texts.long() & &rows };
+                let casual = if score::is_path(name) {
+                    rows.clone()
+                } else {
+                    column.texts.long() & &rows
+                };
                 *found.entry(score::points(word, fit, false)).or_default() |= rows - &casual;
                 *found.entry(score::points(word, fit, true)).or_default() |= casual;
             }
@@ -94,7 +117,11 @@ impl AttributeIndex {
         let mut least = BinaryHeap::new();
         for old in &selection.rows {
             let is_current = selection.numbering == self.numbering;
-            let Some(row) = (if is_current { Some(old) } else { self.keys.row_of(selection.keys.key(old)) }) else {
+            let Some(row) = (if is_current {
+                Some(old)
+            } else {
+                self.keys.row_of(selection.keys.key(old))
+            }) else {
                 continue;
             };
             let id = self.ids.get(row);
@@ -107,7 +134,11 @@ impl AttributeIndex {
                 }
             }
         }
-        least.into_sorted_vec().into_iter().map(|(_, row)| self.keys.key(row)).collect()
+        least
+            .into_sorted_vec()
+            .into_iter()
+            .map(|(_, row)| self.keys.key(row))
+            .collect()
     }
 }
 

@@ -16,10 +16,16 @@ impl AttributeIndex {
     pub fn update(&mut self, key: u64, old: &Attributes, new: &Attributes) {
         let Some(row) = self.keys.row_of(key) else { return };
         if let Some(changes) = &mut self.changes {
-            changes.push(Change::Updated { key, old: old.clone(), new: new.clone() });
+            changes.push(Change::Updated {
+                key,
+                old: old.clone(),
+                new: new.clone(),
+            });
         }
         for (name, value) in old.iter().filter(|(name, value)| new.get(*name) != Some(value)) {
-            let Some(column) = self.columns.get_mut(name) else { continue };
+            let Some(column) = self.columns.get_mut(name) else {
+                continue;
+            };
             column.remove(row, value);
             // Otherwise updates with ever new names would fill the memory.
             if column.present.is_empty() {
@@ -35,7 +41,8 @@ impl AttributeIndex {
     pub fn clear(&mut self, keys: impl Iterator<Item = u64>) {
         let rows: RoaringBitmap = keys.filter_map(|key| self.keys.row_of(key)).collect();
         if !rows.is_empty() {
-            self.columns.retain(|name, column| name == INSERTION || name == ID || column.remove_all(&rows));
+            self.columns
+                .retain(|name, column| name == INSERTION || name == ID || column.remove_all(&rows));
         }
     }
 
@@ -49,8 +56,11 @@ impl AttributeIndex {
 
     /// Repeats an update that the index may have seen in part, or wholly together with later ones.
     pub(super) fn update_again(&mut self, key: u64, mut old: Attributes, mut new: Attributes) {
-        let same: Vec<String> =
-            old.iter().filter(|(name, value)| new.get(*name) == Some(value)).map(|(name, _)| name.clone()).collect();
+        let same: Vec<String> = old
+            .iter()
+            .filter(|(name, value)| new.get(*name) == Some(value))
+            .map(|(name, _)| name.clone())
+            .collect();
         same.iter().for_each(|name| drop((old.remove(name), new.remove(name))));
         let none = Attributes::new();
         self.update(key, &old, &none);

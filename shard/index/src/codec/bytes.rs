@@ -28,7 +28,10 @@ pub(super) fn encode(embedding: &[f32]) -> (Vec<i8>, Vec<i8>, [f32; 2]) {
     for ((x, high), low) in embedding.iter().zip(&mut high).zip(&mut low) {
         (*high, *low) = split(x * factor);
     }
-    let scales = [largest / MAX_CODE, (dot(embedding, embedding) / int8::dot(&high, &high) as f32).sqrt()];
+    let scales = [
+        largest / MAX_CODE,
+        (dot(embedding, embedding) / int8::dot(&high, &high) as f32).sqrt(),
+    ];
     (high, low, scales)
 }
 
@@ -45,8 +48,15 @@ fn nearest(x: f32) -> i32 {
 }
 
 pub(super) fn decode(row: &Row) -> Vec<f32> {
-    let mut numbers: Vec<f32> = row.high.iter().map(|high| f32::from(*high) * 256.0 * row.scales[0]).collect();
-    numbers.iter_mut().zip(row.low).for_each(|(number, low)| *number += f32::from(*low) * row.scales[0]);
+    let mut numbers: Vec<f32> = row
+        .high
+        .iter()
+        .map(|high| f32::from(*high) * 256.0 * row.scales[0])
+        .collect();
+    numbers
+        .iter_mut()
+        .zip(row.low)
+        .for_each(|(number, low)| *number += f32::from(*low) * row.scales[0]);
     numbers
 }
 
@@ -77,8 +87,15 @@ impl Query {
         let length = dot(embedding, embedding).sqrt();
         let longest = MAX_QUERY_NORM / (embedding.len() as f32).sqrt();
         let factor = (f32::from(i16::MAX) / largest).min(longest / length.max(f32::MIN_POSITIVE));
-        let numbers = embedding.iter().map(|x| nearest(x * factor).clamp(-32_767, 32_767) as i16).collect();
-        Self { numbers, scale: factor.recip(), length }
+        let numbers = embedding
+            .iter()
+            .map(|x| nearest(x * factor).clamp(-32_767, 32_767) as i16)
+            .collect();
+        Self {
+            numbers,
+            scale: factor.recip(),
+            length,
+        }
     }
 
     #[inline]
@@ -108,7 +125,11 @@ impl Query {
             // Errors of the row's rounding, the query's rounding, and the caller's own floating-point sum.
             bound: of_row + half * self.scale * (1.0 + 1e-3) + numbers * f32::EPSILON,
             deviation: 0.0,
-            roughness: if row.low.is_empty() || row.high.len() < SHORT { 0.0 } else { 3.0 * of_high },
+            roughness: if row.low.is_empty() || row.high.len() < SHORT {
+                0.0
+            } else {
+                3.0 * of_high
+            },
         }
     }
 }
@@ -121,11 +142,17 @@ mod tests {
 
     fn unit(mut numbers: Vec<f32>) -> Option<Vec<f32>> {
         let dimension = numbers.len();
-        omma_common::vector::normalise(&mut numbers, dimension).ok().map(|()| numbers)
+        omma_common::vector::normalise(&mut numbers, dimension)
+            .ok()
+            .map(|()| numbers)
     }
 
     fn row((high, low, scales): &(Vec<i8>, Vec<i8>, [f32; 2])) -> Row<'_> {
-        Row { high, low, scales: *scales }
+        Row {
+            high,
+            low,
+            scales: *scales,
+        }
     }
 
     proptest! {

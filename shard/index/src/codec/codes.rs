@@ -48,12 +48,20 @@ impl Quantiser {
     /// Each centre has its own rotation. One that is a mean of decoded codes has their errors, which would bias codes of the same rotation.
     pub(super) fn new(centre: Vec<f32>) -> Self {
         let rotation = Rotation::new(4 * code_bytes(centre.len()), &centre);
-        Self { rotated_centre: rotation.apply(&centre), centre, rotation }
+        Self {
+            rotated_centre: rotation.apply(&centre),
+            centre,
+            rotation,
+        }
     }
 
     /// A rotated embedding less so many `centres`.
     fn residual(&self, rotated: &[f32], centres: f32) -> Vec<f32> {
-        rotated.iter().zip(&self.rotated_centre).map(|(own, centre)| own - centres * centre).collect()
+        rotated
+            .iter()
+            .zip(&self.rotated_centre)
+            .map(|(own, centre)| own - centres * centre)
+            .collect()
     }
 
     /// The code, no low bytes, and the scales.
@@ -63,9 +71,17 @@ impl Quantiser {
     }
 
     pub(super) fn decode_rotated(&self, row: &Row) -> Vec<f32> {
-        let levels = Vec::from_iter(two_bits::unpack(row.high).into_iter().map(|number| f32::from(2 * number - 3)));
+        let levels = Vec::from_iter(
+            two_bits::unpack(row.high)
+                .into_iter()
+                .map(|number| f32::from(2 * number - 3)),
+        );
         let scale = row.scales[0] / dot(&levels, &levels).sqrt();
-        levels.iter().zip(&self.rotated_centre).map(|(level, centre)| centre + level * scale).collect()
+        levels
+            .iter()
+            .zip(&self.rotated_centre)
+            .map(|(level, centre)| centre + level * scale)
+            .collect()
     }
 
     pub(super) fn decode(&self, row: &Row) -> Vec<f32> {
@@ -82,7 +98,11 @@ impl Quantiser {
         let centres = (along / centre_squared.max(f32::MIN_POSITIVE)).clamp(-1.0, 2.0);
         let residual = self.residual(rotated, centres);
         let step = residual.iter().fold(1e-20, |most, number| number.abs().max(most)) / 127.0;
-        let numbers = Vec::from_iter(residual.iter().map(|number| (number / step + 0.5f32.copysign(*number)) as i8));
+        let numbers = Vec::from_iter(
+            residual
+                .iter()
+                .map(|number| (number / step + 0.5f32.copysign(*number)) as i8),
+        );
         let (own, [own_length, _]) = code_of(&self.residual(rotated, 1.0));
         Query {
             sum: numbers.iter().map(|number| i32::from(*number)).sum(),
@@ -103,7 +123,10 @@ fn code_of(residual: &[f32]) -> (Vec<i8>, [f32; 2]) {
     let number = |x: &f32| u8::from(*x > -step) + u8::from(*x > 0.0) + u8::from(*x > step);
     let numbers = Vec::from_iter(residual.iter().map(number));
     let levels = Vec::from_iter(numbers.iter().map(|number| 2.0 * f32::from(*number) - 3.0));
-    (two_bits::pack(&numbers), [squares.sqrt(), squares / dot(&levels, residual).max(f32::MIN_POSITIVE)])
+    (
+        two_bits::pack(&numbers),
+        [squares.sqrt(), squares / dot(&levels, residual).max(f32::MIN_POSITIVE)],
+    )
 }
 
 /// The squared distance of two embeddings, as far as their codes tell.
@@ -133,7 +156,10 @@ impl Query {
     #[inline(always)]
     fn product(&self, row: &Row) -> (f32, f32) {
         let product = (2 * two_bits::dot(&self.numbers, row.high) - 3 * self.sum) as f32 * self.step * row.scales[1];
-        (product, self.offset - self.slope * row.scales[0] * row.scales[0] + product)
+        (
+            product,
+            self.offset - self.slope * row.scales[0] * row.scales[0] + product,
+        )
     }
 
     /// The estimate by the query's own code, if the row is nearly equal. `score`: the other estimate.
@@ -146,13 +172,19 @@ impl Query {
         let angle = Some(changed * per_number).filter(|angle| *angle < NEARLY_EQUAL)?;
         let score = 1.0 - ((x - y) * (x - y) + x * y * angle * angle) / 2.0;
         let deviation = x * y * (changed + 1.0).powf(1.5) * per_number * per_number;
-        Some(Estimate { score, bound: ROUNDING, deviation, roughness: 0.0 })
+        Some(Estimate {
+            score,
+            bound: ROUNDING,
+            deviation,
+            roughness: 0.0,
+        })
     }
 
     #[inline]
     pub(super) fn score(&self, row: &Row) -> f32 {
         let (product, score) = self.product(row);
-        self.of_nearly_equal(row, score).map_or(score + OPTIMISM * self.deviation(row, product), |near| near.score)
+        self.of_nearly_equal(row, score)
+            .map_or(score + OPTIMISM * self.deviation(row, product), |near| near.score)
     }
 
     #[inline(always)]
@@ -165,7 +197,12 @@ impl Query {
     pub(super) fn estimate(&self, row: &Row) -> Estimate {
         let (product, score) = self.product(row);
         let deviation = self.deviation(row, product);
-        self.of_nearly_equal(row, score).unwrap_or(Estimate { score, bound: ROUNDING, deviation, roughness: 0.0 })
+        self.of_nearly_equal(row, score).unwrap_or(Estimate {
+            score,
+            bound: ROUNDING,
+            deviation,
+            roughness: 0.0,
+        })
     }
 }
 
@@ -182,13 +219,21 @@ mod tests {
     fn estimates_are_unbiased_and_have_the_deviation_that_they_state() {
         let rng = &mut SmallRng::seed_from_u64(1);
         for dimension in [100, 768, 1280] {
-            for (kind, vectors) in
-                [overlapping(rng, 100, dimension, 5), frames(rng, 100, dimension, 25, 0.05)].iter().enumerate()
+            for (kind, vectors) in [
+                overlapping(rng, 100, dimension, 5),
+                frames(rng, 100, dimension, 25, 0.05),
+            ]
+            .iter()
+            .enumerate()
             {
                 // Any centre will do.
                 let quantiser = Quantiser::new(vectors[0].iter().map(|x| x / 2.0).collect());
                 let codes: Vec<_> = vectors.iter().map(|vector| quantiser.encode(vector)).collect();
-                let row = |n: usize| Row { high: &codes[n].0, low: &[], scales: codes[n].2 };
+                let row = |n: usize| Row {
+                    high: &codes[n].0,
+                    low: &[],
+                    scales: codes[n].2,
+                };
                 let (mut sum, mut squares) = (0.0, 0.0);
                 for (i, vector) in vectors.iter().enumerate() {
                     let query = quantiser.query(vector);
@@ -202,7 +247,10 @@ mod tests {
                 }
                 let pairs = [9_900.0, 300.0][kind];
                 let (bias, spread) = (sum / pairs, f32::sqrt(squares / pairs));
-                assert!(bias.abs() < 0.4 && (0.8..1.25).contains(&spread), "{dimension}, {kind}: {bias}, {spread}");
+                assert!(
+                    bias.abs() < 0.4 && (0.8..1.25).contains(&spread),
+                    "{dimension}, {kind}: {bias}, {spread}"
+                );
             }
         }
     }

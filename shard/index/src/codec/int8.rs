@@ -111,7 +111,11 @@ pub(super) mod x86 {
     /// The instruction multiplies unsigned by signed bytes, so this computes (a + 128) · b − 128 · b.
     #[target_feature(enable = "avx512f,avx512vnni")]
     pub(super) fn narrow_vnni(a: &[i8], b: &[i8]) -> i32 {
-        let (mut sum, mut excess, offset) = (_mm512_setzero_si512(), _mm512_setzero_si512(), _mm512_set1_epi8(i8::MIN));
+        let (mut sum, mut excess, offset) = (
+            _mm512_setzero_si512(),
+            _mm512_setzero_si512(),
+            _mm512_set1_epi8(i8::MIN),
+        );
         blocks!(a, b, 64, |x, y| {
             // SAFETY: both blocks have 64 numbers; loadu needs no alignment.
             let (x, y) = unsafe { (_mm512_loadu_si512(x.cast()), _mm512_loadu_si512(y.cast())) };
@@ -160,16 +164,23 @@ mod tests {
 
     /// Every implementation that this processor can run.
     fn all(query: &[i16], a: &[i8], b: &[i8]) -> Vec<(&'static str, i32, i32)> {
-        let mut all = vec![("dispatched", dot_wide(query, b), dot(a, b)), ("portable", wide(query, b), narrow(a, b))];
+        let mut all = vec![
+            ("dispatched", dot_wide(query, b), dot(a, b)),
+            ("portable", wide(query, b), narrow(a, b)),
+        ];
         #[cfg(target_arch = "x86_64")]
         {
             if is_x86_feature_detected!("avx2") {
                 // SAFETY: the processor has AVX2.
-                all.push(("avx2", unsafe { x86::wide_avx2(query, b) }, unsafe { x86::narrow_avx2(a, b) }));
+                all.push(("avx2", unsafe { x86::wide_avx2(query, b) }, unsafe {
+                    x86::narrow_avx2(a, b)
+                }));
             }
             if is_x86_feature_detected!("avx512bw") {
                 // SAFETY: the processor has AVX-512 BW.
-                all.push(("avx512", unsafe { x86::wide_avx512(query, b) }, unsafe { x86::narrow_avx512(a, b) }));
+                all.push(("avx512", unsafe { x86::wide_avx512(query, b) }, unsafe {
+                    x86::narrow_avx512(a, b)
+                }));
             }
             if is_x86_feature_detected!("avx512vnni") {
                 // SAFETY: the processor has AVX-512 VNNI.

@@ -14,9 +14,20 @@ pub(super) struct Rotation {
 impl Rotation {
     /// For vectors of an even `length`, at least 8. Each `seed` gives another one.
     pub(super) fn new(length: usize, seed: &[f32]) -> Self {
-        let (mut random, seed) = (vec![0; ROUNDS * length], Vec::from_iter(seed.iter().map(|x| x.to_le_bytes())));
-        blake3::Hasher::new().update(seed.as_flattened()).finalize_xof().fill(&mut random);
-        Self { signs: random.iter().map(|byte| if byte & 1 == 0 { 1.0 } else { -1.0 }).collect() }
+        let (mut random, seed) = (
+            vec![0; ROUNDS * length],
+            Vec::from_iter(seed.iter().map(|x| x.to_le_bytes())),
+        );
+        blake3::Hasher::new()
+            .update(seed.as_flattened())
+            .finalize_xof()
+            .fill(&mut random);
+        Self {
+            signs: random
+                .iter()
+                .map(|byte| if byte & 1 == 0 { 1.0 } else { -1.0 })
+                .collect(),
+        }
     }
 
     /// Rotates an embedding, which is filled up with zeros.
@@ -38,7 +49,10 @@ impl Rotation {
     fn step(&self, step: usize, numbers: &mut [f32]) {
         let (round, length, block) = (step / 3, numbers.len(), 1 << numbers.len().ilog2());
         match step % 3 {
-            0 => numbers.iter_mut().zip(&self.signs[round * length..]).for_each(|(number, sign)| *number *= sign),
+            0 => numbers
+                .iter_mut()
+                .zip(&self.signs[round * length..])
+                .for_each(|(number, sign)| *number *= sign),
             // The transform needs a power of two. Of other lengths it takes each end in turn, and the halves are mixed in between.
             1 => hadamard(&mut numbers[if round % 2 == 0 { 0 } else { length - block }..][..block]),
             _ if block < length => butterflies(numbers, length / 2),

@@ -8,7 +8,12 @@ const BYTES: usize = BLOCK / 4;
 /// `numbers` are whole blocks.
 pub(super) fn pack(numbers: &[u8]) -> Vec<i8> {
     let byte = |block: &[u8; BLOCK], at: usize| (0..4).fold(0, |byte, i| byte | block[i * BYTES + at] << (2 * i)) as i8;
-    numbers.as_chunks().0.iter().flat_map(|block| std::array::from_fn::<_, BYTES, _>(|at| byte(block, at))).collect()
+    numbers
+        .as_chunks()
+        .0
+        .iter()
+        .flat_map(|block| std::array::from_fn::<_, BYTES, _>(|at| byte(block, at)))
+        .collect()
 }
 
 #[inline]
@@ -46,13 +51,23 @@ pub(super) fn squared_distance(a: &[i8], b: &[i8]) -> i32 {
 /// Compilers vectorise these two for the target.
 fn portable_dot(query: &[i8], code: &[i8]) -> i32 {
     let block = |(query, code): (&[i8; BLOCK], _)| -> i32 {
-        query.iter().zip(unpacked(code)).map(|(a, b)| i32::from(*a) * i32::from(b)).sum()
+        query
+            .iter()
+            .zip(unpacked(code))
+            .map(|(a, b)| i32::from(*a) * i32::from(b))
+            .sum()
     };
     query.as_chunks().0.iter().zip(code.as_chunks().0).map(block).sum()
 }
 
 fn portable_distance(a: &[i8], b: &[i8]) -> i32 {
-    let block = |(a, b)| -> i32 { unpacked(a).iter().zip(unpacked(b)).map(|(a, b)| i32::from(a - b).pow(2)).sum() };
+    let block = |(a, b)| -> i32 {
+        unpacked(a)
+            .iter()
+            .zip(unpacked(b))
+            .map(|(a, b)| i32::from(a - b).pow(2))
+            .sum()
+    };
     a.as_chunks().0.iter().zip(b.as_chunks().0).map(block).sum()
 }
 
@@ -74,14 +89,26 @@ mod x86 {
     #[target_feature(enable = "avx2")]
     fn quarters(bytes: &[i8; BYTES]) -> [__m256i; 4] {
         let (all, mask) = (load(bytes), _mm256_set1_epi8(3));
-        let shifted = [all, _mm256_srli_epi16::<2>(all), _mm256_srli_epi16::<4>(all), _mm256_srli_epi16::<6>(all)];
+        let shifted = [
+            all,
+            _mm256_srli_epi16::<2>(all),
+            _mm256_srli_epi16::<4>(all),
+            _mm256_srli_epi16::<6>(all),
+        ];
         std::array::from_fn(|i| _mm256_and_si256(shifted[i], mask))
     }
 
     #[target_feature(enable = "avx2")]
     pub(super) fn dot(query: &[i8], code: &[i8]) -> i32 {
         let mut sum = _mm256_setzero_si256();
-        for (query, code) in query.as_chunks::<BYTES>().0.as_chunks::<4>().0.iter().zip(code.as_chunks().0) {
+        for (query, code) in query
+            .as_chunks::<BYTES>()
+            .0
+            .as_chunks::<4>()
+            .0
+            .iter()
+            .zip(code.as_chunks().0)
+        {
             let (numbers, mut block) = (quarters(code), _mm256_setzero_si256());
             (0..4).for_each(|i| block = _mm256_add_epi16(block, _mm256_maddubs_epi16(numbers[i], load(&query[i]))));
             sum = _mm256_add_epi32(sum, _mm256_madd_epi16(block, _mm256_set1_epi16(1)));
@@ -96,12 +123,25 @@ mod x86 {
         let (even, nibble, mut sum) = (_mm256_set1_epi8(0x33), _mm256_set1_epi8(0x0F), _mm256_setzero_si256());
         let look_up = |pairs| _mm256_shuffle_epi8(squares, _mm256_and_si256(pairs, nibble));
         let of = |pairs| _mm256_add_epi8(look_up(pairs), look_up(_mm256_srli_epi16::<4>(pairs)));
-        for (a, b) in a.as_chunks().0.iter().map(|a| load(a)).zip(b.as_chunks().0.iter().map(|b| load(b))) {
-            let first = _mm256_or_si256(_mm256_and_si256(a, even), _mm256_slli_epi16::<2>(_mm256_and_si256(b, even)));
-            let second =
-                _mm256_or_si256(_mm256_srli_epi16::<2>(_mm256_andnot_si256(even, a)), _mm256_andnot_si256(even, b));
-            sum =
-                _mm256_add_epi32(sum, _mm256_sad_epu8(_mm256_add_epi8(of(first), of(second)), _mm256_setzero_si256()));
+        for (a, b) in a
+            .as_chunks()
+            .0
+            .iter()
+            .map(|a| load(a))
+            .zip(b.as_chunks().0.iter().map(|b| load(b)))
+        {
+            let first = _mm256_or_si256(
+                _mm256_and_si256(a, even),
+                _mm256_slli_epi16::<2>(_mm256_and_si256(b, even)),
+            );
+            let second = _mm256_or_si256(
+                _mm256_srli_epi16::<2>(_mm256_andnot_si256(even, a)),
+                _mm256_andnot_si256(even, b),
+            );
+            sum = _mm256_add_epi32(
+                sum,
+                _mm256_sad_epu8(_mm256_add_epi8(of(first), of(second)), _mm256_setzero_si256()),
+            );
         }
         add_up(sum)
     }

@@ -50,10 +50,15 @@ impl Builder {
     pub(crate) fn restore(rows: usize, mut saved: Vec<u8>) -> Result<Self, IndexError> {
         let file = saved.len().saturating_sub(blake3::OUT_LEN);
         if saved[file..] != *digest(rows, &saved[..file]).as_bytes() {
-            return Err(IndexError::Checkpoint("a graph of other rows, or of another version of usearch".into()));
+            return Err(IndexError::Checkpoint(
+                "a graph of other rows, or of another version of usearch".into(),
+            ));
         }
         saved.truncate(file);
-        Ok(Self { saved, ..Self::default() })
+        Ok(Self {
+            saved,
+            ..Self::default()
+        })
     }
 
     /// The engine's own file, and a digest of it and of the number of `rows` that are saved beside it.
@@ -123,16 +128,25 @@ impl Builder {
         }
         let own = rows.row(row);
         let hash = self.by_hash.hasher().hash_one((own.high, own.scales.map(f32::to_bits))) as u32;
-        let equal = self.by_hash.insert(hash, row as u32).filter(|other| !is_node && rows.row(*other as usize) == own);
+        let equal = self
+            .by_hash
+            .insert(hash, row as u32)
+            .filter(|other| !is_node && rows.row(*other as usize) == own);
         self.copies.extend(equal.map(|other| (other, row as u32)));
         !is_node && equal.is_none()
     }
 
     /// A copy of the links between all rows that [`Builder::extend`] has seen.
     pub(crate) fn graph(&self) -> Graph {
-        let mut graph = Graph { levels: vec![Level::default()], copies: self.copies.clone(), ..Graph::default() };
+        let mut graph = Graph {
+            levels: vec![Level::default()],
+            copies: self.copies.clone(),
+            ..Graph::default()
+        };
         graph.copies.sort_unstable();
-        let (Some(engine), mut buffer) = (&self.engine, Vec::new()) else { return graph };
+        let (Some(engine), mut buffer) = (&self.engine, Vec::new()) else {
+            return graph;
+        };
         for row in 0..self.seen as u64 {
             if !engine.contains(row) {
                 graph.levels[0].push([]);
@@ -167,7 +181,9 @@ fn add(
     let need = engine.size() + new.len();
     if need > engine.capacity() {
         let capacity = need.max(engine.capacity() + engine.capacity() / 4).max(FIRST_CAPACITY);
-        engine.reserve_capacity_and_threads(capacity, config.threads).map_err(engine_error)?;
+        engine
+            .reserve_capacity_and_threads(capacity, config.threads)
+            .map_err(engine_error)?;
     }
     let add = |row: &usize| {
         let item: Item = (*row as u32).to_le_bytes().map(u8::cast_signed);
@@ -198,7 +214,11 @@ fn set_metric(index: &mut Index) -> Result<(), IndexError> {
 
 /// The engine follows the links in its file without checks. So it only gets one that this version has written, for these rows.
 fn digest(rows: usize, file: &[u8]) -> blake3::Hash {
-    blake3::Hasher::new().update(usearch::version().as_bytes()).update(&rows.to_le_bytes()).update(file).finalize()
+    blake3::Hasher::new()
+        .update(usearch::version().as_bytes())
+        .update(&rows.to_le_bytes())
+        .update(file)
+        .finalize()
 }
 
 fn engine_error(error: impl std::fmt::Display) -> IndexError {
@@ -212,7 +232,10 @@ mod tests {
 
     #[test]
     fn a_restored_builder_has_the_same_links_and_copies() {
-        let config = IndexConfig { connectivity: 4, ..IndexConfig::new(2) };
+        let config = IndexConfig {
+            connectivity: 4,
+            ..IndexConfig::new(2)
+        };
         let rows = Arc::new(Rows::new(Codec::bytes(&config)));
         let angle = |i: u16| f32::from(i % 450);
         (0..500).for_each(|i| assert!(rows.push(u64::from(i) + 1, &[angle(i).sin(), angle(i).cos()])));

@@ -22,7 +22,11 @@ pub(crate) struct Draft {
 
 impl Draft {
     pub(crate) fn new(graph: Graph) -> Self {
-        Self { graph, checked: 0, repairs: Vec::new() }
+        Self {
+            graph,
+            checked: 0,
+            repairs: Vec::new(),
+        }
     }
 
     /// Checks the next rows, at most `max`. Returns whether all are checked.
@@ -50,25 +54,44 @@ impl Draft {
             }
         }
         walk.widen(2 * MIN_WIDTH);
-        let nearest = walk.best(REPAIRS + 1).into_iter().filter(|near| *near != row as u32).take(REPAIRS);
-        nearest.flat_map(|near| [(near, row as u32), (row as u32, near)]).collect()
+        let nearest = walk
+            .best(REPAIRS + 1)
+            .into_iter()
+            .filter(|near| *near != row as u32)
+            .take(REPAIRS);
+        nearest
+            .flat_map(|near| [(near, row as u32), (row as u32, near)])
+            .collect()
     }
 
     /// The graph with the repairs.
     pub(crate) fn finish(self, rows: &Rows) -> Graph {
-        let Self { mut graph, mut repairs, .. } = self;
+        let Self {
+            mut graph, mut repairs, ..
+        } = self;
         repairs.sort_unstable();
         repairs.dedup();
-        let Some(ground) = graph.levels.first_mut() else { return graph };
+        let Some(ground) = graph.levels.first_mut() else {
+            return graph;
+        };
         let mut new = Level::default();
         new.targets.reserve_exact(ground.targets.len() + repairs.len());
         let mut repairs = repairs.into_iter().peekable();
         for row in 0..ground.starts.len() - 1 {
-            let (old, more) =
-                (ground.links(row), std::iter::from_fn(|| repairs.next_if(|(from, _)| *from == row as u32)));
-            new.push(old.iter().copied().chain(more.map(|(_, to)| to).filter(|to| !old.contains(to))));
+            let (old, more) = (
+                ground.links(row),
+                std::iter::from_fn(|| repairs.next_if(|(from, _)| *from == row as u32)),
+            );
+            new.push(
+                old.iter()
+                    .copied()
+                    .chain(more.map(|(_, to)| to).filter(|to| !old.contains(to))),
+            );
         }
-        tracing::debug!(links = new.targets.len() - ground.targets.len(), "a graph is checked and repaired");
+        tracing::debug!(
+            links = new.targets.len() - ground.targets.len(),
+            "a graph is checked and repaired"
+        );
         new.starts.shrink_to_fit();
         *ground = new;
         graph.sorted_for(rows)

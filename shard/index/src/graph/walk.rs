@@ -79,12 +79,31 @@ pub(crate) struct Walk<'a> {
 
 impl<'a> Walk<'a> {
     pub(crate) fn new(graph: &'a Graph, rows: &'a Rows, query: &'a Query, hidden: Range<usize>) -> Self {
-        let entry = graph.entry.map(|row| Scored::new(row as usize, query.rough(&rows.row(row as usize))));
-        let levels = vec![Known { done: Vec::new(), open: Vec::from_iter(entry) }; graph.levels.len()];
+        let entry = graph
+            .entry
+            .map(|row| Scored::new(row as usize, query.rough(&rows.row(row as usize))));
+        let levels = vec![
+            Known {
+                done: Vec::new(),
+                open: Vec::from_iter(entry)
+            };
+            graph.levels.len()
+        ];
         let mut fresh = vec![u64::MAX; graph.rows().div_ceil(64)];
-        let lacking = hidden.clone().filter(|row| *row < graph.rows() && graph.next_copy(*row).is_none());
-        lacking.chain(entry.map(Scored::row)).for_each(|row| fresh[row / 64] &= !(1 << (row % 64)));
-        Self { graph, rows, query, hidden, fresh, levels }
+        let lacking = hidden
+            .clone()
+            .filter(|row| *row < graph.rows() && graph.next_copy(*row).is_none());
+        lacking
+            .chain(entry.map(Scored::row))
+            .for_each(|row| fresh[row / 64] &= !(1 << (row % 64)));
+        Self {
+            graph,
+            rows,
+            query,
+            hidden,
+            fresh,
+            levels,
+        }
     }
 
     /// The [`Walk::best`] rows of a new walk for another `query`.
@@ -105,8 +124,9 @@ impl<'a> Walk<'a> {
     pub(crate) fn begin_at(&mut self, nodes: &[u32]) {
         let mut near = Vec::new();
         push_new(nodes, &mut self.fresh, &mut near);
-        let scored =
-            near.into_iter().map(|row| Scored::new(row as usize, self.query.rough(&self.rows.row(row as usize))));
+        let scored = near
+            .into_iter()
+            .map(|row| Scored::new(row as usize, self.query.rough(&self.rows.row(row as usize))));
         self.levels[0].open.extend(scored);
     }
 
@@ -122,15 +142,21 @@ impl<'a> Walk<'a> {
     /// At most `count` of the rows that it has found, the best first.
     pub(crate) fn best(&self, count: usize) -> Vec<u32> {
         let mut found = BinaryHeap::from(self.found().to_vec());
-        std::iter::from_fn(|| found.pop()).take(count).map(|best| best.row() as u32).collect()
+        std::iter::from_fn(|| found.pop())
+            .take(count)
+            .map(|best| best.row() as u32)
+            .collect()
     }
 
     /// Goes on until it has followed the links of the `width` best rows that it knows (HNSW's ef).
     pub(crate) fn widen(&mut self, width: usize) {
         let mut new = Vec::with_capacity(1024);
         for (number, level) in self.graph.levels.iter().enumerate().rev() {
-            let width =
-                if number == 0 { width } else { ((width / 4).max(MIN_UPPER_WIDTH) >> (2 * number - 2).min(16)).max(1) };
+            let width = if number == 0 {
+                width
+            } else {
+                ((width / 4).max(MIN_UPPER_WIDTH) >> (2 * number - 2).min(16)).max(1)
+            };
             // The nodes of a level are on all lower ones.
             self.levels[number].open.extend(&new);
             self.explore(number, level, width, &mut new);
@@ -192,8 +218,16 @@ mod tests {
     #[test]
     fn rows_are_ordered_by_score_and_then_by_age() {
         let scores = [f32::MIN, -1.0, -0.25, 0.0, 1e-9, 0.5, 1.0];
-        assert!(scores.windows(2).all(|pair| Scored::new(9, pair[0]) < Scored::new(2, pair[1])));
-        assert!(scores.iter().all(|score| Scored::new(1, *score) > Scored::new(2, *score)));
+        assert!(
+            scores
+                .windows(2)
+                .all(|pair| Scored::new(9, pair[0]) < Scored::new(2, pair[1]))
+        );
+        assert!(
+            scores
+                .iter()
+                .all(|score| Scored::new(1, *score) > Scored::new(2, *score))
+        );
         assert!(scores.iter().all(|score| Scored::new(77, *score).row() == 77));
     }
 }

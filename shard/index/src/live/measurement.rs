@@ -62,17 +62,23 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
     /// Chooses the efforts anew, for queries of its own. It `keeps_far` if the queries that have needed more are gone, as after a restart.
     pub(super) fn try_own(&mut self, seed: usize, keeps_far: bool) -> Result<Option<()>, E> {
         let (segments, mut near) = (self.index.segments(), Vec::new());
-        for (rows, row) in
-            sample(&segments, 4 * QUERIES, seed).filter(|(rows, row)| !rows.is_removed(*row)).take(QUERIES)
+        for (rows, row) in sample(&segments, 4 * QUERIES, seed)
+            .filter(|(rows, row)| !rows.is_removed(*row))
+            .take(QUERIES)
         {
             let key = rows.key(row);
             near.extend(
-                (self.stored)(key)?.into_iter().nth(row - rows.find(key).start).map(|query| (query, Some(key))),
+                (self.stored)(key)?
+                    .into_iter()
+                    .nth(row - rows.find(key).start)
+                    .map(|query| (query, Some(key))),
             );
         }
         drop(segments);
         let (far, before) = (stand_ins(&near), self.tuned);
-        let Some(mut near) = self.trials(near, MAX_READS)? else { return Ok(None) };
+        let Some(mut near) = self.trials(near, MAX_READS)? else {
+            return Ok(None);
+        };
         let mut close = Vec::from_iter(near.iter().map(|trial| trial.closeness(self.goal)));
         close.sort_by(f32::total_cmp);
         if let [Some(lonely), Some(poor), Some(usual)] = [50, 3, 2].map(|one_in| close.get(close.len() / one_in)) {
@@ -84,14 +90,20 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         near.retain(|trial| trial.closeness(self.goal) >= self.tuned.efforts.far_below);
         // A near walk that begins badly looks far, but must not rely on an effort that is yet to be chosen.
         (self.tuned.efforts.far, self.tuned.efforts.fringe) = (0.0, 0.0);
-        let Some(recall) = self.choose_near(&mut near)? else { return Ok(None) };
+        let Some(recall) = self.choose_near(&mut near)? else {
+            return Ok(None);
+        };
         let near = self.tuned.efforts.near;
-        let Some(far) = self.effort_for(far, near)? else { return Ok(None) };
+        let Some(far) = self.effort_for(far, near)? else {
+            return Ok(None);
+        };
         let efforts = &mut self.tuned.efforts;
         (efforts.far, efforts.fringe) = (far, far.min(STEP * near));
         if keeps_far && before.recalls[1] > 0.0 {
-            (efforts.far, efforts.fringe) =
-                (efforts.far.max(before.efforts.far), efforts.fringe.max(before.efforts.fringe));
+            (efforts.far, efforts.fringe) = (
+                efforts.far.max(before.efforts.far),
+                efforts.fringe.max(before.efforts.fringe),
+            );
         }
         self.tuned.recalls = [recall.mean, before.recalls[1]];
         Ok(Some(()))
@@ -99,8 +111,13 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
 
     /// The one effort with which the far ones among these `stand_ins` reach the goal; no less than `least`.
     fn effort_for(&mut self, stand_ins: Vec<Vec<f32>>, least: f32) -> Result<Option<f32>, E> {
-        let (before, queries) = (self.tuned.efforts, stand_ins.into_iter().map(|query| (query, None)).collect());
-        let Some(mut trials) = self.trials(queries, MAX_READS)? else { return Ok(None) };
+        let (before, queries) = (
+            self.tuned.efforts,
+            stand_ins.into_iter().map(|query| (query, None)).collect(),
+        );
+        let Some(mut trials) = self.trials(queries, MAX_READS)? else {
+            return Ok(None);
+        };
         trials.retain(|trial| trial.closeness(self.goal) < before.far_below);
         // Then each far query gets the effort of the fringe.
         (self.tuned.efforts.far, self.familiar) = (0.0, Arc::default());
@@ -113,33 +130,51 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
     pub(super) fn try_real(&mut self, queries: Vec<Vec<f32>>, are_far: bool) -> Result<Option<()>, E> {
         let queries = queries.into_iter().map(|query| (query, None)).collect();
         let max_reads = if are_far { MAX_READS_FOR_FAR } else { MAX_READS };
-        let Some(mut trials) = self.trials(queries, max_reads)? else { return Ok(None) };
+        let Some(mut trials) = self.trials(queries, max_reads)? else {
+            return Ok(None);
+        };
         let Efforts { near, far_below, .. } = self.tuned.efforts;
         // A query also counts as far if its walks have gone astray, and these are the worst misses.
         trials.retain(|trial| are_far || trial.closeness(self.goal) >= far_below);
         if trials.len() < MIN_QUERIES / 2 {
             return Ok(Some(()));
         }
-        let recall =
-            if are_far { self.choose_far(trials) } else { self.choose(&mut trials, near, |efforts| &mut efforts.near) };
+        let recall = if are_far {
+            self.choose_far(trials)
+        } else {
+            self.choose(&mut trials, near, |efforts| &mut efforts.near)
+        };
         Ok(recall?.map(|recall| self.tuned.recalls[usize::from(are_far)] = recall.mean))
     }
 
     /// Sets the efforts for the familiar ones of these `trials`, for the fringe, and then for all. The recall is thus what searches get.
     fn choose_far(&mut self, trials: Vec<Trial>) -> Result<Option<Recall>, E> {
         let (goal, before @ Efforts { near, fringe, far, .. }) = (self.goal, self.tuned.efforts);
-        let kind = Familiar::among(trials.iter().map(|trial| (trial.query.clone(), trial.closeness(goal))).collect());
-        let (mut familiar, rest): (Vec<_>, Vec<_>) =
-            trials.into_iter().partition(|trial| kind.queries.contains(&trial.query));
-        let Some(least) = self.effort_for(kind.sums(QUERIES / 4), near.max(far / STEP))? else { return Ok(None) };
+        let kind = Familiar::among(
+            trials
+                .iter()
+                .map(|trial| (trial.query.clone(), trial.closeness(goal)))
+                .collect(),
+        );
+        let (mut familiar, rest): (Vec<_>, Vec<_>) = trials
+            .into_iter()
+            .partition(|trial| kind.queries.contains(&trial.query));
+        let Some(least) = self.effort_for(kind.sums(QUERIES / 4), near.max(far / STEP))? else {
+            return Ok(None);
+        };
         let least = least.min(far.max(near));
         self.familiar = kind.into();
-        let Some(_) = self.choose(&mut familiar, least, |efforts| &mut efforts.familiar)? else { return Ok(None) };
+        let Some(_) = self.choose(&mut familiar, least, |efforts| &mut efforts.familiar)? else {
+            return Ok(None);
+        };
         // Through the far effort, the fringe would only get more by making all other far queries many times dearer.
-        let (mut just_far, mut all): (Vec<_>, Vec<_>) =
-            rest.into_iter().partition(|trial| before.farness(trial.closeness(goal)) < 1.0);
+        let (mut just_far, mut all): (Vec<_>, Vec<_>) = rest
+            .into_iter()
+            .partition(|trial| before.farness(trial.closeness(goal)) < 1.0);
         if just_far.len() >= MIN_QUERIES / 5
-            && self.choose(&mut just_far, fringe.max(near), |efforts| &mut efforts.fringe)?.is_none()
+            && self
+                .choose(&mut just_far, fringe.max(near), |efforts| &mut efforts.fringe)?
+                .is_none()
         {
             return Ok(None);
         }
@@ -156,10 +191,18 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             if !(self.may_continue)() {
                 return Ok(None);
             }
-            let mut trial =
-                Trial { query, hidden, scores: HashMap::from_iter(hidden.map(|key| (key, None))), best: Vec::new() };
+            let mut trial = Trial {
+                query,
+                hidden,
+                scores: HashMap::from_iter(hidden.map(|key| (key, None))),
+                best: Vec::new(),
+            };
             trial.best = self.search(&mut trial, SearchOptions::EXACT)?.hits;
-            if let Some(own) = trial.best.first().filter(|best| hidden.is_none() && best.score >= STORED) {
+            if let Some(own) = trial
+                .best
+                .first()
+                .filter(|best| hidden.is_none() && best.score >= STORED)
+            {
                 trial.scores.insert(*trial.hidden.insert(own.key), None);
                 trial.best = self.search(&mut trial, SearchOptions::EXACT)?.hits;
             }
@@ -177,17 +220,32 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
 
     fn search(&self, trial: &mut Trial, accuracy: f32) -> Result<Found, E> {
         let (share, left_out) = (self.goal.share, trial.hidden);
-        let options = SearchOptions { accuracy, share, left_out, max_ties: 100, ..SearchOptions::new(K) };
+        let options = SearchOptions {
+            accuracy,
+            share,
+            left_out,
+            max_ties: 100,
+            ..SearchOptions::new(K)
+        };
         let _work = ThrottleGuard::begin(1);
         let (config, segments) = (&self.index.config, &self.index.segments());
         let Trial { query, scores, .. } = trial;
         let mut score = |key: &u64| {
             if !scores.contains_key(key) {
-                scores.insert(*key, (self.stored)(*key)?.iter().map(|own| dot(query, own)).reduce(f32::max));
+                scores.insert(
+                    *key,
+                    (self.stored)(*key)?.iter().map(|own| dot(query, own)).reduce(f32::max),
+                );
             }
             Ok(scores[key])
         };
-        let search = Search { config, segments, options, efforts: self.tuned.efforts, familiar: &self.familiar };
+        let search = Search {
+            config,
+            segments,
+            options,
+            efforts: self.tuned.efforts,
+            familiar: &self.familiar,
+        };
         let mut found = search.run(query, |keys| keys.iter().map(&mut score).collect())?;
         found.hits.truncate(K);
         Ok(found)
@@ -196,7 +254,9 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
     /// Sets the effort for near queries: the same for all walks, or more for those that are astray if that is less work.
     fn choose_near(&mut self, trials: &mut [Trial]) -> Result<Option<Recall>, E> {
         self.tuned.efforts.astray = 0.0;
-        let Some(even) = self.choose(trials, MIN_EFFORT, |efforts| &mut efforts.near)? else { return Ok(None) };
+        let Some(even) = self.choose(trials, MIN_EFFORT, |efforts| &mut efforts.near)? else {
+            return Ok(None);
+        };
         let efforts = self.tuned.efforts;
         if efforts.near > 2.0 * MIN_EFFORT {
             self.tuned.efforts.astray = 2.0 * efforts.near;
@@ -218,7 +278,18 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             *which(&mut self.tuned.efforts) = tried;
             self.recall(trials)
         };
-        let (mut low, mut tried, mut chosen) = (least, least, (least, Recall { mean: 0.0, sure: -1.0, work: 0 }));
+        let (mut low, mut tried, mut chosen) = (
+            least,
+            least,
+            (
+                least,
+                Recall {
+                    mean: 0.0,
+                    sure: -1.0,
+                    work: 0,
+                },
+            ),
+        );
         while chosen.1.sure < goal && tried <= MAX_EFFORT.min(8.0 * chosen.0).max(least) {
             let Some(recall) = measure(tried)? else { return Ok(None) };
             if recall.sure >= goal.min(chosen.1.sure + 0.002) {
@@ -229,7 +300,11 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
         while chosen.1.sure >= goal && chosen.0 > 1.1 * low {
             let tried = (low * chosen.0).sqrt();
             let Some(recall) = measure(tried)? else { return Ok(None) };
-            if recall.sure >= goal { chosen = (tried, recall) } else { low = tried }
+            if recall.sure >= goal {
+                chosen = (tried, recall)
+            } else {
+                low = tried
+            }
         }
         *which(&mut self.tuned.efforts) = chosen.0;
         Ok(Some(chosen.1))
@@ -245,7 +320,12 @@ impl<E, F: FnMut() -> bool> Measurement<'_, E, F> {
             work += found.work;
             // What has been removed since is not missed.
             trial.best.retain(|hit| !self.index.is_removed(hit.key));
-            all.extend(trial.best.first().map(|best| (best.score, recall(&trial.best, &found.hits, self.goal.share))));
+            all.extend(
+                trial
+                    .best
+                    .first()
+                    .map(|best| (best.score, recall(&trial.best, &found.hits, self.goal.share))),
+            );
         }
         Ok(Some(Recall::of(&all, self.goal.recall, work)))
     }
@@ -269,13 +349,23 @@ impl Recall {
             Self {
                 work,
                 mean,
-                sure: mean - some.iter().map(|(_, recall)| (recall - mean).powi(2)).sum::<f32>().sqrt() / count,
+                sure: mean
+                    - some
+                        .iter()
+                        .map(|(_, recall)| (recall - mean).powi(2))
+                        .sum::<f32>()
+                        .sqrt()
+                        / count,
             }
         };
         // Frames and copies are easy, and may be most of the sample. A new picture is like the rest.
         let lonely = &trials[..trials.len() / 3];
         let of_copies = lonely.last().map_or(1.0, |(poor, _)| 1.0 - (1.0 - poor) / 4.0);
-        let [all, rest] = [trials, &trials[..trials.partition_point(|(best, _)| *best <= of_copies)]].map(of);
+        let [all, rest] = [
+            trials,
+            &trials[..trials.partition_point(|(best, _)| *best <= of_copies)],
+        ]
+        .map(of);
         // The loneliest may miss a little more.
         Self {
             work,
@@ -298,7 +388,9 @@ fn recall(best: &[Hit], found: &[Hit], share: f32) -> f32 {
     let (mut sum, mut all) = (0.0, 0.0);
     for (rank, best) in best.iter().enumerate() {
         all += weight(rank, K, share);
-        sum += found.next_if(|found| found.score >= best.score).map_or(0.0, |_| weight(rank, K, share));
+        sum += found
+            .next_if(|found| found.score >= best.score)
+            .map_or(0.0, |_| weight(rank, K, share));
     }
     sum / all
 }
@@ -306,11 +398,19 @@ fn recall(best: &[Hit], found: &[Hit], share: f32) -> f32 {
 /// Queries that are like words: far from all embeddings, and along directions in which these differ.
 fn stand_ins(embeddings: &[(Vec<f32>, Option<u64>)]) -> Vec<Vec<f32>> {
     let of = |six: &[(Vec<f32>, Option<u64>)]| {
-        let sum =
-            |at: usize| six.iter().zip([1.0, -1.0].iter().cycle()).map(|((own, _), sign)| own[at] * sign).sum::<f32>();
+        let sum = |at: usize| {
+            six.iter()
+                .zip([1.0, -1.0].iter().cycle())
+                .map(|((own, _), sign)| own[at] * sign)
+                .sum::<f32>()
+        };
         // The same numbers in reverse are a direction in which they hardly differ.
         let dimension = six[0].0.len();
-        unit((0..dimension).map(|at| sum(at) + 2.0 * sum(dimension - 1 - at)).collect())
+        unit(
+            (0..dimension)
+                .map(|at| sum(at) + 2.0 * sum(dimension - 1 - at))
+                .collect(),
+        )
     };
     embeddings.chunks_exact(6).map(of).collect()
 }

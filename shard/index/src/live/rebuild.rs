@@ -31,8 +31,14 @@ impl LiveIndex {
 
     /// Changes over to codes if that saves enough memory, or much sooner if it `is_urgent`. That takes seconds. Returns whether it did.
     pub fn shorten_if_due(&self, is_urgent: bool) -> bool {
-        let (segments, least) = (self.segments(), self.config.codes_above_bytes / if is_urgent { EARLY } else { 1 });
-        let (rows, is_done) = (rows_of(&segments), segments.iter().all(|segment| segment.rows.codec.is_codes()));
+        let (segments, least) = (
+            self.segments(),
+            self.config.codes_above_bytes / if is_urgent { EARLY } else { 1 },
+        );
+        let (rows, is_done) = (
+            rows_of(&segments),
+            segments.iter().all(|segment| segment.rows.codec.is_codes()),
+        );
         // During a rebuild it has to wait.
         if is_done || rows < MIN_ROWS || rows * self.saved_per_row() < least || self.successor.is_locked() {
             return false;
@@ -71,11 +77,19 @@ impl LiveIndex {
     pub fn rebuild_bytes(&self) -> Option<usize> {
         let segments = self.segments();
         let run = &segments[self.overdue(&segments)?];
-        Some(run.iter().map(|segment| living(&segment.rows) * self.bytes_to_build(&segment.rows.codec)).sum())
+        Some(
+            run.iter()
+                .map(|segment| living(&segment.rows) * self.bytes_to_build(&segment.rows.codec))
+                .sum(),
+        )
     }
 
     fn overdue(&self, segments: &[Arc<Segment>]) -> Option<Range<usize>> {
-        let sizes = Vec::from_iter(segments.iter().map(|segment| (living(&segment.rows), segment.rows.removed())));
+        let sizes = Vec::from_iter(
+            segments
+                .iter()
+                .map(|segment| (living(&segment.rows), segment.rows.removed())),
+        );
         overdue(&sizes, self.config.segment_rows)
     }
 
@@ -88,7 +102,9 @@ impl LiveIndex {
     ) -> Result<bool, E> {
         // Meanwhile segments are only appended, so that their numbers stay.
         let (_successor, segments) = (self.successor.lock(), self.segments());
-        let Some(run) = self.overdue(&segments) else { return Ok(true) };
+        let Some(run) = self.overdue(&segments) else {
+            return Ok(true);
+        };
         let codec = self.codec_for(&segments[run.clone()], segments[run.start].rows.codec.is_codes());
         drop(segments);
         self.replace(run, codec, false, stored, &mut may_continue)
@@ -102,10 +118,17 @@ impl LiveIndex {
         may_continue: &mut dyn FnMut() -> bool,
     ) -> Result<bool, E> {
         let _successor = self.successor.lock();
-        while let Some(at) = self.segments().iter().rposition(|segment| segment.rows.codec.is_codes() != to_codes) {
+        while let Some(at) = self
+            .segments()
+            .iter()
+            .rposition(|segment| segment.rows.codec.is_codes() != to_codes)
+        {
             let segments = self.segments();
             // The last segment may be too young for a centre of its own.
-            let codec = self.codec_for(&segments[if segments[at].rows.len() < MIN_ROWS { 0 } else { at }..], to_codes);
+            let codec = self.codec_for(
+                &segments[if segments[at].rows.len() < MIN_ROWS { 0 } else { at }..],
+                to_codes,
+            );
             drop(segments);
             if !self.replace(at..at + 1, codec, true, stored, may_continue)? {
                 return Ok(false);
@@ -121,7 +144,9 @@ impl LiveIndex {
         }
         let (mut sum, mut count) = (vec![0.0; self.config.dimension], 0.0f32);
         for (rows, row) in sample(segments, SAMPLE, 0).filter(|(rows, row)| !rows.is_removed(*row)) {
-            sum.iter_mut().zip(rows.embedding(row)).for_each(|(sum, own)| *sum += own);
+            sum.iter_mut()
+                .zip(rows.embedding(row))
+                .for_each(|(sum, own)| *sum += own);
             count += 1.0;
         }
         Codec::codes(sum.into_iter().map(|sum| sum / count.max(1.0)).collect())
@@ -178,8 +203,14 @@ impl LiveIndex {
         let later = &segments[run.end..];
         let is_last =
             (rows_of(later) == 0 || was_last && matches!(later, [only] if only.linked() == 0)) && new.can_grow();
-        later.iter().filter(|_| is_last).for_each(|later| append_all(&later.rows, &new.rows));
-        let (end, is_needed) = (if is_last { segments.len() } else { run.end }, is_last || new.rows.len() > 0);
+        later
+            .iter()
+            .filter(|_| is_last)
+            .for_each(|later| append_all(&later.rows, &new.rows));
+        let (end, is_needed) = (
+            if is_last { segments.len() } else { run.end },
+            is_last || new.rows.len() > 0,
+        );
         Arc::make_mut(&mut segments).splice(run.start..end, is_needed.then(|| Arc::new(new)));
         Ok(true)
     }
@@ -198,7 +229,11 @@ fn append_all(from: &Rows, to: &Rows) {
 /// Copies the rows of one key. Codes are made from the stored embeddings, unless the key is about to be removed.
 fn copy<E>(from: &Rows, rows: &[usize], to: &Rows, stored: Stored<E>) -> Result<(), E> {
     let key = from.key(rows[0]);
-    let exact = if from.codec.is_codes() { stored(key)? } else { Vec::new() };
+    let exact = if from.codec.is_codes() {
+        stored(key)?
+    } else {
+        Vec::new()
+    };
     for (at, row) in rows.iter().enumerate() {
         match exact.get(at) {
             Some(embedding) => to.push(key, embedding),
@@ -213,18 +248,35 @@ fn copy<E>(from: &Rows, rows: &[usize], to: &Rows, stored: Stored<E>) -> Result<
 /// living and its removed rows. A merged one has at most `limit` rows.
 fn overdue(segments: &[(usize, usize)], limit: usize) -> Option<Range<usize>> {
     // Each rebuild is followed by a checkpoint of all segments, which a few removed rows are not worth.
-    let least =
-        MIN_REMOVED.max(segments.iter().map(|(living, removed)| living + removed).sum::<usize>().min(limit) / 8);
+    let least = MIN_REMOVED.max(
+        segments
+            .iter()
+            .map(|(living, removed)| living + removed)
+            .sum::<usize>()
+            .min(limit)
+            / 8,
+    );
     let is_worn =
         |(_, (living, removed)): &(usize, &(usize, usize))| *removed >= least.max((living + removed).div_ceil(ONE_IN));
-    let worn = segments.iter().enumerate().filter(is_worn).min_by_key(|(_, (living, removed))| 1000 * living / removed);
+    let worn = segments
+        .iter()
+        .enumerate()
+        .filter(is_worn)
+        .min_by_key(|(_, (living, removed))| 1000 * living / removed);
     // Segments of very different sizes stay apart, so that a row is not rebuilt again and again.
     let joins = |a: usize, b: usize| a + b <= limit && a.max(b) <= 4 * a.min(b) + CHUNK;
-    let small = || segments[..segments.len() - 1].windows(2).position(|pair| joins(pair[0].0, pair[1].0));
+    let small = || {
+        segments[..segments.len() - 1]
+            .windows(2)
+            .position(|pair| joins(pair[0].0, pair[1].0))
+    };
     let first = worn.map(|(at, _)| at).or_else(small)?;
     let (mut run, mut rows) = (first..first + 1, segments[first].0);
-    let neighbours =
-        |run: &Range<usize>| [run.end, run.start.wrapping_sub(1)].into_iter().filter(|at| *at < segments.len());
+    let neighbours = |run: &Range<usize>| {
+        [run.end, run.start.wrapping_sub(1)]
+            .into_iter()
+            .filter(|at| *at < segments.len())
+    };
     while let Some(at) = neighbours(&run).find(|at| joins(rows, segments[*at].0)) {
         (run, rows) = (run.start.min(at)..run.end.max(at + 1), rows + segments[at].0);
     }
@@ -239,9 +291,23 @@ mod tests {
     fn worn_and_small_segments_are_rebuilt_with_the_neighbours_that_fit() {
         assert_eq!(overdue(&[(0, 0)], 1_000), None);
         assert_eq!(overdue(&[(700, 300), (500, 500), (1_000, 0)], 1_000), Some(1..2));
-        assert_eq!(overdue(&[(1_000, 0), (200, 0), (400, 600), (300, 0), (9, 0)], 1_000), Some(1..5));
-        assert_eq!(overdue(&[(50_000, 0), (2_000, 0), (3_000, 0), (30_000, 0)], 100_000), Some(1..3));
-        assert_eq!(overdue(&[(3_000, 0), (2_000, 0)], 100_000), None, "the last one still grows");
-        assert_eq!(overdue(&[(90_000, 0), (100, 5_000)], 100_000), None, "a few removed rows are not urgent");
+        assert_eq!(
+            overdue(&[(1_000, 0), (200, 0), (400, 600), (300, 0), (9, 0)], 1_000),
+            Some(1..5)
+        );
+        assert_eq!(
+            overdue(&[(50_000, 0), (2_000, 0), (3_000, 0), (30_000, 0)], 100_000),
+            Some(1..3)
+        );
+        assert_eq!(
+            overdue(&[(3_000, 0), (2_000, 0)], 100_000),
+            None,
+            "the last one still grows"
+        );
+        assert_eq!(
+            overdue(&[(90_000, 0), (100, 5_000)], 100_000),
+            None,
+            "a few removed rows are not urgent"
+        );
     }
 }

@@ -45,8 +45,21 @@ pub(crate) struct Tuned {
 impl Default for Tuned {
     fn default() -> Self {
         let ([far, fringe, familiar, astray], [far_below, unrelated]) = ([0.0; 4], [-1.0; 2]);
-        let efforts = Efforts { target: 0.97, near: UNMEASURED, far, fringe, familiar, far_below, unrelated, astray };
-        Self { efforts, share: 0.0, recalls: [0.0; 2] }
+        let efforts = Efforts {
+            target: 0.97,
+            near: UNMEASURED,
+            far,
+            fringe,
+            familiar,
+            far_below,
+            unrelated,
+            astray,
+        };
+        Self {
+            efforts,
+            share: 0.0,
+            recalls: [0.0; 2],
+        }
     }
 }
 
@@ -79,7 +92,11 @@ impl Traffic {
     fn due(&self, is_stale: bool, are_far: bool) -> Vec<Vec<f32>> {
         let is_pause = self.last.is_none_or(|last| last.elapsed() >= QUIET);
         let most = MAX_UNTRIED[usize::from(!is_pause)];
-        let enough = if is_pause || are_far { (3 * self.measured).clamp(MIN_QUERIES, most) } else { most };
+        let enough = if is_pause || are_far {
+            (3 * self.measured).clamp(MIN_QUERIES, most)
+        } else {
+            most
+        };
         let is_due = self.queries.len() >= MIN_QUERIES && (is_stale || self.noted - self.measured >= enough);
         let numbers = |(_, bytes): &(i32, Vec<i8>)| unit(bytes.iter().map(|x| f32::from(*x)).collect());
         self.queries.iter().rev().filter(|_| is_due).map(numbers).collect()
@@ -88,7 +105,11 @@ impl Traffic {
 
 impl Tuner {
     pub(super) fn new(tuned: Tuned, changes: usize) -> Self {
-        Self { tuned: tuned.into(), changes: changes.into(), ..Self::default() }
+        Self {
+            tuned: tuned.into(),
+            changes: changes.into(),
+            ..Self::default()
+        }
     }
 
     pub(super) fn tuned(&self) -> Tuned {
@@ -96,8 +117,21 @@ impl Tuner {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        let familiar: usize = self.familiar.lock().queries.iter().map(|query| size_of_val(&query[..])).sum();
-        familiar + self.traffic.lock().iter().flat_map(|own| &own.queries).map(|(_, bytes)| bytes.len()).sum::<usize>()
+        let familiar: usize = self
+            .familiar
+            .lock()
+            .queries
+            .iter()
+            .map(|query| size_of_val(&query[..]))
+            .sum();
+        familiar
+            + self
+                .traffic
+                .lock()
+                .iter()
+                .flat_map(|own| &own.queries)
+                .map(|(_, bytes)| bytes.len())
+                .sum::<usize>()
     }
 
     pub(super) fn note_changes(&self, rows: usize) {
@@ -128,22 +162,53 @@ impl Tuner {
 impl LiveIndex {
     /// Its measured recall at the usual accuracy, for the kinds of queries that it has lately got. `None` until it is measured, or after a large load.
     pub fn recall(&self) -> Option<f32> {
-        let (Tuned { share, recalls: [near, far], .. }, counts) =
-            (self.tuner.tuned(), self.tuner.traffic.lock().each_ref().map(|traffic| traffic.count));
-        let of_far = if far > 0.0 { counts[1] as f32 / (counts[0] + counts[1]).max(1) as f32 } else { 0.0 };
+        let (
+            Tuned {
+                share,
+                recalls: [near, far],
+                ..
+            },
+            counts,
+        ) = (
+            self.tuner.tuned(),
+            self.tuner.traffic.lock().each_ref().map(|traffic| traffic.count),
+        );
+        let of_far = if far > 0.0 {
+            counts[1] as f32 / (counts[0] + counts[1]).max(1) as f32
+        } else {
+            0.0
+        };
         let is_known = share > 0.0 && self.changed() < OUTGROWN;
-        if self.misses_nothing() { Some(1.0) } else { is_known.then_some(near + (far - near) * of_far) }
+        if self.misses_nothing() {
+            Some(1.0)
+        } else {
+            is_known.then_some(near + (far - near) * of_far)
+        }
     }
 
     /// Those that it has measured, and more for what has changed since: up to twice as much, once it has doubled.
     pub(crate) fn efforts(&self) -> Efforts {
         let Tuned { efforts, share, .. } = self.tuner.tuned();
         let changed = if share > 0.0 { self.changed() } else { 0.0 };
-        let Efforts { near, far, fringe, familiar, astray, .. } = efforts;
+        let Efforts {
+            near,
+            far,
+            fringe,
+            familiar,
+            astray,
+            ..
+        } = efforts;
         let [near, far, fringe, familiar, astray] =
             [near, far, fringe, familiar, astray].map(|own| own * (1.0 + changed.min(1.0)));
         let near = if changed < OUTGROWN { near } else { near.max(UNMEASURED) };
-        Efforts { near, far, fringe, familiar, astray, ..efforts }
+        Efforts {
+            near,
+            far,
+            fringe,
+            familiar,
+            astray,
+            ..efforts
+        }
     }
 
     pub(crate) fn familiar(&self) -> Arc<Familiar> {
@@ -156,7 +221,9 @@ impl LiveIndex {
     }
 
     fn misses_nothing(&self) -> bool {
-        self.segments().iter().all(|segment| !segment.rows.codec.is_codes() && segment.graph().rows() == 0)
+        self.segments()
+            .iter()
+            .all(|segment| !segment.rows.codec.is_codes() && segment.graph().rows() == 0)
     }
 
     /// Measures its recall and chooses its effort, if it has changed much, or the `goal` has, or if it has got many queries. It
@@ -174,7 +241,11 @@ impl LiveIndex {
         let rows = rows_of(&self.segments());
         let is_stale = !has_goal || changes > if is_idle && self.is_quiet() { rows / 16 } else { rows };
         // While many rows wait for their links or for a graph, a measurement would mostly be one of scans.
-        let lacking: usize = self.segments().iter().map(|own| own.linked().saturating_sub(own.graph().rows())).sum();
+        let lacking: usize = self
+            .segments()
+            .iter()
+            .map(|own| own.linked().saturating_sub(own.graph().rows()))
+            .sum();
         if self.misses_nothing() || self.unindexed() > rows / 8 || lacking > (rows / 2).max(self.config.exact_below) {
             return Ok(false);
         }
@@ -184,14 +255,23 @@ impl LiveIndex {
         });
         // What was measured on other rows is forgotten.
         let familiar = if is_stale { Arc::default() } else { self.familiar() };
-        let mut measurement = Measurement { index: self, goal, stored, may_continue, tuned, familiar };
+        let mut measurement = Measurement {
+            index: self,
+            goal,
+            stored,
+            may_continue,
+            tuned,
+            familiar,
+        };
         (measurement.tuned.efforts.target, measurement.tuned.share) = (goal.recall, goal.share);
         let mut tried = Vec::new();
         if is_stale && measurement.try_own(changes, asked[1].2.is_empty())?.is_none() {
             return Ok(false);
         }
         for (are_far, noted, queries) in asked.into_iter().filter(|(_, _, queries)| !queries.is_empty()) {
-            let Some(()) = measurement.try_real(queries, are_far)? else { return Ok(false) };
+            let Some(()) = measurement.try_real(queries, are_far)? else {
+                return Ok(false);
+            };
             tried.push((usize::from(are_far), noted));
         }
         if !is_stale && tried.is_empty() {
@@ -208,8 +288,12 @@ impl LiveIndex {
         }
         *self.tuner.tuned.lock() = tuned;
         *self.tuner.familiar.lock() = measurement.familiar;
-        tried.into_iter().for_each(|(kind, noted)| self.tuner.traffic.lock()[kind].measured = noted);
-        self.tuner.changes.fetch_sub(usize::from(is_stale) * changes, Ordering::Relaxed);
+        tried
+            .into_iter()
+            .for_each(|(kind, noted)| self.tuner.traffic.lock()[kind].measured = noted);
+        self.tuner
+            .changes
+            .fetch_sub(usize::from(is_stale) * changes, Ordering::Relaxed);
         Ok(true)
     }
 }

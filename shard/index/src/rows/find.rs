@@ -17,7 +17,11 @@ impl Rows {
 
     /// Finds the rows of many keys, which should ascend.
     pub(crate) fn finder(&self) -> Finder<'_> {
-        Finder { rows: self, row: 0, number: 0 }
+        Finder {
+            rows: self,
+            row: 0,
+            number: 0,
+        }
     }
 
     /// The rows of a key, by galloping search: fast if they are not far after `from`. Sets `from` to where they begin, or would.

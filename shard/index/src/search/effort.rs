@@ -46,7 +46,14 @@ impl Efforts {
 
     /// The effort for a query of this [`closeness`].
     fn of(&self, closeness: f32, is_familiar: bool) -> f32 {
-        let Self { near, fringe, far, familiar, far_below, .. } = *self;
+        let Self {
+            near,
+            fringe,
+            far,
+            familiar,
+            far_below,
+            ..
+        } = *self;
         let fringe = fringe.max(near);
         match is_familiar {
             _ if closeness >= far_below => near,
@@ -75,7 +82,13 @@ pub(super) struct Effort<'a> {
 
 impl<'a> Effort<'a> {
     pub(super) fn new(efforts: &'a Efforts, options: &'a SearchOptions<'a>, all_rows: usize) -> Self {
-        Self { efforts, options, all_rows, chosen: efforts.near, hits: options.k }
+        Self {
+            efforts,
+            options,
+            all_rows,
+            chosen: efforts.near,
+            hits: options.k,
+        }
     }
 
     /// Notes the [`closeness`] so far, and the number of hits.
@@ -94,7 +107,11 @@ impl<'a> Effort<'a> {
 
     /// The same for a scan, which only brings allowed rows. The least score is mostly that of other shares' hits, which few beat.
     pub(super) fn likely_depth_of_scan(&self, rows: usize) -> usize {
-        let share = if self.options.least > f32::MIN { self.options.share } else { 1.0 };
+        let share = if self.options.least > f32::MIN {
+            self.options.share
+        } else {
+            1.0
+        };
         (self.likely_depth(rows, rows) as f32 * share) as usize
     }
 
@@ -115,28 +132,55 @@ impl<'a> Effort<'a> {
         let is_astray = nearest < self.efforts.unrelated.midpoint(line.score.max(self.efforts.unrelated));
         let most = (self.options.accuracy * self.efforts.astray) as usize;
         // In steps, because the first row of the right cluster ends it. Further steps would waste a wide walk before a scan.
-        if has < most && is_astray { width.max(most).min(2 * has) } else { width }
+        if has < most && is_astray {
+            width.max(most).min(2 * has)
+        } else {
+            width
+        }
     }
 
     /// The line for these hits, each of which has the deviation of its estimate.
     pub(super) fn line(&self, hits: &[(Hit, f32)]) -> Line {
-        let SearchOptions { k, accuracy, share, least, .. } = *self.options;
+        let SearchOptions {
+            k,
+            accuracy,
+            share,
+            least,
+            ..
+        } = *self.options;
         let score = hits.get(k - 1).map_or(least, |(worst, _)| worst.score.max(least));
         if accuracy >= SearchOptions::EXACT || hits.first().is_some_and(|(_, deviation)| *deviation == 0.0) {
-            return Line { score, deviations: CERTAIN };
+            return Line {
+                score,
+                deviations: CERTAIN,
+            };
         }
         let gaps = hits.iter().take_while(|(hit, _)| hit.score >= score);
         // Another hit may be right on the line.
-        let gaps = gaps.map(|(hit, deviation)| (hit.score - score) / deviation.max(1e-9)).chain([0.0]).take(k);
+        let gaps = gaps
+            .map(|(hit, deviation)| (hit.score - score) / deviation.max(1e-9))
+            .chain([0.0])
+            .take(k);
         let gaps = Vec::from_iter(gaps.enumerate().map(|(rank, gap)| (weight(rank, k, share), gap)));
         let all: f32 = gaps.iter().map(|(weight, _)| weight).sum();
         let allowed = all * (1.0 - self.efforts.target) * MISSES_OF_READING / (accuracy * accuracy);
-        let missed = |deviations: f32| gaps.iter().map(|(weight, gap)| weight * tail(deviations + gap)).sum::<f32>();
+        let missed = |deviations: f32| {
+            gaps.iter()
+                .map(|(weight, gap)| weight * tail(deviations + gap))
+                .sum::<f32>()
+        };
         let halve = |(low, high): (f32, f32), _| {
             let middle = low.midpoint(high);
-            if missed(middle) > allowed { (middle, high) } else { (low, middle) }
+            if missed(middle) > allowed {
+                (middle, high)
+            } else {
+                (low, middle)
+            }
         };
-        Line { score, deviations: (0..8).fold((0.0, CERTAIN), halve).1 }
+        Line {
+            score,
+            deviations: (0..8).fold((0.0, CERTAIN), halve).1,
+        }
     }
 }
 
@@ -169,10 +213,21 @@ mod tests {
 
     #[test]
     fn hits_that_lie_close_together_make_a_search_read_deeper() {
-        let efforts = Efforts { target: 0.96, ..Tuned::default().efforts };
+        let efforts = Efforts {
+            target: 0.96,
+            ..Tuned::default().efforts
+        };
         let options = SearchOptions::new(10);
         let deviations = |gap: f32| {
-            let hits = Vec::from_iter((0..10u8).map(|i| (Hit { key: 1, score: 0.9 - gap * f32::from(i) }, 0.01)));
+            let hits = Vec::from_iter((0..10u8).map(|i| {
+                (
+                    Hit {
+                        key: 1,
+                        score: 0.9 - gap * f32::from(i),
+                    },
+                    0.01,
+                )
+            }));
             Effort::new(&efforts, &options, 100).line(&hits).deviations
         };
         // One in a hundred may be missed: of all ten alike, or one in ten of the last one.
@@ -182,15 +237,35 @@ mod tests {
     /// The far effort may be a scan of millions.
     #[test]
     fn only_a_clearly_far_query_gets_the_whole_far_effort_and_not_in_steps() {
-        let efforts = Efforts { near: 100.0, fringe: 400.0, far: 1e4, ..Tuned::default().efforts };
-        let efforts = Efforts { far_below: 0.6, unrelated: 0.4, astray: 800.0, ..efforts };
+        let efforts = Efforts {
+            near: 100.0,
+            fringe: 400.0,
+            far: 1e4,
+            ..Tuned::default().efforts
+        };
+        let efforts = Efforts {
+            far_below: 0.6,
+            unrelated: 0.4,
+            astray: 800.0,
+            ..efforts
+        };
         let options = SearchOptions::new(10);
         let mut effort = Effort::new(&efforts, &options, 100);
         for (closeness, width) in [(0.6, 115), (0.599_99, 415), (0.55, 2_015), (0.5, 10_015), (0.1, 10_015)] {
             effort.update(closeness, 10, false);
             assert!(effort.width(100, 100, 10).abs_diff(width) < 2, "{closeness}");
         }
-        let next = |has| effort.next_width(has, 10_000, 0.1, Line { score: 0.1, deviations: 0.0 });
+        let next = |has| {
+            effort.next_width(
+                has,
+                10_000,
+                0.1,
+                Line {
+                    score: 0.1,
+                    deviations: 0.0,
+                },
+            )
+        };
         assert_eq!([100, 400, 800].map(next), [200, 800, 10_000]);
     }
 

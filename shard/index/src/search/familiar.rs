@@ -17,15 +17,30 @@ impl Familiar {
     /// The kind that most of these unit vectors are of, if any. Each comes with its [`closeness`](super::effort::closeness).
     pub(crate) fn among(all: Vec<(Vec<f32>, f32)>) -> Self {
         let with_likeness = |(own, close): &(Vec<f32>, f32)| {
-            (own.clone(), likeness(all.iter().map(|(other, _)| other).filter(|other| *other != own), own), *close)
+            (
+                own.clone(),
+                likeness(all.iter().map(|(other, _)| other).filter(|other| *other != own), own),
+                *close,
+            )
         };
         let alike = Vec::from_iter(all.iter().map(with_likeness).filter(|(_, like, close)| like > close));
         let least_likeness = fence(alike.iter().map(|(_, like, _)| *like).collect());
         let least_closeness = fence(alike.iter().map(|(_, _, close)| *close).collect());
-        let mut kind = Self { queries: Vec::new(), least_likeness, least_closeness };
-        kind.queries =
-            alike.into_iter().filter(|(_, like, close)| kind.admits(*like, *close)).map(|own| own.0).collect();
-        if kind.queries.len() >= MIN_QUERIES { kind } else { Self::default() }
+        let mut kind = Self {
+            queries: Vec::new(),
+            least_likeness,
+            least_closeness,
+        };
+        kind.queries = alike
+            .into_iter()
+            .filter(|(_, like, close)| kind.admits(*like, *close))
+            .map(|own| own.0)
+            .collect();
+        if kind.queries.len() >= MIN_QUERIES {
+            kind
+        } else {
+            Self::default()
+        }
     }
 
     /// At most `count` queries of this kind that are about three things at once. Such ones would be admitted, but their hits are
@@ -36,7 +51,11 @@ impl Familiar {
         let mean = Vec::from_iter((0..dimension).map(mean_of));
         // What all have in common keeps its weight.
         let sum = |first: usize| {
-            let own = |at: usize| (0..3).map(|third| all[first + third * (all.len() / 3)][at] - mean[at]).sum::<f32>();
+            let own = |at: usize| {
+                (0..3)
+                    .map(|third| all[first + third * (all.len() / 3)][at] - mean[at])
+                    .sum::<f32>()
+            };
             unit((0..dimension).map(|at| mean[at] + own(at) / 3f32.sqrt()).collect())
         };
         (0..count.min(all.len() / 3)).map(sum).collect()

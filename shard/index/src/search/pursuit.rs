@@ -13,9 +13,13 @@ const WIDTH: usize = 4;
 
 /// Leads a `walk` of this `width` to further parts of its `query`, as long as these have hits.
 pub(super) fn pursue(walk: &mut Walk, width: usize, rows: &Rows, (probe, query): (&Probe, &Query)) {
-    let [mut best, ref others @ ..] = walk.best(K)[..] else { return };
-    let (of_best, others) =
-        (rows.codec.query_of_row(&rows.row(best as usize)), others.iter().map(|row| rows.row(*row as usize)));
+    let [mut best, ref others @ ..] = walk.best(K)[..] else {
+        return;
+    };
+    let (of_best, others) = (
+        rows.codec.query_of_row(&rows.row(best as usize)),
+        others.iter().map(|row| rows.row(*row as usize)),
+    );
     // A query for one thing lies among its hits, so that hardly any of these is nearer to the best one than to the query.
     if others.filter(|row| of_best.rough(row) > query.rough(row)).count() <= 1 {
         return;
@@ -24,11 +28,19 @@ pub(super) fn pursue(walk: &mut Walk, width: usize, rows: &Rows, (probe, query):
     for _ in 0..MAX_PURSUITS {
         let part = unit(rows.embedding(best as usize));
         let along = dot(&residual, &part);
-        residual = unit(residual.iter().zip(part).map(|(own, part)| own - along * part).collect());
+        residual = unit(
+            residual
+                .iter()
+                .zip(part)
+                .map(|(own, part)| own - along * part)
+                .collect(),
+        );
         let found = walk.nearest_to(&rows.codec.query(&Probe::new(&residual)), WIDTH);
         walk.begin_at(&found);
         walk.widen(width);
-        let Some(next) = found.first().filter(|row| walk.best(K).contains(row)) else { return };
+        let Some(next) = found.first().filter(|row| walk.best(K).contains(row)) else {
+            return;
+        };
         best = *next;
     }
 }

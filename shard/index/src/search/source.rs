@@ -29,7 +29,12 @@ pub(super) struct Target<'a> {
 
 impl<'a> Target<'a> {
     pub(super) fn new(segment: &'a Segment, probe: &'a Probe<'a>) -> Self {
-        Self { rows: &segment.rows, graph: segment.graph(), probe, query: segment.rows.codec.query(probe) }
+        Self {
+            rows: &segment.rows,
+            graph: segment.graph(),
+            probe,
+            query: segment.rows.codec.query(probe),
+        }
     }
 
     /// One for the rows of the graph, and one for the later ones.
@@ -38,11 +43,24 @@ impl<'a> Target<'a> {
             let keys = self.rows.key(range.clone().next()?)..=self.rows.key(range.end - 1);
             let per_key = self.rows.len() as f64 / self.rows.key_count() as f64;
             let count = |allowed: &dyn AllowList| allowed.count(keys, (range.len() as f64 / per_key) as usize) as f64;
-            let allowed = search.options.allowed.map_or(range.len(), |allowed| (count(allowed) * per_key) as usize);
+            let allowed = search
+                .options
+                .allowed
+                .map_or(range.len(), |allowed| (count(allowed) * per_key) as usize);
             let (way, brought) = (Way::Undecided, Vec::new());
-            Some(Source { target: self, range, allowed, way, width: 0, brought, nearest: f32::MIN })
+            Some(Source {
+                target: self,
+                range,
+                allowed,
+                way,
+                width: 0,
+                brought,
+                nearest: f32::MIN,
+            })
         };
-        [source(0..self.graph.rows()), source(self.graph.rows()..self.rows.len())].into_iter().flatten()
+        [source(0..self.graph.rows()), source(self.graph.rows()..self.rows.len())]
+            .into_iter()
+            .flatten()
     }
 }
 
@@ -71,7 +89,10 @@ impl Candidate<'_> {
     }
 
     pub(super) fn next_copy(&self) -> Option<Self> {
-        Some(Self { row: self.target.graph.next_copy(self.row).filter(|_| self.has_copies)?, ..*self })
+        Some(Self {
+            row: self.target.graph.next_copy(self.row).filter(|_| self.has_copies)?,
+            ..*self
+        })
     }
 }
 
@@ -106,7 +127,11 @@ impl<'a> Source<'a> {
 
     /// Its cost so far, in rows of a walk's width.
     pub(super) fn work(&self) -> usize {
-        if self.is_walked() { self.width } else { self.allowed / SCANNED_PER_WALKED }
+        if self.is_walked() {
+            self.width
+        } else {
+            self.allowed / SCANNED_PER_WALKED
+        }
     }
 
     pub(super) fn is_walked(&self) -> bool {
@@ -115,13 +140,18 @@ impl<'a> Source<'a> {
 
     /// The score of each row that it has brought, and how likely a random filter of the search's share would allow it.
     pub(super) fn estimates(&self) -> impl Iterator<Item = (f32, f32)> {
-        self.brought.iter().map(|estimate| (estimate.score, self.allowed as f32 / self.rows() as f32))
+        self.brought
+            .iter()
+            .map(|estimate| (estimate.score, self.allowed as f32 / self.rows() as f32))
     }
 
     /// Appends further candidates to `out`, if the search needs them. At first there is no `line`.
     pub(super) fn widen(&mut self, search: &Search, effort: &Effort, line: Option<Line>, out: &mut Vec<Candidate<'a>>) {
         let reaches = |line: Line| {
-            self.brought.iter().filter(|one| one.reach(line.deviations) + one.roughness >= line.score).count()
+            self.brought
+                .iter()
+                .filter(|one| one.reach(line.deviations) + one.roughness >= line.score)
+                .count()
         };
         let mut depth = line.map_or_else(|| effort.likely_depth(self.rows(), self.allowed), reaches);
         if !matches!(self.way, Way::Scan { .. }) {
@@ -160,7 +190,12 @@ impl<'a> Source<'a> {
 
     /// Returns `false` if the graph leads to too few rows.
     fn walk(&mut self, search: &Search, width: usize, out: &mut Vec<Candidate<'a>>) -> bool {
-        let Target { rows, graph, query, probe } = self.target;
+        let Target {
+            rows,
+            graph,
+            query,
+            probe,
+        } = self.target;
         let walk = match std::mem::replace(&mut self.way, Way::Undecided) {
             Way::Walk(mut begun) => {
                 begun.widen(width);
@@ -193,11 +228,19 @@ impl<'a> Source<'a> {
         };
         // In that order, no row reaches the line of an exact search behind one that does not.
         let is_exact = search.options.accuracy >= SearchOptions::EXACT;
-        let rank = |row: &Row| if is_exact { query.estimate(row).reach(CERTAIN) } else { query.rough(row) };
+        let rank = |row: &Row| {
+            if is_exact {
+                query.estimate(row).reach(CERTAIN)
+            } else {
+                query.rough(row)
+            }
+        };
         let (mut best, mut worst) = (Vec::new(), None);
         let mut compare = |batch: &mut Vec<usize>| {
             for (at, row) in batch.iter().enumerate() {
-                batch.get(at + PREFETCH_DISTANCE).inspect(|later| rows.prefetch(**later));
+                batch
+                    .get(at + PREFETCH_DISTANCE)
+                    .inspect(|later| rows.prefetch(**later));
                 let scored = Scored::new(*row, rank(&rows.row(*row)));
                 if Some(scored) > worst && checked.is_none_or(|allowed| allowed.contains(rows.key(*row))) {
                     best.push(scored);
@@ -217,13 +260,21 @@ impl<'a> Source<'a> {
             }
         };
         match listed {
-            Some(few) => few.for_each(rows.key(self.range.start)..=rows.key(self.range.end - 1), &mut |number, key| {
-                add(finder.find(number, key))
-            }),
-            None => self.range.clone().step_by(BATCH).for_each(|first| add(first..self.range.end.min(first + BATCH))),
+            Some(few) => few.for_each(
+                rows.key(self.range.start)..=rows.key(self.range.end - 1),
+                &mut |number, key| add(finder.find(number, key)),
+            ),
+            None => self
+                .range
+                .clone()
+                .step_by(BATCH)
+                .for_each(|first| add(first..self.range.end.min(first + BATCH))),
         }
         compare(&mut batch);
-        Way::Scan { rest: best, is_cut: worst.is_some() }
+        Way::Scan {
+            rest: best,
+            is_cut: worst.is_some(),
+        }
     }
 
     fn bring(&mut self, found: &[Scored], has_copies: bool, out: &mut Vec<Candidate<'a>>) {
@@ -235,7 +286,12 @@ impl<'a> Source<'a> {
             if (self.nearest..STORED).contains(&estimate.score) && !target.rows.is_removed(row) {
                 self.nearest = estimate.score;
             }
-            out.push(Candidate { target, row, has_copies, estimate });
+            out.push(Candidate {
+                target,
+                row,
+                has_copies,
+                estimate,
+            });
         }
     }
 }

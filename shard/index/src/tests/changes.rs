@@ -19,12 +19,20 @@ fn vectors_are_found_before_and_after_they_are_linked_until_they_are_removed() {
     let all = Indexed::empty(&vectors, IndexConfig::new(DIMENSION));
     (0..500).for_each(|i| all.insert(i));
     for linked in [0, 200, 400, 500] {
-        [linked / 2, 499 - linked / 10, 1 << 30].into_iter().for_each(|i| all.index.remove(key(i)));
+        [linked / 2, 499 - linked / 10, 1 << 30]
+            .into_iter()
+            .for_each(|i| all.index.remove(key(i)));
         assert_eq!((all.index.stats().graph, all.index.unindexed()), (linked, 500 - linked));
-        assert!((0..500).all(|i| all.finds(i) != all.index.is_removed(key(i))), "{linked}");
+        assert!(
+            (0..500).all(|i| all.finds(i) != all.index.is_removed(key(i))),
+            "{linked}"
+        );
         all.index.link(200).unwrap();
     }
-    assert_eq!((all.index.stats().removed, all.search(&vectors[0], 10_000).len()), (8, 492));
+    assert_eq!(
+        (all.index.stats().removed, all.search(&vectors[0], 10_000).len()),
+        (8, 492)
+    );
     assert!(all.search(&vectors[0], 0).is_empty());
 }
 
@@ -32,7 +40,10 @@ fn vectors_are_found_before_and_after_they_are_linked_until_they_are_removed() {
 fn a_rebuild_drops_removed_vectors_and_misses_no_change() {
     let vectors = vectors(500);
     let all = Indexed::of(&vectors[..400], IndexConfig::new(DIMENSION));
-    let all = Indexed { vectors: &vectors, ..all };
+    let all = Indexed {
+        vectors: &vectors,
+        ..all
+    };
     (0..99).for_each(|i| all.index.remove(key(i)));
     assert_eq!(all.index.rebuild_bytes(), None);
     all.index.remove(key(99));
@@ -53,7 +64,13 @@ fn a_rebuild_drops_removed_vectors_and_misses_no_change() {
 fn segments_are_merged_and_dropped_while_the_oldest_keys_expire() {
     const KEPT: usize = 2_000;
     let vectors = overlapping(&mut SmallRng::seed_from_u64(50), 10_000, 24, 30);
-    let mut all = Indexed::empty(&vectors, IndexConfig { segment_rows: 500, ..IndexConfig::new(24) });
+    let mut all = Indexed::empty(
+        &vectors,
+        IndexConfig {
+            segment_rows: 500,
+            ..IndexConfig::new(24)
+        },
+    );
     // A few never expire, so that no segment becomes empty by itself.
     let lives = |i: usize, newest: usize| i.is_multiple_of(100) || i + KEPT > newest;
     for newest in 0..vectors.len() {
@@ -61,13 +78,21 @@ fn segments_are_merged_and_dropped_while_the_oldest_keys_expire() {
         if newest % 450 == 449 {
             all.index.link(400).unwrap();
             all = all.restored();
-            (0..=newest).filter(|i| !lives(*i, newest)).for_each(|i| all.index.remove(key(i)));
+            (0..=newest)
+                .filter(|i| !lives(*i, newest))
+                .for_each(|i| all.index.remove(key(i)));
             while all.index.rebuild_bytes().is_some() {
                 all.rebuild(|| true);
             }
-            assert!((0..=newest).step_by(25).all(|i| all.finds(i) == lives(i, newest)), "at {newest}");
+            assert!(
+                (0..=newest).step_by(25).all(|i| all.finds(i) == lives(i, newest)),
+                "at {newest}"
+            );
             let stats = all.index.stats();
-            assert!(stats.segments <= 8 && stats.graph + stats.unindexed < KEPT + 400, "{stats:?}");
+            assert!(
+                stats.segments <= 8 && stats.graph + stats.unindexed < KEPT + 400,
+                "{stats:?}"
+            );
         }
     }
 }
@@ -75,7 +100,11 @@ fn segments_are_merged_and_dropped_while_the_oldest_keys_expire() {
 #[test]
 fn nothing_is_lost_or_linked_again_by_the_change_to_codes_and_back() {
     let vectors = overlapping(&mut SmallRng::seed_from_u64(49), 6_000, 200, 30);
-    let config = IndexConfig { codes_above_bytes: 1_900 * 272, segment_rows: 1_500, ..IndexConfig::new(200) };
+    let config = IndexConfig {
+        codes_above_bytes: 1_900 * 272,
+        segment_rows: 1_500,
+        ..IndexConfig::new(200)
+    };
     let (all, lives) = (Indexed::empty(&vectors, config), |i: usize| i % 500 != 249);
     for i in 0..vectors.len() {
         all.insert(i);
@@ -89,7 +118,13 @@ fn nothing_is_lost_or_linked_again_by_the_change_to_codes_and_back() {
     all.settle();
     assert!(all.index.memory_bytes() < 300 * vectors.len() && (0..6_000).all(|i| all.finds(i) == lives(i)));
     // The store has lost a key that is about to be removed.
-    let stored = |own| if own == key(7) { Ok(Vec::new()) } else { all.stored()(own) };
+    let stored = |own| {
+        if own == key(7) {
+            Ok(Vec::new())
+        } else {
+            all.stored()(own)
+        }
+    };
     assert!(all.index.lengthen(&stored, || all.index.link(10).is_ok()).unwrap() && !all.index.has_codes());
     assert!(all.index.unindexed() == 0 && (0..6_000).all(|i| all.finds(i) == lives(i)));
 }
@@ -97,14 +132,22 @@ fn nothing_is_lost_or_linked_again_by_the_change_to_codes_and_back() {
 #[test]
 fn writes_during_a_change_of_codec_leave_one_segment() {
     let vectors = vectors(500);
-    let all = Indexed { vectors: &vectors, ..Indexed::of(&vectors[..400], of_codes(DIMENSION)) };
+    let all = Indexed {
+        vectors: &vectors,
+        ..Indexed::of(&vectors[..400], of_codes(DIMENSION))
+    };
     let write = || {
         (400..500).for_each(|i| all.index.insert(key(i), &vectors[i]));
         [7, 450].into_iter().for_each(|i| all.index.remove(key(i)));
         true
     };
     assert!(all.index.has_codes() && all.index.lengthen(&all.stored(), write).unwrap());
-    let crate::IndexStats { segments, unindexed, removed, .. } = all.index.stats();
+    let crate::IndexStats {
+        segments,
+        unindexed,
+        removed,
+        ..
+    } = all.index.stats();
     assert_eq!((segments, unindexed, removed), (1, 100, 2));
     assert!(all.index.link(100).is_ok() && (0..500).all(|i| all.finds(i) != [7, 450].contains(&i)));
 }
@@ -113,11 +156,20 @@ fn writes_during_a_change_of_codec_leave_one_segment() {
 fn a_checkpoint_restores_graph_builder_and_measurement() {
     let mut vectors = vectors(600);
     (vectors[300], vectors[550]) = (vectors[9].clone(), vectors[9].clone());
-    let all = Indexed { vectors: &vectors, ..Indexed::of(&vectors[..400], IndexConfig::new(DIMENSION)) };
+    let all = Indexed {
+        vectors: &vectors,
+        ..Indexed::of(&vectors[..400], IndexConfig::new(DIMENSION))
+    };
     assert!(all.tune(GOAL) && !all.tune(GOAL));
     (400..500).for_each(|i| all.insert(i));
     let ((bytes, exported), back) = (all.exported(), all.restored());
-    assert_eq!(exported, Exported { watermark: key(499), count: 400 });
+    assert_eq!(
+        exported,
+        Exported {
+            watermark: key(499),
+            count: 400
+        }
+    );
     assert!(back.index.stats() == all.index.stats() && back.index.recall() == all.index.recall());
     (500..600).for_each(|i| back.insert(i));
     back.settle();
@@ -125,9 +177,18 @@ fn a_checkpoint_restores_graph_builder_and_measurement() {
     assert!((10..600).all(|i| back.finds(i)), "copies outlive their original");
     let config = all.index.config();
     for cut in [0, 10, 25, 60, bytes.len() - 1] {
-        assert!(matches!(LiveIndex::restore(config.clone(), &bytes[..cut]), Err(IndexError::Checkpoint(_))));
+        assert!(matches!(
+            LiveIndex::restore(config.clone(), &bytes[..cut]),
+            Err(IndexError::Checkpoint(_))
+        ));
     }
-    let other = LiveIndex::restore(IndexConfig { quantization: Quantization::I8, ..config.clone() }, &bytes[..]);
+    let other = LiveIndex::restore(
+        IndexConfig {
+            quantization: Quantization::I8,
+            ..config.clone()
+        },
+        &bytes[..],
+    );
     assert!(matches!(other, Err(IndexError::Checkpoint(_))));
 }
 
@@ -138,16 +199,25 @@ fn damaged_checkpoints_are_refused_or_usable() {
     println!("seed {seed}");
     let rng = &mut SmallRng::seed_from_u64(seed);
     for codes_above_bytes in [0, usize::MAX] {
-        let config = IndexConfig { connectivity: 4, codes_above_bytes, ..IndexConfig::new(DIMENSION) };
+        let config = IndexConfig {
+            connectivity: 4,
+            codes_above_bytes,
+            ..IndexConfig::new(DIMENSION)
+        };
         let (bytes, mut refused) = (Indexed::of(&vectors, config.clone()).exported().0, 0);
         for _ in 0..600 {
             let (mut bad, at) = (bytes.clone(), rng.random_range(0..bytes.len()));
-            bad[at..].iter_mut().take(rng.random_range(1..5)).for_each(|byte| *byte = rng.random());
+            bad[at..]
+                .iter_mut()
+                .take(rng.random_range(1..5))
+                .for_each(|byte| *byte = rng.random());
             let Ok(index) = LiveIndex::restore(config.clone(), &bad[..]).inspect_err(|_| refused += 1) else {
                 continue;
             };
             index
-                .search(&vectors[0], &SearchOptions::new(10), |keys| Ok::<_, IndexError>(vec![None; keys.len()]))
+                .search(&vectors[0], &SearchOptions::new(10), |keys| {
+                    Ok::<_, IndexError>(vec![None; keys.len()])
+                })
                 .unwrap();
             index.insert(u64::MAX, &vectors[0]);
             index.link(10).unwrap();
@@ -164,9 +234,24 @@ fn invalid_vectors_and_configurations_are_refused() {
     index.insert(1 << 40, [1.0; 3]);
     assert_eq!(index.stats().watermark, key(9));
     let search = |query: &[f32]| index.search(query, &SearchOptions::new(1), |_| Ok(Vec::new()));
-    assert_eq!(search(&[1.0; 3]), Err(IndexError::Dimension { expected: DIMENSION, actual: 3 }));
+    assert_eq!(
+        search(&[1.0; 3]),
+        Err(IndexError::Dimension {
+            expected: DIMENSION,
+            actual: 3
+        })
+    );
     assert_eq!(search(&[f32::NAN; DIMENSION]), Err(IndexError::NotFinite));
-    for bad in [IndexConfig { dimension: 0, ..good.clone() }, IndexConfig { connectivity: 1, ..good }] {
+    for bad in [
+        IndexConfig {
+            dimension: 0,
+            ..good.clone()
+        },
+        IndexConfig {
+            connectivity: 1,
+            ..good
+        },
+    ] {
         assert!(matches!(LiveIndex::new(bad), Err(IndexError::Config(_))));
     }
 }
@@ -175,7 +260,10 @@ fn invalid_vectors_and_configurations_are_refused() {
 fn a_key_with_several_vectors_is_found_once_even_if_a_checkpoint_ends_amid_them() {
     let vectors = vectors(600);
     for config in [IndexConfig::new(DIMENSION), of_codes(DIMENSION)] {
-        let before = Indexed { per_key: 20, ..Indexed::empty(&vectors, config) };
+        let before = Indexed {
+            per_key: 20,
+            ..Indexed::empty(&vectors, config)
+        };
         (0..7).for_each(|i| before.insert(i));
         before.index.insert(key(7), &vectors[140]);
         let all = before.restored();

@@ -16,7 +16,9 @@ pub(crate) fn of_unit_length(mut vector: Vec<f32>) -> Vec<f32> {
 
 /// `count` unit vectors around `clusters` centres, well apart from each other.
 pub(crate) fn clustered(rng: &mut SmallRng, count: usize, dimension: usize, clusters: usize) -> Vec<Vec<f32>> {
-    let centres: Vec<Vec<f32>> = (0..clusters).map(|_| (0..dimension).map(|_| normal(rng)).collect()).collect();
+    let centres: Vec<Vec<f32>> = (0..clusters)
+        .map(|_| (0..dimension).map(|_| normal(rng)).collect())
+        .collect();
     let point = |i: usize| of_unit_length(centres[i % clusters].iter().map(|x| x + 0.5 * normal(rng)).collect());
     (0..count).map(point).collect()
 }
@@ -25,7 +27,11 @@ pub(crate) fn clustered(rng: &mut SmallRng, count: usize, dimension: usize, clus
 /// clusters share.
 pub(crate) fn overlapping(rng: &mut SmallRng, count: usize, dimension: usize, clusters: usize) -> Vec<Vec<f32>> {
     const RANK: usize = 16;
-    let mut rows = |count: usize| (0..count).map(|_| (0..dimension).map(|_| normal(rng)).collect()).collect();
+    let mut rows = |count: usize| {
+        (0..count)
+            .map(|_| (0..dimension).map(|_| normal(rng)).collect())
+            .collect()
+    };
     let (centres, shared): (Vec<Vec<f32>>, Vec<Vec<f32>>) = (rows(clusters), rows(RANK));
     let own: Vec<Vec<f32>> = rows(clusters * RANK);
     let point = |i: usize| {
@@ -42,9 +48,19 @@ pub(crate) fn overlapping(rng: &mut SmallRng, count: usize, dimension: usize, cl
 
 /// `count` frames of some `scenes` that take turns, each about `apart` from its scene.
 pub(crate) fn frames(rng: &mut SmallRng, count: usize, dimension: usize, scenes: usize, apart: f32) -> Vec<Vec<f32>> {
-    let (scenes, noise) = (clustered(rng, scenes, dimension, scenes), apart / (2.0 * dimension as f32).sqrt());
+    let (scenes, noise) = (
+        clustered(rng, scenes, dimension, scenes),
+        apart / (2.0 * dimension as f32).sqrt(),
+    );
     (0..count)
-        .map(|i| of_unit_length(scenes[i % scenes.len()].iter().map(|x| x + noise * normal(rng)).collect()))
+        .map(|i| {
+            of_unit_length(
+                scenes[i % scenes.len()]
+                    .iter()
+                    .map(|x| x + noise * normal(rng))
+                    .collect(),
+            )
+        })
         .collect()
 }
 
@@ -58,8 +74,13 @@ pub(crate) fn subjects(rng: &mut SmallRng, subjects: usize, each: usize, dimensi
     let (centres, mut all) = (far(rng, subjects + 1, dimension), Vec::new());
     for centre in &centres[1..] {
         let spread = rng.random_range(0.25..1.1) / (2.0 * dimension as f32).sqrt();
-        let mut point =
-            || centre.iter().zip(&centres[0]).map(|(own, mean)| own + mean + spread * normal(rng)).collect();
+        let mut point = || {
+            centre
+                .iter()
+                .zip(&centres[0])
+                .map(|(own, mean)| own + mean + spread * normal(rng))
+                .collect()
+        };
         all.extend((0..each).map(|_| of_unit_length(point())));
     }
     all

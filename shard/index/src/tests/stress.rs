@@ -33,10 +33,17 @@ fn search_and_check(all: &Indexed, model: &Model, rng: &mut SmallRng) {
     let gone = model.removed.read().clone();
     let Some(i) = model.any_live(rng) else { return };
     let hits = all.search(&all.vectors[i], 3);
-    assert!(hits.iter().all(|hit| !gone.contains(hit)), "a removed key came back: {hits:?}");
+    assert!(
+        hits.iter().all(|hit| !gone.contains(hit)),
+        "a removed key came back: {hits:?}"
+    );
     assert_eq!(BTreeSet::from_iter(&hits).len(), hits.len(), "a key twice");
     // A vector that was removed during the search need not be found.
-    assert!(hits.first() == Some(&key(i)) || !model.live.read().contains(&i), "{i} is lost: {:?}", all.index.stats());
+    assert!(
+        hits.first() == Some(&key(i)) || !model.live.read().contains(&i),
+        "{i} is lost: {:?}",
+        all.index.stats()
+    );
 }
 
 fn write(all: &Indexed, model: &Model, rng: &mut SmallRng) {
@@ -62,14 +69,22 @@ fn work(all: &Indexed, model: &Model, rng: &mut SmallRng, rebuilds: &mut usize) 
     }
     let live = Vec::from_iter((0..20).filter_map(|_| model.any_live(rng)));
     let back = all.restored();
-    assert!(live.into_iter().all(|i| back.finds(i) || !model.live.read().contains(&i)), "a restored index lost a key");
+    assert!(
+        live.into_iter()
+            .all(|i| back.finds(i) || !model.live.read().contains(&i)),
+        "a restored index lost a key"
+    );
     *rebuilds += usize::from(all.index.rebuild_bytes().is_some() && all.rebuild(link));
     all.index.link(rng.random_range(1..600)).unwrap() || all.index.rebuild_bytes().is_some()
 }
 
 fn run(seed: u64, config: IndexConfig) {
     let rng = &mut SmallRng::seed_from_u64(seed);
-    let (vectors, model, is_done) = (clustered(rng, COUNT, DIMENSION, 40), Model::default(), AtomicBool::new(false));
+    let (vectors, model, is_done) = (
+        clustered(rng, COUNT, DIMENSION, 40),
+        Model::default(),
+        AtomicBool::new(false),
+    );
     let (all, mut rebuilds) = (Indexed::empty(&vectors, config), 0);
     std::thread::scope(|scope| {
         let (all, model, is_done) = (&all, &model, &is_done);
@@ -89,25 +104,46 @@ fn run(seed: u64, config: IndexConfig) {
         worked.unwrap();
     });
     let (live, stats) = (model.live.read(), all.index.stats());
-    assert!(rebuilds > 0 && (stats.unindexed, stats.graph - stats.removed) == (0, live.len()), "{rebuilds}, {stats:?}");
+    assert!(
+        rebuilds > 0 && (stats.unindexed, stats.graph - stats.removed) == (0, live.len()),
+        "{rebuilds}, {stats:?}"
+    );
     assert!(live.iter().all(|i| all.finds(*i)));
 }
 
 /// `OMMA_SEED` repeats the changes of a run, but not the scheduling of its threads.
 #[test]
 fn live_vectors_are_found_and_removed_ones_are_not() {
-    let seed = std::env::var("OMMA_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or_else(rand::random);
+    let seed = std::env::var("OMMA_SEED")
+        .ok()
+        .and_then(|seed| seed.parse().ok())
+        .unwrap_or_else(rand::random);
     println!("seed {seed}");
     run(seed, IndexConfig::new(DIMENSION));
-    run(seed, IndexConfig { segment_rows: 300, ..IndexConfig::new(DIMENSION) });
-    run(seed, IndexConfig { segment_rows: 300, ..of_codes(DIMENSION) });
+    run(
+        seed,
+        IndexConfig {
+            segment_rows: 300,
+            ..IndexConfig::new(DIMENSION)
+        },
+    );
+    run(
+        seed,
+        IndexConfig {
+            segment_rows: 300,
+            ..of_codes(DIMENSION)
+        },
+    );
 }
 
 /// Each write asks for the sizes, on a thread that also serves Raft.
 #[test]
 fn searches_writes_and_sizes_do_not_wait_for_the_builder() {
     let vectors = clustered(&mut SmallRng::seed_from_u64(5), 300, DIMENSION, 30);
-    let all = Indexed { vectors: &vectors, ..Indexed::of(&vectors[..299], IndexConfig::new(DIMENSION)) };
+    let all = Indexed {
+        vectors: &vectors,
+        ..Indexed::of(&vectors[..299], IndexConfig::new(DIMENSION))
+    };
     let segments = all.index.segments();
     let _busy = segments[0].work.lock();
     all.index.insert(key(299), &vectors[299]);

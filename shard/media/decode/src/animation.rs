@@ -30,9 +30,16 @@ pub(super) fn representative_frame(first: RgbImage, format: Format, picture: &[u
         return first;
     }
     let area = u64::from(first.width()) * u64::from(first.height());
-    let most = usize::try_from(MAX_PIXELS / area.max(1)).unwrap_or(MAX_FRAMES).min(MAX_FRAMES);
-    let Some(frames) = frames(format, picture, area) else { return first };
-    best(first, frames.take(most).map_while(|frame| Some(frame.ok()?.into_buffer())))
+    let most = usize::try_from(MAX_PIXELS / area.max(1))
+        .unwrap_or(MAX_FRAMES)
+        .min(MAX_FRAMES);
+    let Some(frames) = frames(format, picture, area) else {
+        return first;
+    };
+    best(
+        first,
+        frames.take(most).map_while(|frame| Some(frame.ok()?.into_buffer())),
+    )
 }
 
 fn best(first: RgbImage, more: impl Iterator<Item = RgbaImage>) -> RgbImage {
@@ -104,7 +111,11 @@ mod tests {
     fn chooses_the_first_frame_that_shows_something() {
         assert_eq!(chosen(&[(0, 0), (0, 30), (0, 150), (0, 255)]), [0, 150]);
         assert_eq!(chosen(&[(255, 255), (255, 0), (0, 255)]), [255, 0]);
-        assert_eq!(chosen(&[(9, 9), (9, 50), (9, 40), (9, 50)]), [9, 50], "else the one that shows most");
+        assert_eq!(
+            chosen(&[(9, 9), (9, 50), (9, 40), (9, 50)]),
+            [9, 50],
+            "else the one that shows most"
+        );
         assert_eq!(chosen(&[(9, 9)]), [9, 9]);
     }
 

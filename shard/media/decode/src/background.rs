@@ -15,7 +15,11 @@ const INKED_PER_VISIBLE: usize = 64;
 pub(super) fn flatten_alpha(picture: &RgbaImage) -> RgbImage {
     let pixels = picture.as_chunks::<4>().0;
     let is_opaque = pixels.iter().all(|pixel| pixel[3] == u8::MAX);
-    let background = u32::from(if !is_opaque && is_white_drawing(pixels) { GRAY } else { WHITE });
+    let background = u32::from(if !is_opaque && is_white_drawing(pixels) {
+        GRAY
+    } else {
+        WHITE
+    });
     let mut flat = RgbImage::new(picture.width(), picture.height());
     for (&[r, g, b, alpha], into) in pixels.iter().zip(flat.as_chunks_mut().0) {
         *into = [r, g, b];
@@ -46,7 +50,9 @@ mod tests {
     /// A square of `ink` in the middle of a transparent picture, half as wide.
     fn square(ink: [u8; 4]) -> RgbaImage {
         let inside = |at| (10..30).contains(&at);
-        RgbaImage::from_fn(40, 40, |x, y| Rgba(if inside(x) && inside(y) { ink } else { [0, 0, 0, 0] }))
+        RgbaImage::from_fn(40, 40, |x, y| {
+            Rgba(if inside(x) && inside(y) { ink } else { [0, 0, 0, 0] })
+        })
     }
 
     fn colours(ink: [u8; 4]) -> [u8; 2] {
@@ -58,7 +64,11 @@ mod tests {
     fn drawings_are_visible_on_their_background() {
         assert_eq!(colours([0, 0, 0, 255]), [255, 0]);
         assert_eq!(colours([0, 0, 0, 128]), [255, 127]);
-        assert_eq!(colours([255, 255, 0, 255]), [255, 255], "yellow is seen on white, by its blue");
+        assert_eq!(
+            colours([255, 255, 0, 255]),
+            [255, 255],
+            "yellow is seen on white, by its blue"
+        );
         assert_eq!(colours([255, 255, 255, 255]), [128, 255]);
         assert_eq!(colours([240, 240, 240, 200]), [128, 216]);
         assert_eq!(colours([7, 7, 7, 0]), [255, 255], "nothing is there");

@@ -49,8 +49,10 @@ impl SrgbConversion {
         match profile.color_space {
             DataColorSpace::Rgb => {
                 let transform = to_srgb(&profile, Layout::Rgb)?;
-                let probe: Vec<u8> =
-                    (0..216u8).flat_map(|n| [n % 6, n / 6 % 6, n / 36]).map(|step| step * 51).collect();
+                let probe: Vec<u8> = (0..216u8)
+                    .flat_map(|n| [n % 6, n / 6 % 6, n / 36])
+                    .map(|step| step * 51)
+                    .collect();
                 changes(&probe, &apply_transform(&transform, &probe, 1)?).then_some(Self::Rgb(transform))
             }
             DataColorSpace::Gray if gray => {
@@ -92,11 +94,22 @@ pub(crate) fn ycbcr_to_rgb([y, cb, cr]: [u8; 3]) -> [u8; 3] {
 }
 
 fn parse(profile: &[u8]) -> Option<ColorProfile> {
-    if profile.len() > MAX_PROFILE_BYTES { None } else { ColorProfile::new_from_slice(profile).ok() }
+    if profile.len() > MAX_PROFILE_BYTES {
+        None
+    } else {
+        ColorProfile::new_from_slice(profile).ok()
+    }
 }
 
 fn to_srgb(profile: &ColorProfile, from: Layout) -> Option<Arc<Transform8BitExecutor>> {
-    profile.create_transform_8bit(from, &ColorProfile::new_srgb(), Layout::Rgb, TransformOptions::default()).ok()
+    profile
+        .create_transform_8bit(
+            from,
+            &ColorProfile::new_srgb(),
+            Layout::Rgb,
+            TransformOptions::default(),
+        )
+        .ok()
 }
 
 /// Applies `transform` to `values`. The output has `factor` times as many.
@@ -107,7 +120,10 @@ fn apply_transform(transform: &Arc<Transform8BitExecutor>, values: &[u8], factor
 }
 
 fn changes(before: &[u8], after: &[u8]) -> bool {
-    before.iter().zip(after).any(|(before, after)| before.abs_diff(*after) > MAX_INVISIBLE_CHANGE)
+    before
+        .iter()
+        .zip(after)
+        .any(|(before, after)| before.abs_diff(*after) > MAX_INVISIBLE_CHANGE)
 }
 
 #[cfg(test)]
@@ -126,7 +142,11 @@ mod tests {
     #[test]
     fn ycbcr_becomes_rgb() {
         assert_eq!(
-            (ycbcr_to_rgb([255, 128, 128]), ycbcr_to_rgb([76, 85, 255]), ycbcr_to_rgb([0, 0, 0])),
+            (
+                ycbcr_to_rgb([255, 128, 128]),
+                ycbcr_to_rgb([76, 85, 255]),
+                ycbcr_to_rgb([0, 0, 0])
+            ),
             ([255; 3], [254, 0, 0], [0, 135, 0])
         );
     }
@@ -142,9 +162,16 @@ mod tests {
         // By definition, this red of Display P3 is outside sRGB, and gray is the same in both.
         let [red, green, blue] = converted_pixel(ColorProfile::new_display_p3(), [200, 60, 50]);
         assert!(red > 210 && green < 45 && blue < 45, "{red} {green} {blue}");
-        assert!(converted_pixel(ColorProfile::new_display_p3(), [128; 3]).iter().all(|value| value.abs_diff(128) < 3));
+        assert!(
+            converted_pixel(ColorProfile::new_display_p3(), [128; 3])
+                .iter()
+                .all(|value| value.abs_diff(128) < 3)
+        );
         let [red, green, blue] = converted_pixel(ColorProfile::new_adobe_rgb(), [100, 200, 100]);
-        assert!(red < 40 && green.abs_diff(201) < 6 && blue < 100, "{red} {green} {blue}");
+        assert!(
+            red < 40 && green.abs_diff(201) < 6 && blue < 100,
+            "{red} {green} {blue}"
+        );
     }
 
     #[test]
@@ -153,7 +180,10 @@ mod tests {
         let mut pixel = [55; 3];
         SrgbConversion::of(&profile, true).unwrap().apply(&mut pixel);
         assert!(pixel[0].abs_diff(128) < 4, "{pixel:?}");
-        assert!(SrgbConversion::of(&profile, false).is_none(), "a picture with colours has no gray profile");
+        assert!(
+            SrgbConversion::of(&profile, false).is_none(),
+            "a picture with colours has no gray profile"
+        );
     }
 
     proptest::proptest! {

@@ -31,20 +31,37 @@ pub struct Comparison {
 pub(crate) fn compare(mut pictures: [Picture; 2], first_file: &[u8]) -> Result<Comparison, String> {
     let is_unexplained = is_unexplained(&pictures, first_file);
     for picture in &mut pictures {
-        picture.colours.iter().for_each(|colours| colours.apply(&mut picture.pixels));
+        picture
+            .colours
+            .iter()
+            .for_each(|colours| colours.apply(&mut picture.pixels));
     }
     let mut by_size = pictures.each_ref().map(|picture| &picture.pixels);
     by_size.sort_by_key(|pixels| area(pixels.dimensions()));
     let [small, large] = by_size.map(view);
     let is_resized = (small.width, small.height) != (large.width, large.height);
-    let whole = CropBox { left: 0.0, top: 0.0, width: large.width.into(), height: large.height.into() };
+    let whole = CropBox {
+        left: 0.0,
+        top: 0.0,
+        width: large.width.into(),
+        height: large.height.into(),
+    };
     let resize = || {
-        Resizer::new().resize(large, whole, (small.width, small.height), Algorithm::Convolution(FilterType::CatmullRom))
+        Resizer::new().resize(
+            large,
+            whole,
+            (small.width, small.height),
+            Algorithm::Convolution(FilterType::CatmullRom),
+        )
     };
     let resized = is_resized.then(resize).transpose()?;
     let large = resized.as_ref().map_or(large, |bytes| Pixels { bytes, ..small });
     let difference = first_difference(large, small, Tolerance::new(quality(&pictures), is_resized));
-    Ok(Comparison { difference, is_unexplained, facts: pictures.map(|picture| picture.facts) })
+    Ok(Comparison {
+        difference,
+        is_unexplained,
+        facts: pictures.map(|picture| picture.facts),
+    })
 }
 
 fn is_unexplained([copy, kept]: &[Picture; 2], file: &[u8]) -> bool {
@@ -61,9 +78,14 @@ fn is_unexplained([copy, kept]: &[Picture; 2], file: &[u8]) -> bool {
 /// The lower one; `None` if both are lossless.
 fn quality(pictures: &[Picture; 2]) -> Option<u8> {
     let of = |Picture { facts, .. }: &Picture| {
-        let quality = facts.get("quality").and_then(|quality| quality.as_u64()).unwrap_or(USUAL_QUALITY);
-        let is_text =
-            facts.get("traits").and_then(|traits| traits.as_array()).is_some_and(|all| all.contains(&"text".into()));
+        let quality = facts
+            .get("quality")
+            .and_then(|quality| quality.as_u64())
+            .unwrap_or(USUAL_QUALITY);
+        let is_text = facts
+            .get("traits")
+            .and_then(|traits| traits.as_array())
+            .is_some_and(|all| all.contains(&"text".into()));
         let is_lossless = quality == 100 && facts.get("format").is_some_and(|format| format != "JPEG");
         (!is_lossless).then_some(quality.max(if is_text { QUALITY_OF_TEXT } else { 0 }) as u8)
     };

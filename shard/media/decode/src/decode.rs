@@ -79,10 +79,15 @@ impl Decode<'_> {
         // Nothing that the closure may leave half done is used after a panic.
         let decoded = catch_panic(|| self.decode(format, picture));
         let decoded = decoded.unwrap_or_else(|| Err(unreadable(format.name(), "its decoder failed")))?;
-        let extent = decoded.reduced.map(|(size, divisor)| Extent::new(size, divisor, decoded.orientation));
-        let size =
-            Extent::new(decoded.reduced.map_or(decoded.pixels.dimensions(), |(size, _)| size), 1, decoded.orientation)
-                .size;
+        let extent = decoded
+            .reduced
+            .map(|(size, divisor)| Extent::new(size, divisor, decoded.orientation));
+        let size = Extent::new(
+            decoded.reduced.map_or(decoded.pixels.dimensions(), |(size, _)| size),
+            1,
+            decoded.orientation,
+        )
+        .size;
         // What is wrong with these must not cost the picture.
         let mut found = catch_panic(|| facts::read(picture, format, size, decoded.exif.as_deref())).unwrap_or_default();
         if wants_evidence {
@@ -112,7 +117,10 @@ impl Decode<'_> {
             Format::Tiff => {
                 let (page, count) =
                     tiff::page(picture, self.page).ok_or_else(|| damaged("TIFF", "a page is missing"))?;
-                Decoded { facts: facts::pages(self.page, count), ..self.tiff(&tiff::in_usual_bit_order(&page))? }
+                Decoded {
+                    facts: facts::pages(self.page, count),
+                    ..self.tiff(&tiff::in_usual_bit_order(&page))?
+                }
             }
             Format::Bmp => self.pixels(format, codecs::bmp::BmpDecoder::new(reader).map_err(error)?, 0)?,
             Format::Png => {
@@ -125,8 +133,13 @@ impl Decode<'_> {
                 animated = decoder.is_apng().unwrap_or(false);
                 let extra_bytes = animation_bytes(animated, decoder.dimensions());
                 let gray = !decoder.color_type().has_color();
-                let colours = profile.and_then(png::inflate).and_then(|profile| SrgbConversion::of(&profile, gray));
-                Decoded { colours, ..self.pixels(format, decoder, extra_bytes)? }
+                let colours = profile
+                    .and_then(png::inflate)
+                    .and_then(|profile| SrgbConversion::of(&profile, gray));
+                Decoded {
+                    colours,
+                    ..self.pixels(format, decoder, extra_bytes)?
+                }
             }
             Format::Gif => {
                 // A frame that is narrower than the screen is decoded separately: one byte per pixel for its palette
@@ -171,7 +184,11 @@ impl Decode<'_> {
         let (photo, declared) = large.or(small).ok_or_else(without)?;
         let decoded = self.jpeg(photo)?.with("small_preview", large.is_none());
         // Most previews have no orientation of their own.
-        let orientation = if decoded.orientation == Orientation::NoTransforms { declared } else { decoded.orientation };
+        let orientation = if decoded.orientation == Orientation::NoTransforms {
+            declared
+        } else {
+            decoded.orientation
+        };
         Ok(Decoded { orientation, ..decoded })
     }
 
@@ -215,16 +232,30 @@ impl Decode<'_> {
         decoder.set_limits(limits).map_err(error)?;
         let without_pixels = Decoded::header(&mut decoder);
         let image = DynamicImage::from_decoder(decoder).map_err(error)?;
-        let (is_deep, is_clear) =
-            (image.color().bytes_per_pixel() > image.color().channel_count(), is_transparent(&image));
-        let pixels = if has_unused_alpha(format, &image) { image.into_rgb8() } else { opaque(image) };
-        Ok(Decoded { pixels, ..without_pixels }.with("high_depth", is_deep).with("transparency", is_clear))
+        let (is_deep, is_clear) = (
+            image.color().bytes_per_pixel() > image.color().channel_count(),
+            is_transparent(&image),
+        );
+        let pixels = if has_unused_alpha(format, &image) {
+            image.into_rgb8()
+        } else {
+            opaque(image)
+        };
+        Ok(Decoded {
+            pixels,
+            ..without_pixels
+        }
+        .with("high_depth", is_deep)
+        .with("transparency", is_clear))
     }
 
     /// Checks the size in the header.
     pub(super) fn check_size(&self, format: Format, (width, height): (u32, u32)) -> Result<(), DecodeError> {
         let limit = self.max_pixels;
-        let too_large = |message, name, limit| DecodeError::TooLarge { message, limit: Some((name, limit)) };
+        let too_large = |message, name, limit| DecodeError::TooLarge {
+            message,
+            limit: Some((name, limit)),
+        };
         match area((width, height)) {
             0 => Err(damaged(format.name(), format!("it declares {width} x {height} pixels"))),
             pixels if pixels > limit => Err(too_large(
@@ -257,7 +288,11 @@ pub(super) fn area((width, height): (u32, u32)) -> u64 {
 
 /// Memory for the frames of an animation, in bytes; 0 for a still picture.
 fn animation_bytes(animated: bool, canvas: (u32, u32)) -> u64 {
-    if animated { area(canvas) * animation::BYTES_PER_PIXEL } else { 0 }
+    if animated {
+        area(canvas) * animation::BYTES_PER_PIXEL
+    } else {
+        0
+    }
 }
 
 /// Output of a decoder, not yet upright.
@@ -284,7 +319,15 @@ impl Decoded {
     /// Pixels that are upright and in sRGB.
     pub(super) fn of(pixels: RgbImage) -> Self {
         let orientation = Orientation::NoTransforms;
-        Self { pixels, orientation, colours: None, reduced: None, exif: None, facts: Facts::new(), traits: Vec::new() }
+        Self {
+            pixels,
+            orientation,
+            colours: None,
+            reduced: None,
+            exif: None,
+            facts: Facts::new(),
+            traits: Vec::new(),
+        }
     }
 
     /// All but the pixels, from the Exif data and the colour profile of a picture that is `gray` or has colours.
@@ -292,29 +335,56 @@ impl Decoded {
         // Some programs copy the prefix that JPEG has into other formats.
         let exif = exif.map(|exif| exif.strip_prefix(b"Exif\0\0").unwrap_or(&exif).to_vec());
         // An invalid orientation is ignored.
-        let orientation = exif.as_deref().and_then(Orientation::from_exif_chunk).unwrap_or(Orientation::NoTransforms);
+        let orientation = exif
+            .as_deref()
+            .and_then(Orientation::from_exif_chunk)
+            .unwrap_or(Orientation::NoTransforms);
         let colours = profile.and_then(|profile| SrgbConversion::of(profile, gray));
-        Self { orientation, colours, exif, ..Self::of(RgbImage::default()) }
+        Self {
+            orientation,
+            colours,
+            exif,
+            ..Self::of(RgbImage::default())
+        }
     }
 
     /// As [`Decoded::described`], from a decoder.
     pub(super) fn header(decoder: &mut impl ImageDecoder) -> Self {
-        let (exif, profile) = (decoder.exif_metadata().ok().flatten(), decoder.icc_profile().ok().flatten());
+        let (exif, profile) = (
+            decoder.exif_metadata().ok().flatten(),
+            decoder.icc_profile().ok().flatten(),
+        );
         let described = Self::described(exif, profile.as_deref(), !decoder.color_type().has_color());
         // A TIFF has it among its own tags.
-        let own = decoder.orientation().ok().filter(|own| *own != Orientation::NoTransforms);
-        Self { orientation: own.unwrap_or(described.orientation), ..described }
+        let own = decoder
+            .orientation()
+            .ok()
+            .filter(|own| *own != Orientation::NoTransforms);
+        Self {
+            orientation: own.unwrap_or(described.orientation),
+            ..described
+        }
     }
 }
 
 /// Lays a picture on its background, if it has transparency.
 pub(super) fn opaque(image: DynamicImage) -> RgbImage {
-    if image.has_alpha() { flatten_alpha(&image.into_rgba8()) } else { image.into_rgb8() }
+    if image.has_alpha() {
+        flatten_alpha(&image.into_rgba8())
+    } else {
+        image.into_rgb8()
+    }
 }
 
 fn is_transparent(image: &DynamicImage) -> bool {
     let size = usize::from(image.color().bytes_per_pixel());
-    image.has_alpha() && image.as_bytes().iter().skip(size - 1).step_by(size).any(|&alpha| alpha != 255)
+    image.has_alpha()
+        && image
+            .as_bytes()
+            .iter()
+            .skip(size - 1)
+            .step_by(size)
+            .any(|&alpha| alpha != 255)
 }
 
 /// Whether the alpha channel is unused: many programs write BMPs with zeros there.

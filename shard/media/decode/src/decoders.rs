@@ -28,21 +28,41 @@ mod tests {
 
     #[test]
     fn newer_formats_are_upright_and_have_their_whole_range() {
-        let decode = |file| Decode { max_pixels: 10_000, needed: 1, page: 0, reserve: &mut |_| Ok(()) }.run(file);
+        let decode = |file| {
+            Decode {
+                max_pixels: 10_000,
+                needed: 1,
+                page: 0,
+                reserve: &mut |_| Ok(()),
+            }
+            .run(file)
+        };
         for (format, file) in SAMPLES {
             if format != "JPEG XL" && !crate::load_libheif() {
                 return omma_test_support::skip("libheif");
             }
             let picture = decode(file).unwrap();
-            for (x, y, expected) in
-                [(8, 16, [250, 10, 10]), (24, 16, [245; 3]), (8, 48, [8; 3]), (24, 48, [10, 10, 250])]
-            {
+            for (x, y, expected) in [
+                (8, 16, [250, 10, 10]),
+                (24, 16, [245; 3]),
+                (8, 48, [8; 3]),
+                (24, 48, [10, 10, 250]),
+            ] {
                 let pixel = picture.pixels.get_pixel(x, y).0;
-                assert!(pixel.iter().zip(expected).all(|(a, b)| a.abs_diff(b) <= 4), "{format}: {pixel:?} at {x}, {y}");
+                assert!(
+                    pixel.iter().zip(expected).all(|(a, b)| a.abs_diff(b) <= 4),
+                    "{format}: {pixel:?} at {x}, {y}"
+                );
             }
             let facts = &picture.facts;
-            assert!(facts["format"] == format && facts["camera"] == "Box" && facts["width"] == 32, "{facts:?}");
-            assert!(catch_panic(|| decode(&file[..file.len() / 2])).unwrap().is_err(), "{format}");
+            assert!(
+                facts["format"] == format && facts["camera"] == "Box" && facts["width"] == 32,
+                "{facts:?}"
+            );
+            assert!(
+                catch_panic(|| decode(&file[..file.len() / 2])).unwrap().is_err(),
+                "{format}"
+            );
         }
     }
 }

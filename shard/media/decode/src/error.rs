@@ -38,7 +38,12 @@ pub enum Limit {
 
 /// A library's message, which may quote the file, made fit for one of ours.
 pub(super) fn short(message: impl Display) -> String {
-    message.to_string().chars().filter(|c| !c.is_control()).take(200).collect()
+    message
+        .to_string()
+        .chars()
+        .filter(|c| !c.is_control())
+        .take(200)
+        .collect()
 }
 
 /// A decoder has refused a picture, and it is unknown whose fault that is.

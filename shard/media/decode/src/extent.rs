@@ -51,11 +51,18 @@ mod tests {
             let turned = turned.into_luma8();
             let missing = |value: u8| [0.0, 0.5, 0.25, 0.75][usize::from(value)];
             // The first pixel may lack a part along one side or both.
-            let (first, right, below) =
-                (turned.get_pixel(0, 0)[0], turned.get_pixel(1, 0)[0], turned.get_pixel(0, 1)[0]);
+            let (first, right, below) = (
+                turned.get_pixel(0, 0)[0],
+                turned.get_pixel(1, 0)[0],
+                turned.get_pixel(0, 1)[0],
+            );
             let start = (missing(first & !right), missing(first & !below));
             let extent = Extent::new((10, 7), 4, orientation);
-            assert_eq!((extent.start, extent.size.0.div_ceil(4)), (start, turned.width()), "{orientation:?}");
+            assert_eq!(
+                (extent.start, extent.size.0.div_ceil(4)),
+                (start, turned.width()),
+                "{orientation:?}"
+            );
         }
     }
 }

@@ -31,7 +31,11 @@ const IPTC: u16 = 33723;
 
 /// `size`: of the upright picture. `exif`: what the decoder has found, from its TIFF header on.
 pub(crate) fn read(file: &[u8], format: Format, (width, height): (u32, u32), exif: Option<&[u8]>) -> Facts {
-    let of_png = if format == Format::Png { png::unpacked(file) } else { Vec::new() };
+    let of_png = if format == Format::Png {
+        png::unpacked(file)
+    } else {
+        Vec::new()
+    };
     let (start, end) = match format {
         Format::Png => (&of_png[..], &[][..]),
         // Nothing in it is known to be free of a patient's data.
@@ -59,8 +63,12 @@ pub(crate) fn read(file: &[u8], format: Format, (width, height): (u32, u32), exi
         .chain((format == Format::Tiff).then(|| exif::private_tags(file)));
     let mut facts = sources.fold(Facts::new(), filled);
     let name = if format == Format::Raw { "RAW" } else { format.name() };
-    let basics =
-        [("format", name.into()), ("width", width.into()), ("height", height.into()), ("bytes", file.len().into())];
+    let basics = [
+        ("format", name.into()),
+        ("width", width.into()),
+        ("height", height.into()),
+        ("bytes", file.len().into()),
+    ];
     facts.extend(named(basics.map(|(name, value)| (name, Some(value)))));
     facts
 }
@@ -105,7 +113,10 @@ fn words(title: Option<&str>, caption: Option<&str>, keywords: impl IntoIterator
     }
     named([
         ("title", cut(title, MAX_CAPTION_BYTES / 4)),
-        ("caption", cut(caption.filter(|text| !is_advertisement(text.trim())), MAX_CAPTION_BYTES)),
+        (
+            "caption",
+            cut(caption.filter(|text| !is_advertisement(text.trim())), MAX_CAPTION_BYTES),
+        ),
         ("keywords", (!all.is_empty()).then(|| all.into())),
     ])
 }
@@ -126,7 +137,10 @@ pub(crate) fn pages(page: u32, count: u32) -> Facts {
 }
 
 fn named<const N: usize>(values: [(&str, Option<Value>); N]) -> Facts {
-    values.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+    values
+        .into_iter()
+        .filter_map(|(name, value)| Some((name.to_owned(), value?)))
+        .collect()
 }
 
 /// Reads "2024:05:01 12:30:00", "2024-05-01T12:30+02:00" and their beginnings. The time is that on the camera's clock, whose zone
@@ -134,28 +148,55 @@ fn named<const N: usize>(values: [(&str, Option<Value>); N]) -> Facts {
 pub fn time(text: &str) -> Option<Value> {
     let (day, rest) = text.trim().split_once([' ', 'T']).unwrap_or((text.trim(), ""));
     let numbers = |text: &str| {
-        let mut numbers = text.split([':', '-', '/']).map_while(|part| part.trim().parse::<u16>().ok());
+        let mut numbers = text
+            .split([':', '-', '/'])
+            .map_while(|part| part.trim().parse::<u16>().ok());
         [(); 3].map(|()| numbers.next().unwrap_or(0))
     };
     // Of an old photo, only the year or the month may be known.
-    let [year @ 1800..=2200, month @ 0..=12, day @ 0..=31] = numbers(day) else { return None };
+    let [year @ 1800..=2200, month @ 0..=12, day @ 0..=31] = numbers(day) else {
+        return None;
+    };
     let clock = rest.split(['+', '-', 'Z']).next()?;
     let (clock, fraction) = clock.split_once('.').unwrap_or((clock, ""));
     // Some phones call the hour after midnight 24.
-    let [hour, minute, second] =
-        Some(numbers(clock)).filter(|[h, m, s]| *h <= 24 && *m.max(s) < 60).unwrap_or_default();
+    let [hour, minute, second] = Some(numbers(clock))
+        .filter(|[h, m, s]| *h <= 24 && *m.max(s) < 60)
+        .unwrap_or_default();
     let fraction = String::from_iter(fraction.chars().take_while(char::is_ascii_digit).take(6));
-    let (month, day, hour, dot) = (month.max(1), day.max(1), hour % 24, if fraction.is_empty() { "" } else { "." });
+    let (month, day, hour, dot) = (
+        month.max(1),
+        day.max(1),
+        hour % 24,
+        if fraction.is_empty() { "" } else { "." },
+    );
     Some(format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{dot}{fraction}Z").into())
 }
 
 /// "Apple iPhone 15" and "NIKON D750": some models name their maker, and some makers their legal form.
 fn camera(make: Option<&str>, model: Option<&str>) -> Option<Value> {
-    const LEGAL: [&str; 8] = ["co", "company", "computer", "corp", "corporation", "imaging", "ltd", "optical"];
+    const LEGAL: [&str; 8] = [
+        "co",
+        "company",
+        "computer",
+        "corp",
+        "corporation",
+        "imaging",
+        "ltd",
+        "optical",
+    ];
     let model = model?.trim();
-    let words = make.unwrap_or_default().split([' ', ',', '.']).filter(|word| !word.is_empty());
-    let mut words: Vec<_> = words.filter(|word| !LEGAL.contains(&word.to_lowercase().as_str())).collect();
-    if words.iter().any(|word| model.to_lowercase().starts_with(&word.to_lowercase())) {
+    let words = make
+        .unwrap_or_default()
+        .split([' ', ',', '.'])
+        .filter(|word| !word.is_empty());
+    let mut words: Vec<_> = words
+        .filter(|word| !LEGAL.contains(&word.to_lowercase().as_str()))
+        .collect();
+    if words
+        .iter()
+        .any(|word| model.to_lowercase().starts_with(&word.to_lowercase()))
+    {
         words.clear();
     }
     words.push(model);
@@ -177,9 +218,16 @@ pub fn place(latitude: Option<f64>, longitude: Option<f64>) -> Facts {
 /// Adds degrees, minutes and seconds, which are negative towards the south and the west. Unknown minutes and seconds are NaN.
 fn degrees(mut parts: impl Iterator<Item = f64>, direction: &str) -> Option<f64> {
     let whole = parts.next()?;
-    let rest = parts.zip([60.0, 3600.0]).map(|(part, divisor)| part.abs() / divisor).filter(|part| !part.is_nan());
+    let rest = parts
+        .zip([60.0, 3600.0])
+        .map(|(part, divisor)| part.abs() / divisor)
+        .filter(|part| !part.is_nan());
     let sum = whole.abs() + rest.sum::<f64>();
-    Some(if whole < 0.0 || direction.starts_with(['S', 'W', 's', 'w']) { -sum } else { sum })
+    Some(if whole < 0.0 || direction.starts_with(['S', 'W', 's', 'w']) {
+        -sum
+    } else {
+        sum
+    })
 }
 
 #[cfg(test)]
@@ -199,16 +247,28 @@ mod tests {
         ] {
             assert_eq!(time(text).unwrap(), expected, "{text}");
         }
-        assert_eq!(["0000:00:00 00:00:00", "    :  :     :  :  ", "24", ""].map(time), [const { None }; 4]);
+        assert_eq!(
+            ["0000:00:00 00:00:00", "    :  :     :  :  ", "24", ""].map(time),
+            [const { None }; 4]
+        );
     }
 
     #[test]
     fn a_time_of_taking_beats_one_of_creating_wherever_each_is() {
         let (taking, creating) = (|| taken(time("1978"), time("2020")), || taken(None, time("2021")));
-        for sources in [[taking(), creating(), Facts::new()], [creating(), Facts::new(), taking()]] {
-            assert_eq!(sources.into_iter().fold(Facts::new(), filled), taken(time("1978"), None));
+        for sources in [
+            [taking(), creating(), Facts::new()],
+            [creating(), Facts::new(), taking()],
+        ] {
+            assert_eq!(
+                sources.into_iter().fold(Facts::new(), filled),
+                taken(time("1978"), None)
+            );
         }
-        let all = filled(words(None, Some(" a "), ["x", "y"]), words(Some(""), Some("b"), ["y", "z"]));
+        let all = filled(
+            words(None, Some(" a "), ["x", "y"]),
+            words(Some(""), Some("b"), ["y", "z"]),
+        );
         assert_eq!(all, words(None, Some("a"), ["x", "y", "z"]));
     }
 

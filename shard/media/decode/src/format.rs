@@ -100,7 +100,11 @@ const SIGNATURES: &[(&[u8], Detected, Purpose)] = &[
 /// Brands of the ISO base media format that hold pictures, the more specific ones first; most others are films.
 const BRANDS: &[(&[&[u8; 4]], Detected, Purpose)] = &[
     (&[b"avif", b"avis"], Ok(Format::Avif), Both),
-    (&[b"heic", b"heix", b"heim", b"heis", b"hevc", b"hevx"], Ok(Format::Heic), Both),
+    (
+        &[b"heic", b"heix", b"heim", b"heis", b"hevc", b"hevx"],
+        Ok(Format::Heic),
+        Both,
+    ),
     // The container of both, whose decoder finds out what is inside.
     (&[b"heif", b"miaf", b"mif1", b"mif2", b"msf1"], Ok(Format::Heic), Both),
     (&[CANON_RAW], Ok(Format::Raw), Sniffing),
@@ -155,14 +159,18 @@ pub(super) fn detect_format(picture: &[u8]) -> Result<Format, DecodeError> {
     let signed = by_signature(picture, Decoding);
     let unknown = "the bytes are not a picture of a known format; JPEG, PNG, GIF, WebP, HEIC, AVIF, JPEG XL, BMP, \
                    TIFF, DICOM, PDF, SVG and raw files of cameras are accepted";
-    let format = signed.or_else(|| branded(picture)).ok_or_else(|| DecodeError::Invalid(unknown.to_owned()))?;
+    let format = signed
+        .or_else(|| branded(picture))
+        .ok_or_else(|| DecodeError::Invalid(unknown.to_owned()))?;
     format.map_err(unsupported)
 }
 
 /// Looks up the brands in the first box: the major brand, its version, and the compatible ones.
 fn branded(picture: &[u8]) -> Option<Detected> {
     let size = usize::try_from(u32::from_be_bytes(*picture.first_chunk()?)).ok()?;
-    let brands = picture.get(8..size.min(picture.len())).filter(|_| picture.get(4..8) == Some(b"ftyp"))?;
+    let brands = picture
+        .get(8..size.min(picture.len()))
+        .filter(|_| picture.get(4..8) == Some(b"ftyp"))?;
     by_brand(brands, Decoding)
 }
 
@@ -192,14 +200,16 @@ fn is_webp(start: &[u8]) -> bool {
 
 fn by_signature(start: &[u8], purpose: Purpose) -> Option<Detected> {
     let mut rows = SIGNATURES.iter().filter(|(.., used)| [Both, purpose].contains(used));
-    rows.find(|(signature, ..)| start.starts_with(signature)).map(|(_, format, _)| *format)
+    rows.find(|(signature, ..)| start.starts_with(signature))
+        .map(|(_, format, _)| *format)
 }
 
 /// `brands`: four bytes each.
 fn by_brand(brands: &[u8], purpose: Purpose) -> Option<Detected> {
     let brands = brands.as_chunks::<4>().0;
     let mut rows = BRANDS.iter().filter(|(.., used)| [Both, purpose].contains(used));
-    rows.find(|(known, ..)| known.iter().any(|known| brands.contains(known))).map(|(_, format, _)| *format)
+    rows.find(|(known, ..)| known.iter().any(|known| brands.contains(known)))
+        .map(|(_, format, _)| *format)
 }
 
 #[cfg(test)]
@@ -212,13 +222,29 @@ mod tests {
         assert_eq!(detect_format(b"\xFF\xD8\xFF\xE0"), Ok(Format::Jpeg));
         let unsupported = |what: &str| Err(unsupported(what));
         assert_eq!(detect_format(b"\0\0\0\x1Cftypavif\0\0\0\0"), Ok(Format::Avif));
-        assert_eq!(detect_format(b"\0\0\0\x18ftypmif1\0\0\0\0mif1heic\0\0"), Ok(Format::Heic));
-        assert_eq!(detect_format(&[&b"II*\0"[..], &[0; 124], b"DICM"].concat()), Ok(Format::Dicom));
+        assert_eq!(
+            detect_format(b"\0\0\0\x18ftypmif1\0\0\0\0mif1heic\0\0"),
+            Ok(Format::Heic)
+        );
+        assert_eq!(
+            detect_format(&[&b"II*\0"[..], &[0; 124], b"DICM"].concat()),
+            Ok(Format::Dicom)
+        );
         assert_eq!(detect_format(b"IIU\0\x18\0\0\0"), Ok(Format::Raw));
         assert_eq!(detect_format(b" <!-- a -->\n<svg xmlns"), Ok(Format::Svg));
         assert_eq!(detect_format(b"<?xml version='1.0'?><note/>"), unsupported("XML"));
-        for bytes in [b"".as_slice(), b"\xFF", b"\xFF\xD8", b"RIFF\x10\0\0\0WAVE", b"<html>", b"\0\0\0\x1Cftypisom"] {
-            assert!(matches!(detect_format(bytes), Err(DecodeError::Invalid(_))), "{bytes:?}");
+        for bytes in [
+            b"".as_slice(),
+            b"\xFF",
+            b"\xFF\xD8",
+            b"RIFF\x10\0\0\0WAVE",
+            b"<html>",
+            b"\0\0\0\x1Cftypisom",
+        ] {
+            assert!(
+                matches!(detect_format(bytes), Err(DecodeError::Invalid(_))),
+                "{bytes:?}"
+            );
         }
     }
 

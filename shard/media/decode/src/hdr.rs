@@ -5,7 +5,11 @@ const REFERENCE_WHITE: f32 = 203.0;
 /// Light up to this part of that white stays as it is. All above it shares the rest of the range.
 const KNEE: f32 = 0.75;
 /// From linear BT.2020 to linear sRGB.
-const NARROWER: [[f32; 3]; 3] = [[1.6605, -0.5876, -0.0728], [-0.1246, 1.1329, -0.0083], [-0.0182, -0.1006, 1.1187]];
+const NARROWER: [[f32; 3]; 3] = [
+    [1.6605, -0.5876, -0.0728],
+    [-0.1246, 1.1329, -0.0083],
+    [-0.0182, -0.1006, 1.1187],
+];
 /// Entries of the table from light to sRGB.
 const STEPS: usize = 4096;
 
@@ -31,10 +35,20 @@ impl ToneMap {
     /// `is_wide`: the primaries are those of BT.2020, not of sRGB.
     pub fn new(transfer: Transfer, is_wide: bool) -> Self {
         let light = std::array::from_fn(|value| light(transfer, value as f32 / 255.0));
-        let encode =
-            |light: f32| if light <= 0.003_130_8 { 12.92 * light } else { 1.055 * light.powf(1.0 / 2.4) - 0.055 };
+        let encode = |light: f32| {
+            if light <= 0.003_130_8 {
+                12.92 * light
+            } else {
+                1.055 * light.powf(1.0 / 2.4) - 0.055
+            }
+        };
         let srgb = std::array::from_fn(|step| (255.0 * encode(step as f32 / (STEPS - 1) as f32)).round() as u8);
-        Self { transfer, is_wide, light, srgb }
+        Self {
+            transfer,
+            is_wide,
+            light,
+            srgb,
+        }
     }
 
     /// Converts `pixels`, three bytes each.
@@ -53,7 +67,11 @@ impl ToneMap {
             // All channels get the same factor, so that the hue stays.
             let most = light[0].max(light[1]).max(light[2]);
             let above = (most - KNEE) / (1.0 - KNEE);
-            let factor = if above > 0.0 { (KNEE + (1.0 - KNEE) * above / (1.0 + above)) / most } else { 1.0 };
+            let factor = if above > 0.0 {
+                (KNEE + (1.0 - KNEE) * above / (1.0 + above)) / most
+            } else {
+                1.0
+            };
             *pixel = light.map(|channel| self.srgb[((channel * factor * STEPS as f32) as usize).min(STEPS - 1)]);
         }
     }
@@ -83,7 +101,10 @@ mod tests {
             let mut pixels = [0, 97, paper, 255].map(|value| [value; 3]);
             ToneMap::new(transfer, true).apply(pixels.as_flattened_mut());
             for (pixel, expected) in pixels.iter().zip([0, 100, 240, 254]) {
-                assert!(pixel.iter().all(|value| value.abs_diff(expected) <= 3), "{transfer:?} {pixels:?}");
+                assert!(
+                    pixel.iter().all(|value| value.abs_diff(expected) <= 3),
+                    "{transfer:?} {pixels:?}"
+                );
             }
         }
     }

@@ -84,7 +84,8 @@ impl Renderer {
 
     /// Renders a `page`, from 0, for a screen: as a JPEG with at most `size` pixels on its longer side.
     pub fn view(&mut self, file: &[u8], page: u32, size: u32) -> Result<Vec<u8>, String> {
-        self.rendition(&Request::View { page, size }, file, false).map(|rendition| rendition.jpeg)
+        self.rendition(&Request::View { page, size }, file, false)
+            .map(|rendition| rendition.jpeg)
     }
 
     fn rendition(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<Rendition, String> {
@@ -105,10 +106,23 @@ impl Renderer {
     }
 
     fn ask(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<(Reply, Vec<u8>), String> {
-        let (deadline, reserve) = (Instant::now() + 2 * MOST_TIME, &mut |bytes: u64| Some(bytes.min(MOST_MEMORY)));
-        let time_limit =
-            if matches!(detect_format(file), Ok(Format::Pdf | Format::Svg)) { MOST_DRAWING_TIME } else { MOST_TIME };
-        let task = Task { request, file, is_same_file, time_limit, deadline, max_reply_bytes: 4 * AREA, reserve };
+        let (deadline, reserve) = (Instant::now() + 2 * MOST_TIME, &mut |bytes: u64| {
+            Some(bytes.min(MOST_MEMORY))
+        });
+        let time_limit = if matches!(detect_format(file), Ok(Format::Pdf | Format::Svg)) {
+            MOST_DRAWING_TIME
+        } else {
+            MOST_TIME
+        };
+        let task = Task {
+            request,
+            file,
+            is_same_file,
+            time_limit,
+            deadline,
+            max_reply_bytes: 4 * AREA,
+            reserve,
+        };
         self.0.run(task).map_err(|failure| format!("its decoder {failure}"))
     }
 }
@@ -175,7 +189,14 @@ fn decode(file: &[u8], needed: u32, page: u32, reserve: &mut dyn FnMut(u64)) -> 
         reserve(bytes);
         Ok(())
     };
-    Decode { max_pixels: MOST_PIXELS, needed, page, reserve }.examine(file).map_err(|error| match error {
+    Decode {
+        max_pixels: MOST_PIXELS,
+        needed,
+        page,
+        reserve,
+    }
+    .examine(file)
+    .map_err(|error| match error {
         DecodeError::TooLarge { limit: Some(_), .. } => {
             format!("it has more than {MOST_PIXELS} pixels, or too long a side")
         }
@@ -192,7 +213,12 @@ fn both((one, other): (&[u8], &[u8]), reserve: &mut dyn FnMut(u64)) -> Result<[P
 
 fn header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) -> Reply {
     // Memory is reserved between the header and the pixels.
-    let decode = Decode { max_pixels, needed: u32::MAX, page: 0, reserve: &mut |_| Err(DecodeError::Cancelled) };
+    let decode = Decode {
+        max_pixels,
+        needed: u32::MAX,
+        page: 0,
+        reserve: &mut |_| Err(DecodeError::Cancelled),
+    };
     let ended = decode.run(file).err();
     let is_large = matches!(ended, Some(DecodeError::TooLarge { .. }));
     let is_readable = is_large || ended == Some(DecodeError::Cancelled);
@@ -205,18 +231,37 @@ fn header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) -> Reply {
         }
         _ => Some(1),
     };
-    Reply::Header { is_large, pages: pages.filter(|pages| is_readable || *pages == 0) }
+    Reply::Header {
+        is_large,
+        pages: pages.filter(|pages| is_readable || *pages == 0),
+    }
 }
 
 /// With a JPEG of this `size`, or a smaller one that has at most so many `bytes`.
 fn rendered(picture: Picture, mut size: (u32, u32), bytes: usize) -> Result<(Reply, Vec<u8>), String> {
     let (width, height) = picture.pixels.dimensions();
-    let whole = CropBox { left: 0.0, top: 0.0, width: width.into(), height: height.into() };
+    let whole = CropBox {
+        left: 0.0,
+        top: 0.0,
+        width: width.into(),
+        height: height.into(),
+    };
     loop {
-        let pixels = Pixels { width, height, bytes: picture.pixels.as_raw() };
+        let pixels = Pixels {
+            width,
+            height,
+            bytes: picture.pixels.as_raw(),
+        };
         let mut small = Resizer::new().resize(pixels, whole, size, Algorithm::Convolution(FilterType::CatmullRom))?;
         picture.colours.iter().for_each(|colours| colours.apply(&mut small));
-        let written = jpeg(Pixels { width: size.0, height: size.1, bytes: &small }, QUALITY)?;
+        let written = jpeg(
+            Pixels {
+                width: size.0,
+                height: size.1,
+                bytes: &small,
+            },
+            QUALITY,
+        )?;
         if written.len() <= bytes || size.0.max(size.1) <= 64 {
             return Ok((Reply::Rendered(picture.facts), written));
         }
@@ -227,7 +272,10 @@ fn rendered(picture: Picture, mut size: (u32, u32), bytes: usize) -> Result<(Rep
 fn target(width: u32, height: u32, pixels: u64) -> (u32, u32) {
     let (short, long) = (f64::from(width.min(height)), f64::from(width.max(height)));
     let scale_to_fit = (pixels.min(AREA) as f64 / (short * long)).sqrt();
-    let scale = (f64::from(SHORT) / short).min(f64::from(LONG) / long).min(scale_to_fit).min(1.0);
+    let scale = (f64::from(SHORT) / short)
+        .min(f64::from(LONG) / long)
+        .min(scale_to_fit)
+        .min(1.0);
     let side = |side: u32| ((f64::from(side) * scale) as u32).max(1);
     (side(width), side(height))
 }

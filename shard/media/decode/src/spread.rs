@@ -16,5 +16,8 @@ pub fn spread(pixels: &[u8], enough: u8) -> (u8, [u8; 3]) {
             break;
         }
     }
-    (difference, std::array::from_fn(|channel| least[channel].midpoint(most[channel])))
+    (
+        difference,
+        std::array::from_fn(|channel| least[channel].midpoint(most[channel])),
+    )
 }

@@ -22,10 +22,22 @@ pub struct Tolerance {
 impl Tolerance {
     /// What compression leaves. `quality`: the lower one of the two, as libjpeg counts it; `None` if both are lossless.
     pub fn new(quality: Option<u8>, is_resized: bool) -> Self {
-        let coarseness = |quality: f32| if quality < 50.0 { 50.0 / quality } else { 2.0 - quality / 50.0 };
-        let noise = quality.map_or(0.0, |quality| 2.0 + 24.0 * coarseness(f32::from(quality.clamp(1, 100))).sqrt());
+        let coarseness = |quality: f32| {
+            if quality < 50.0 {
+                50.0 / quality
+            } else {
+                2.0 - quality / 50.0
+            }
+        };
+        let noise = quality.map_or(0.0, |quality| {
+            2.0 + 24.0 * coarseness(f32::from(quality.clamp(1, 100))).sqrt()
+        });
         let of_tone = 1.3 + 2.0 * quality.map_or(0.0, |quality| coarseness(f32::from(quality.clamp(1, 100))));
-        Self { levels: noise + if is_resized { 4.0 } else { 0.1 }, of_tone, is_resized }
+        Self {
+            levels: noise + if is_resized { 4.0 } else { 0.1 },
+            of_tone,
+            is_resized,
+        }
     }
 }
 
@@ -48,8 +60,10 @@ fn of_luma(
 ) -> Option<(usize, usize)> {
     let (width, height) = (one.width as usize, one.height as usize);
     let contrast = |left: usize, bottom: usize| {
-        let (across, down) =
-            (left.saturating_sub(1)..width.min(left + 4), bottom.saturating_sub(3)..height.min(bottom + 2));
+        let (across, down) = (
+            left.saturating_sub(1)..width.min(left + 4),
+            bottom.saturating_sub(3)..height.min(bottom + 2),
+        );
         let around = down.flat_map(|y| across.clone().map(move |x| luma(rgb(one, x, y))));
         let (least, most) = around.fold((255.0_f32, 0.0_f32), |(least, most), at| (least.min(at), most.max(at)));
         most - least
@@ -60,7 +74,12 @@ fn of_luma(
             *apart = luma(rgb(one, x, y)) - luma(rgb(other, x, y));
         }
         let differs = |x: &usize| {
-            let apart = rows.iter().map(|row| row[*x] + row[x + 1] + row[x + 2]).sum::<f32>().abs() / 9.0;
+            let apart = rows
+                .iter()
+                .map(|row| row[*x] + row[x + 1] + row[x + 2])
+                .sum::<f32>()
+                .abs()
+                / 9.0;
             apart > levels && (!is_resized || apart > levels + RESAMPLING * contrast(*x, y))
         };
         if let Some(x) = (0..width).find(differs) {
@@ -81,7 +100,10 @@ fn of_squares(one: Pixels<'_>, other: Pixels<'_>, side: usize, levels: f32) -> O
         });
         sums.iter().any(|sum| sum.abs() as f32 > levels * (side * side) as f32)
     };
-    (0..height).step_by(side).flat_map(|top| (0..width).step_by(side).map(move |left| (left, top))).find(differs)
+    (0..height)
+        .step_by(side)
+        .flat_map(|top| (0..width).step_by(side).map(move |left| (left, top)))
+        .find(differs)
 }
 
 /// The means of red, green and blue, and of how far red and blue are from the luma, in 64ths of a level. A copy has about the same,
@@ -91,5 +113,10 @@ pub fn tint(pixels: &[u8]) -> [u16; 4] {
     let colourful =
         |pixel: &[u8; 3]| (f32::from(pixel[0]) - luma(*pixel)).abs() + (f32::from(pixel[2]) - luma(*pixel)).abs();
     let mean = |of: &dyn Fn(&[u8; 3]) -> f32| (64.0 * pixels.iter().map(of).sum::<f32>() / pixels.len() as f32) as u16;
-    [mean(&|pixel| pixel[0].into()), mean(&|pixel| pixel[1].into()), mean(&|pixel| pixel[2].into()), mean(&colourful)]
+    [
+        mean(&|pixel| pixel[0].into()),
+        mean(&|pixel| pixel[1].into()),
+        mean(&|pixel| pixel[2].into()),
+        mean(&colourful),
+    ]
 }

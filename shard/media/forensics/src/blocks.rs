@@ -8,8 +8,18 @@ use omma_resize::Pixels;
 use crate::{luma, rgb};
 
 /// The lowest frequencies, down and across, in the zigzag order of JPEG. Most others are zero.
-pub(crate) const FREQUENCIES: [(usize, usize); 10] =
-    [(0, 0), (0, 1), (1, 0), (2, 0), (1, 1), (0, 2), (0, 3), (1, 2), (2, 1), (3, 0)];
+pub(crate) const FREQUENCIES: [(usize, usize); 10] = [
+    (0, 0),
+    (0, 1),
+    (1, 0),
+    (2, 0),
+    (1, 1),
+    (0, 2),
+    (0, 3),
+    (1, 2),
+    (2, 1),
+    (3, 0),
+];
 const MOST_BLOCKS: usize = 1536;
 
 pub(crate) struct Block {
@@ -31,7 +41,10 @@ pub(crate) fn sample(pixels: Pixels<'_>) -> Vec<Block> {
     // Each block needs a row and a column beyond it.
     let [across, down] = [pixels.width, pixels.height].map(|side| (side as usize).saturating_sub(1) / 8);
     let (all, taken) = (across * down, MOST_BLOCKS.min(across * down));
-    (0..taken).map(|n| n * all / taken).map(|n| block(pixels, (n % across * 8, n / across * 8), &cosines)).collect()
+    (0..taken)
+        .map(|n| n * all / taken)
+        .map(|n| block(pixels, (n % across * 8, n / across * 8), &cosines))
+        .collect()
 }
 
 fn block(pixels: Pixels<'_>, (left, top): (usize, usize), cosines: &[[f32; 8]; 4]) -> Block {

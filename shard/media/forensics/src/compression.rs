@@ -38,8 +38,13 @@ pub struct Compression {
 
 /// The quality from 1 to 100 at which libjpeg has about these steps.
 pub fn quality_of(steps: &Steps) -> u8 {
-    let distance =
-        |quality: &u8| steps_of(*quality).iter().zip(steps).map(|(a, b)| u32::from(a.abs_diff(*b))).sum::<u32>();
+    let distance = |quality: &u8| {
+        steps_of(*quality)
+            .iter()
+            .zip(steps)
+            .map(|(a, b)| u32::from(a.abs_diff(*b)))
+            .sum::<u32>()
+    };
     (1..=100).rev().min_by_key(distance).unwrap_or(100)
 }
 
@@ -54,7 +59,12 @@ pub fn is_compressed_from(copy: Pixels<'_>, steps: &Steps, original: Pixels<'_>)
     let pairs = blocks::sample(copy).into_iter().zip(blocks::sample(original));
     let (mut all, mut astray, mut rounded) = (0, 0, Vec::new());
     for (one, other) in pairs.filter(|(one, other)| !one.is_clipped && !other.is_clipped) {
-        for ((own, theirs), step) in one.coefficients.iter().zip(other.coefficients).zip(steps.map(f32::from)) {
+        for ((own, theirs), step) in one
+            .coefficients
+            .iter()
+            .zip(other.coefficients)
+            .zip(steps.map(f32::from))
+        {
             let apart = (own - theirs).abs();
             (all, astray) = (all + 1, astray + usize::from(apart > step / 2.0 + 4.0 * NOISE));
             rounded.extend((own.abs() > step / 2.0).then_some(apart / step));
@@ -65,7 +75,11 @@ pub fn is_compressed_from(copy: Pixels<'_>, steps: &Steps, original: Pixels<'_>)
 }
 
 fn steps_of(quality: u8) -> Steps {
-    let percent = if quality < 50 { 5000 / u32::from(quality) } else { 200 - 2 * u32::from(quality) };
+    let percent = if quality < 50 {
+        5000 / u32::from(quality)
+    } else {
+        200 - 2 * u32::from(quality)
+    };
     USUAL.map(|step| ((u32::from(step) * percent + 50) / 100).clamp(1, 255) as u16)
 }
 
@@ -75,7 +89,10 @@ impl Compression {
         let (blocks, steps) = (blocks::sample(pixels), steps.map(|step| step.max(1)));
         let parity = |n: usize| {
             let Block { coefficients, .. } = blocks.get(n * blocks.len() / 64)?;
-            let coded = coefficients.iter().zip(steps).map(|(value, step)| (value / f32::from(step)).round() as i64);
+            let coded = coefficients
+                .iter()
+                .zip(steps)
+                .map(|(value, step)| (value / f32::from(step)).round() as i64);
             Some(((coded.sum::<i64>() & 1) as u64) << n)
         };
         let (earlier_quality, ruled_out) = history(&blocks, &steps);
@@ -92,32 +109,56 @@ impl Compression {
 fn history(blocks: &[Block], steps: &Steps) -> (Option<u8>, u8) {
     // A plain ground has the same few values again and again.
     let tells = |block: &&Block| !block.is_clipped && block.coefficients[1].abs() + block.coefficients[2].abs() > 1.0;
-    let of = |at: usize| ratios(blocks.iter().filter(tells).map(|block| block.coefficients[at]), steps[at], at == 0);
+    let of = |at: usize| {
+        ratios(
+            blocks.iter().filter(tells).map(|block| block.coefficients[at]),
+            steps[at],
+            at == 0,
+        )
+    };
     let ratios: [_; 10] = std::array::from_fn(of);
     // Most programs have the steps of libjpeg, and all of these together show even a faint trace.
     let together = |quality: u8| {
-        let each = ratios.iter().zip(steps_of(quality)).filter_map(|(ratios, step)| ratios.get(usize::from(step)));
+        let each = ratios
+            .iter()
+            .zip(steps_of(quality))
+            .filter_map(|(ratios, step)| ratios.get(usize::from(step)));
         (each.sum::<f32>(), quality)
     };
     let all = Vec::from_iter((20..quality_of(steps)).map(together));
     let usual = all.iter().copied().max_by(|a, b| a.0.total_cmp(&b.0));
-    let ruled_out = all.iter().take_while(|(ratio, _)| *ratio < RULED_OUT).last().map_or(0, |(_, quality)| *quality);
+    let ruled_out = all
+        .iter()
+        .take_while(|(ratio, _)| *ratio < RULED_OUT)
+        .last()
+        .map_or(0, |(_, quality)| *quality);
     let own = || {
         let best = |ratios: &[f32; COARSEST + 1]| {
-            (0..=COARSEST).max_by(|a, b| ratios[*a].total_cmp(&ratios[*b])).filter(|step| ratios[*step] > BELIEVED.0)
+            (0..=COARSEST)
+                .max_by(|a, b| ratios[*a].total_cmp(&ratios[*b]))
+                .filter(|step| ratios[*step] > BELIEVED.0)
         };
         let found = ratios.each_ref().map(best);
         let earlier = std::array::from_fn(|at| found[at].map_or(steps[at], |step| step as u16));
         (found.iter().flatten().count() >= 4).then(|| quality_of(&earlier))
     };
-    (usual.filter(|(ratio, _)| *ratio > 2.0 * BELIEVED.0).map(|(_, quality)| quality).or_else(own), ruled_out)
+    (
+        usual
+            .filter(|(ratio, _)| *ratio > 2.0 * BELIEVED.0)
+            .map(|(_, quality)| quality)
+            .or_else(own),
+        ruled_out,
+    )
 }
 
 /// For each earlier step, the log-likelihood ratio of it against none, less what chance gives; 0 for those that leave no trace.
 fn ratios(values: impl Iterator<Item = f32>, step: u16, is_mean: bool) -> [f32; COARSEST + 1] {
     let (width, mut ratios) = (f32::from(step), [0.0; COARSEST + 1]);
     let mut counts = vec![0.0_f32; (LARGEST / width) as usize + 2];
-    for bin in values.map(|value| (value.abs() / width + 0.5) as usize).filter(|bin| *bin > 0) {
+    for bin in values
+        .map(|value| (value.abs() / width + 0.5) as usize)
+        .filter(|bin| *bin > 0)
+    {
         counts.get_mut(bin).into_iter().for_each(|count| *count += 1.0);
     }
     let (all, mut below) = (counts.iter().sum::<f32>(), 0.0);
@@ -125,24 +166,36 @@ fn ratios(values: impl Iterator<Item = f32>, step: u16, is_mean: bool) -> [f32; 
         below += count;
         2.0 * below >= all
     });
-    let Some(median) = median.filter(|_| all >= 30.0) else { return ratios };
+    let Some(median) = median.filter(|_| all >= 30.0) else {
+        return ratios;
+    };
     // The share of the coefficients between two sizes before any rounding: a smooth law with a heavy tail.
     let scale = median as f32 * width * if is_mean { 3.0 } else { 0.7 };
     let share = |centre: f32, width: f32| width * scale / ((centre + scale).powi(2) - width * width / 4.0);
-    let plain =
-        Vec::from_iter((0..counts.len()).map(|bin| if bin == 0 { 0.0 } else { share(bin as f32 * width, width) }));
+    let plain = Vec::from_iter((0..counts.len()).map(|bin| {
+        if bin == 0 {
+            0.0
+        } else {
+            share(bin as f32 * width, width)
+        }
+    }));
     let (plain_sum, mut combed) = (plain.iter().sum::<f32>(), plain.clone());
     for (earlier, of_step) in ratios.iter_mut().enumerate().skip(usize::from(step) + 1) {
         combed.fill(0.0);
         for value in (earlier..LARGEST as usize).step_by(earlier).map(|value| value as f32) {
             let (bin, beyond) = ((value / width) as usize, value % width - width / 2.0);
-            let (all, up) = (share(value, earlier as f32), (0.5 + beyond / (4.5 * NOISE)).clamp(0.0, 1.0));
+            let (all, up) = (
+                share(value, earlier as f32),
+                (0.5 + beyond / (4.5 * NOISE)).clamp(0.0, 1.0),
+            );
             combed[bin] += all * (1.0 - up);
             combed[bin + 1] += all * up;
         }
         let weight = (1.0 - STRAYS) * plain_sum / combed.iter().sum::<f32>();
         let seen = (1..counts.len()).filter(|bin| counts[*bin] > 0.0);
-        let ratio = seen.map(|bin| counts[bin] * (STRAYS + weight * combed[bin] / plain[bin]).ln()).sum::<f32>();
+        let ratio = seen
+            .map(|bin| counts[bin] * (STRAYS + weight * combed[bin] / plain[bin]).ln())
+            .sum::<f32>();
         *of_step = ratio - BELIEVED.1 * all;
     }
     ratios

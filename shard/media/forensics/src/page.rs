@@ -28,7 +28,11 @@ pub fn is_page_of_text(pixels: Pixels<'_>) -> bool {
         paper += levels.iter().filter(|level| level.abs_diff(ground) <= PAPER.0).count();
         for run in levels.split(|level| level.abs_diff(ground) <= PAPER.0) {
             if run.iter().any(|level| level.abs_diff(ground) > PAPER.1) {
-                *(if run.len() <= widest { &mut strokes } else { &mut patches }) += run.len();
+                *(if run.len() <= widest {
+                    &mut strokes
+                } else {
+                    &mut patches
+                }) += run.len();
             }
         }
     }

@@ -31,15 +31,30 @@ pub fn spectrum(pixels: Pixels<'_>, part: [u32; 4]) -> Option<[u8; 16]> {
     let mut power = [0.0; 32];
     for (n, is_down) in (0..2 * RUNS).map(|n| (n / 2, n % 2 == 1)) {
         let (lines, length) = if is_down { (width, height) } else { (height, width) };
-        let (line, start) =
-            ((2 * n + 1) * lines / (2 * RUNS), ((n as f32 * GOLDEN).fract() * (length - LENGTH) as f32) as usize);
-        let place = |at: usize| if is_down { (line, start + at) } else { (start + at, line) };
+        let (line, start) = (
+            (2 * n + 1) * lines / (2 * RUNS),
+            ((n as f32 * GOLDEN).fract() * (length - LENGTH) as f32) as usize,
+        );
+        let place = |at: usize| {
+            if is_down {
+                (line, start + at)
+            } else {
+                (start + at, line)
+            }
+        };
         let run: [f32; LENGTH] = from_fn(place).map(|(x, y)| luma(rgb(pixels, left + x, top + y)));
         let (mean, mut sums) = (run.iter().sum::<f32>() / LENGTH as f32, [0.0_f32; 32]);
         for (level, waves) in run.iter().zip(&waves) {
-            sums.iter_mut().zip(waves).for_each(|(sum, wave)| *sum += (level - mean) * wave);
+            sums.iter_mut()
+                .zip(waves)
+                .for_each(|(sum, wave)| *sum += (level - mean) * wave);
         }
-        power.iter_mut().zip(sums).for_each(|(power, sum)| *power += sum * sum / RUNS as f32);
+        power
+            .iter_mut()
+            .zip(sums)
+            .for_each(|(power, sum)| *power += sum * sum / RUNS as f32);
     }
-    Some(from_fn(|n| (20.0 * ((power[n] + power[n + 16]) * ((n + 1) * (n + 1)) as f32 + 1.0).log10()).round() as u8))
+    Some(from_fn(|n| {
+        (20.0 * ((power[n] + power[n + 16]) * ((n + 1) * (n + 1)) as f32 + 1.0).log10()).round() as u8
+    }))
 }

@@ -62,8 +62,12 @@ impl Resizer {
         let pixels = pixels.map_err(|e| e.to_string())?;
         let mut resized = Image::new(width, height, PixelType::U8x3);
         let mut into = resized.typed_image_mut::<U8x3>().ok_or("pixels of another type")?;
-        let options = ResizeOptions::new().resize_alg(algorithm).crop(part.left, part.top, part.width, part.height);
-        self.0.resize_typed(&pixels, &mut into, &options).map_err(|e| e.to_string())?;
+        let options = ResizeOptions::new()
+            .resize_alg(algorithm)
+            .crop(part.left, part.top, part.width, part.height);
+        self.0
+            .resize_typed(&pixels, &mut into, &options)
+            .map_err(|e| e.to_string())?;
         Ok(resized.into_vec())
     }
 
@@ -84,6 +88,8 @@ pub fn jpeg(pixels: Pixels<'_>, quality: u8) -> Result<Vec<u8>, String> {
     let (width, height) = (side(pixels.width)?, side(pixels.height)?);
     let mut written = Vec::new();
     let encoder = jpeg_encoder::Encoder::new(&mut written, quality);
-    encoder.encode(pixels.bytes, width, height, jpeg_encoder::ColorType::Rgb).map_err(|e| e.to_string())?;
+    encoder
+        .encode(pixels.bytes, width, height, jpeg_encoder::ColorType::Rgb)
+        .map_err(|e| e.to_string())?;
     Ok(written)
 }

@@ -30,11 +30,15 @@ impl<'a> JpegReader<'a> {
     /// # Errors
     /// If the header cannot be read.
     pub fn new(jpeg: &'a [u8]) -> Result<Self, JpegError> {
-        let options =
-            DecoderOptions::default().set_strict_mode(true).set_max_width(usize::MAX).set_max_height(usize::MAX);
+        let options = DecoderOptions::default()
+            .set_strict_mode(true)
+            .set_max_width(usize::MAX)
+            .set_max_height(usize::MAX);
         let mut decoder = JpegDecoder::new_with_options(ZCursor::new(jpeg), options);
         decoder.decode_headers().map_err(refusal)?;
-        let size = decoder.dimensions().and_then(|(w, h)| Some((u32::try_from(w).ok()?, u32::try_from(h).ok()?)));
+        let size = decoder
+            .dimensions()
+            .and_then(|(w, h)| Some((u32::try_from(w).ok()?, u32::try_from(h).ok()?)));
         let size = size.ok_or_else(|| JpegError::Damaged("it has no size".into()))?;
         let gray = decoder.input_colorspace() == Some(ColorSpace::Luma);
         decoder.set_options(options.jpeg_set_out_colorspace(if gray { ColorSpace::Luma } else { ColorSpace::RGB }));
@@ -44,7 +48,9 @@ impl<'a> JpegReader<'a> {
     /// The colour profile of a picture with four inks, for printing.
     pub fn cmyk_profile(&self) -> Option<Vec<u8>> {
         let has_inks = matches!(self.decoder.input_colorspace()?, ColorSpace::CMYK | ColorSpace::YCCK);
-        (has_inks && self.decoder.info()?.components == 4).then(|| self.profile()).flatten()
+        (has_inks && self.decoder.info()?.components == 4)
+            .then(|| self.profile())
+            .flatten()
     }
 
     /// The colour profile, if there is one.
@@ -64,7 +70,8 @@ impl<'a> JpegReader<'a> {
     /// As [`JpegReader::read`].
     pub fn read_cmyk(mut self, into: &mut [u8]) -> Result<bool, JpegError> {
         let stored = self.decoder.input_colorspace().unwrap_or(ColorSpace::CMYK);
-        self.decoder.set_options(self.decoder.options().jpeg_set_out_colorspace(stored));
+        self.decoder
+            .set_options(self.decoder.options().jpeg_set_out_colorspace(stored));
         self.read(into).map(|()| stored == ColorSpace::YCCK)
     }
 

@@ -22,7 +22,10 @@ pub fn read_part(jpeg: &[u8], part: [u32; 4]) -> Option<((u32, u32), Vec<u8>)> {
 }
 
 fn decoder(jpeg: &[u8]) -> Option<Decoder<'_>> {
-    let limits = DecodeLimits { max_scans: MAX_SCANS, ..DecodeLimits::default() };
+    let limits = DecodeLimits {
+        max_scans: MAX_SCANS,
+        ..DecodeLimits::default()
+    };
     let decoder = Decoder::new_with_limits(jpeg, limits).ok()?;
     let (frame, colours) = (decoder.header(), decoder.jpeg_color_space());
     let supported = frame.precision == 8 && !frame.is_lossless && !decoder.is_arithmetic();

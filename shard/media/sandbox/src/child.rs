@@ -23,7 +23,14 @@ fn serve<W: Work>() -> std::io::Result<()> {
     let parent = UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned()?);
     let (mut work, address_space) = (W::start(), confine::address_space());
     let weakness = confine::confine().err();
-    send(&mut &parent, &FromChild::<()>::Ready { address_space, weakness }, &[])?;
+    send(
+        &mut &parent,
+        &FromChild::<()>::Ready {
+            address_space,
+            weakness,
+        },
+        &[],
+    )?;
     let mut reserve = |bytes| {
         let asked = send(&mut &parent, &FromChild::<()>::Reserve(bytes), &[]);
         if asked.and_then(|()| receive::<()>(&mut &parent, 0)).is_err() {

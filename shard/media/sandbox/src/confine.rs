@@ -14,7 +14,13 @@ pub(crate) use seccomp::confine;
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 pub(crate) fn detach(name: &str) {
     // A crash must not write somebody's picture to the disk.
-    let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
+    let _ = setrlimit(
+        Resource::Core,
+        Rlimit {
+            current: Some(0),
+            maximum: Some(0),
+        },
+    );
     // If the machine runs out of memory, Linux should end this process rather than its parent.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     // SAFETY: nothing else runs yet, so nothing owns a descriptor or expects a signal. The name outlives its call.
@@ -40,7 +46,9 @@ pub(crate) fn exit() -> ! {
 /// Bytes of addresses that the process uses; 0 if unknown.
 pub(crate) fn address_space() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let size = status.lines().find_map(|line| line.strip_prefix("VmSize:")?.trim().strip_suffix(" kB"));
+    let size = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmSize:")?.trim().strip_suffix(" kB"));
     size.and_then(|kib| kib.parse::<u64>().ok()).unwrap_or(0) << 10
 }
 

@@ -71,7 +71,11 @@ pub struct Sandbox<W> {
 impl<W: Work> Sandbox<W> {
     /// Starts no process yet.
     pub const fn new(clock: Clock) -> Self {
-        Self { child: None, clock, work: PhantomData }
+        Self {
+            child: None,
+            clock,
+            work: PhantomData,
+        }
     }
 
     /// Starts a child, and returns why the operating system does not confine it, if that is so. Blocks.
@@ -88,8 +92,10 @@ impl<W: Work> Sandbox<W> {
     /// See [`Failure`].
     pub fn run(&mut self, mut task: Task<'_, W::Request>) -> Result<(W::Reply, Vec<u8>), Failure> {
         // One that has died meanwhile is not the fault of this task.
-        let living =
-            self.child.take().and_then(|mut child| matches!(child.process.try_wait(), Ok(None)).then_some(child));
+        let living = self
+            .child
+            .take()
+            .and_then(|mut child| matches!(child.process.try_wait(), Ok(None)).then_some(child));
         task.is_same_file &= living.is_some();
         let mut child = match living {
             Some(child) => child,
@@ -111,8 +117,10 @@ fn why_ended(error: &io::Error, status: io::Result<ExitStatus>) -> Failure {
     /// SIGHUP, SIGINT, SIGKILL and SIGTERM, which no fault of a program causes.
     const FROM_OUTSIDE: [i32; 4] = [1, 2, 9, 15];
     // Otherwise this process has killed it, for what it said.
-    let was_gone =
-        matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe | ErrorKind::ConnectionReset);
+    let was_gone = matches!(
+        error.kind(),
+        ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe | ErrorKind::ConnectionReset
+    );
     match status {
         Ok(status) if was_gone && status.signal().is_some_and(|signal| FROM_OUTSIDE.contains(&signal)) => {
             Failure::Killed(status)
@@ -137,32 +145,74 @@ impl Running {
         socket.set_read_timeout(Some(POLL))?;
         socket.set_write_timeout(Some(POLL))?;
         // This name holds even after an upgrade has replaced the file.
-        let program = if cfg!(target_os = "linux") { "/proc/self/exe".into() } else { std::env::current_exe()? };
-        let inherited = INHERITED.iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
+        let program = if cfg!(target_os = "linux") {
+            "/proc/self/exe".into()
+        } else {
+            std::env::current_exe()?
+        };
+        let inherited = INHERITED
+            .iter()
+            .filter_map(|name| Some((name, std::env::var_os(name)?)));
         let mut command = Command::new(program);
         // glibc would take 64 MiB of addresses for each thread.
-        command.arg0(name).env_clear().envs(inherited).env("MALLOC_ARENA_MAX", "1").env(WORK_VARIABLE, name);
-        let process = command.stdin(OwnedFd::from(theirs)).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        command
+            .arg0(name)
+            .env_clear()
+            .envs(inherited)
+            .env("MALLOC_ARENA_MAX", "1")
+            .env(WORK_VARIABLE, name);
+        let process = command
+            .stdin(OwnedFd::from(theirs))
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()?;
         // It has the other end of the socket.
         drop(command);
-        let mut child = Self { process, socket, address_space: 0, file_bytes: 0 };
+        let mut child = Self {
+            process,
+            socket,
+            address_space: 0,
+            file_bytes: 0,
+        };
         let mut channel = child.channel(Clock::Wall, START_TIME, Instant::now() + START_TIME);
-        let (FromChild::<()>::Ready { address_space, weakness }, _) = receive(&mut channel, 0)? else {
+        let (
+            FromChild::<()>::Ready {
+                address_space,
+                weakness,
+            },
+            _,
+        ) = receive(&mut channel, 0)?
+        else {
             return Err(ErrorKind::InvalidData.into());
         };
         child.address_space = address_space;
-        let unlimited = child.limit_memory(0).err().map(|error| format!("their memory cannot be limited ({error})"));
+        let unlimited = child
+            .limit_memory(0)
+            .err()
+            .map(|error| format!("their memory cannot be limited ({error})"));
         Ok((child, weakness.or(unlimited)))
     }
 
     fn converse<W: Work>(&mut self, task: Task<'_, W::Request>, clock: Clock) -> io::Result<(W::Reply, Vec<u8>)> {
-        let Task { request, file, is_same_file, time_limit, deadline, max_reply_bytes, reserve } = task;
+        let Task {
+            request,
+            file,
+            is_same_file,
+            time_limit,
+            deadline,
+            max_reply_bytes,
+            reserve,
+        } = task;
         // The previous file, this one, and two copies of it.
         let files = std::mem::replace(&mut self.file_bytes, file.len() as u64) + 3 * file.len() as u64;
         // `weakness` has said it if this fails.
         let _ = self.limit_memory(files);
         let mut channel = self.channel(clock, time_limit, deadline);
-        send(&mut channel, &(request, is_same_file), if is_same_file { &[] } else { file })?;
+        send(
+            &mut channel,
+            &(request, is_same_file),
+            if is_same_file { &[] } else { file },
+        )?;
         for _ in 0..=MAX_RESERVATIONS {
             match receive(&mut channel, max_reply_bytes)? {
                 (FromChild::Done(reply), bytes) => return Ok((reply, bytes)),
@@ -180,7 +230,12 @@ impl Running {
     }
 
     fn channel(&self, clock: Clock, time_limit: Duration, deadline: Instant) -> Channel<'_> {
-        Channel { child: self, clock, until: clock.now(self.process.id()).saturating_add(time_limit), deadline }
+        Channel {
+            child: self,
+            clock,
+            until: clock.now(self.process.id()).saturating_add(time_limit),
+            deadline,
+        }
     }
 
     /// The child cannot raise the limit, since it may not make that call.
@@ -188,8 +243,17 @@ impl Running {
     fn limit_memory(&self, bytes: u64) -> io::Result<()> {
         use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
         let maximum = getrlimit(Resource::As).maximum;
-        let current = bytes.saturating_add(self.address_space + SPARE_BYTES).min(maximum.unwrap_or(u64::MAX));
-        prlimit(Some(Pid::from_child(&self.process)), Resource::As, Rlimit { current: Some(current), maximum })?;
+        let current = bytes
+            .saturating_add(self.address_space + SPARE_BYTES)
+            .min(maximum.unwrap_or(u64::MAX));
+        prlimit(
+            Some(Pid::from_child(&self.process)),
+            Resource::As,
+            Rlimit {
+                current: Some(current),
+                maximum,
+            },
+        )?;
         Ok(())
     }
 

@@ -61,10 +61,24 @@ fn escape(parent: i32, port: u16) -> Vec<String> {
         ("connect", std::net::TcpStream::connect(("127.0.0.1", port)).is_ok()),
         ("start a program", std::process::Command::new("/bin/sh").spawn().is_ok()),
         ("signal", test_kill_process(Pid::from_raw(parent).unwrap()).is_ok()),
-        ("raise its limit", setrlimit(Resource::As, Rlimit { current: None, maximum: None }).is_ok()),
+        (
+            "raise its limit",
+            setrlimit(
+                Resource::As,
+                Rlimit {
+                    current: None,
+                    maximum: None,
+                },
+            )
+            .is_ok(),
+        ),
         ("read the environment", std::env::var_os("PATH").is_some()),
     ];
-    attempts.iter().filter(|(_, has_worked)| *has_worked).map(|(what, _)| (*what).to_owned()).collect()
+    attempts
+        .iter()
+        .filter(|(_, has_worked)| *has_worked)
+        .map(|(what, _)| (*what).to_owned())
+        .collect()
 }
 
 const LONG: Duration = Duration::from_secs(60);
@@ -104,9 +118,20 @@ fn each_misdeed_costs_one_error() {
     for (deed, limit, told) in misdeeds {
         let failure = ask(&mut sandbox, deed, b"x", limit).unwrap_err();
         assert!(failure.to_string().contains(told), "{failure} instead of {told}");
-        assert!(ask(&mut sandbox, Deed::Allocate(1 << 30, 1 << 30), &file, LONG).unwrap().1 == file);
+        assert!(
+            ask(&mut sandbox, Deed::Allocate(1 << 30, 1 << 30), &file, LONG)
+                .unwrap()
+                .1
+                == file
+        );
     }
-    assert!(matches!(ask(&mut sandbox, Deed::Echo, &[0; 5 << 20], LONG), Err(Failure::Crashed(_))), "too long a reply");
+    assert!(
+        matches!(
+            ask(&mut sandbox, Deed::Echo, &[0; 5 << 20], LONG),
+            Err(Failure::Crashed(_))
+        ),
+        "too long a reply"
+    );
 }
 
 #[test]
@@ -122,7 +147,14 @@ fn a_child_reaches_nothing() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let (parent, port) = (std::process::id() as i32, listener.local_addr().unwrap().port());
     assert_eq!(Sandbox::<Rogue>::weakness().unwrap(), None);
-    let escaped = ask(&mut Sandbox::new(Clock::Wall), Deed::Escape { parent, port }, b"x", LONG).unwrap().0;
+    let escaped = ask(
+        &mut Sandbox::new(Clock::Wall),
+        Deed::Escape { parent, port },
+        b"x",
+        LONG,
+    )
+    .unwrap()
+    .0;
     assert_eq!(escaped, [""; 0]);
 }
 
@@ -131,5 +163,8 @@ fn a_child_reaches_nothing() {
 fn by_the_processors_clock_only_work_counts() {
     let mut sandbox = Sandbox::new(Clock::Processor);
     assert!(ask(&mut sandbox, Deed::Sleep, b"x", SHORT).is_ok());
-    assert!(matches!(ask(&mut sandbox, Deed::Loop, b"x", SHORT), Err(Failure::TooSlow)));
+    assert!(matches!(
+        ask(&mut sandbox, Deed::Loop, b"x", SHORT),
+        Err(Failure::TooSlow)
+    ));
 }

@@ -86,7 +86,10 @@ impl Affine {
 
     /// The farthest that it moves a point of a rectangle of this size.
     pub(crate) fn largest_move(self, size: Point) -> f32 {
-        corners(size).into_iter().map(|corner| distance(corner, self.apply(corner))).fold(0.0, f32::max)
+        corners(size)
+            .into_iter()
+            .map(|corner| distance(corner, self.apply(corner)))
+            .fold(0.0, f32::max)
     }
 }
 
@@ -98,13 +101,21 @@ mod tests {
     fn a_map_and_its_inverse_move_nothing() {
         let map = Affine([0.5, 2.0, -1.5, 0.25, 7.0, -3.0]);
         assert!(map.then(map.inverse()).largest_move([100.0, 100.0]) < 1e-3);
-        assert_eq!(Affine::shift([1.0, 2.0]).then(Affine::scaling([2.0, 3.0])).apply([1.0, 1.0]), [4.0, 9.0]);
+        assert_eq!(
+            Affine::shift([1.0, 2.0])
+                .then(Affine::scaling([2.0, 3.0]))
+                .apply([1.0, 1.0]),
+            [4.0, 9.0]
+        );
     }
 
     #[test]
     fn mirroring_neither_turns_nor_distorts() {
         let mirror = Affine::scaling([-2.0, 2.0]);
-        assert_eq!((mirror.mirrors(), mirror.turn(), mirror.distortion(), mirror.scale()), (true, 0.0, 0.0, 2.0));
+        assert_eq!(
+            (mirror.mirrors(), mirror.turn(), mirror.distortion(), mirror.scale()),
+            (true, 0.0, 0.0, 2.0)
+        );
         assert!((Affine::scaling([1.0, 1.1]).distortion() - 0.095).abs() < 0.001);
     }
 }

@@ -20,7 +20,13 @@ use crate::picture::Picture;
 pub(crate) fn by_features(first: &Picture, second: &Picture) -> Option<Fit> {
     let mirrored: Vec<Feature> = first.features().iter().map(Feature::mirrored).collect();
     let fit = |features| consensus::fit(&matching::matches(features, second.features()));
-    let mirrored = fit(&mirrored).map(|fit| Fit { map: Affine::scaling([1.0, -1.0]).then(fit.map), ..fit });
+    let mirrored = fit(&mirrored).map(|fit| Fit {
+        map: Affine::scaling([1.0, -1.0]).then(fit.map),
+        ..fit
+    });
     // The last of equals wins.
-    [mirrored, fit(first.features())].into_iter().flatten().max_by_key(|fit| fit.matches)
+    [mirrored, fit(first.features())]
+        .into_iter()
+        .flatten()
+        .max_by_key(|fit| fit.matches)
 }

@@ -59,7 +59,10 @@ pub(crate) fn frames(first: &Picture, second: &Picture, map: Affine) -> Frames {
         (false, true) if theirs.share > TRIMMED => Kind::FirstIsPart,
         _ => Kind::SamePicture,
     };
-    let has_border = is_upright && [&ours, &theirs].iter().any(|beyond| beyond.is_border && beyond.reach > SLACK);
+    let has_border = is_upright
+        && [&ours, &theirs]
+            .iter()
+            .any(|beyond| beyond.is_border && beyond.reach > SLACK);
     Frames {
         kind,
         has_border,
@@ -86,28 +89,48 @@ fn beyond(picture: &Picture, other: &Picture, map: Affine) -> Beyond {
         let [x, y] = map.apply(point);
         (-x).max(x - width).max(-y).max(y - height) / unit
     };
-    let reach = crate::affine::corners(picture.size()).into_iter().map(outside).fold(0.0, f32::max);
+    let reach = crate::affine::corners(picture.size())
+        .into_iter()
+        .map(outside)
+        .fold(0.0, f32::max);
     if reach <= SLACK {
-        return Beyond { share: 0.0, reach, is_border: false, is_padding: false };
+        return Beyond {
+            share: 0.0,
+            reach,
+            is_border: false,
+            is_padding: false,
+        };
     }
     // The levels well outside the other picture, and those just inside it.
     let (mut outer, mut inner, mut count, mut all) = ([0.0; 256], [0.0; 256], 0.0, 0.0);
     for y in (0..picture.grey.height).step_by(STEP) {
         for x in (0..picture.grey.width).step_by(STEP) {
-            let (away, level) = (outside([x as f32 + 0.5, y as f32 + 0.5]), usize::from(picture.grey.at(x, y)));
+            let (away, level) = (
+                outside([x as f32 + 0.5, y as f32 + 0.5]),
+                usize::from(picture.grey.at(x, y)),
+            );
             outer[level] += f32::from(away > 2.0 * SLACK);
             inner[level] += f32::from((-4.0 * SLACK..-SLACK).contains(&away));
             (count, all) = (count + f32::from(away > 0.0), all + 1.0);
         }
     }
     let near = |counts: &[f32; 256], level: usize| -> f32 {
-        counts[level.saturating_sub(PLAIN_LEVELS)..=(level + PLAIN_LEVELS).min(255)].iter().sum()
+        counts[level.saturating_sub(PLAIN_LEVELS)..=(level + PLAIN_LEVELS).min(255)]
+            .iter()
+            .sum()
     };
-    let ground = (0..256).max_by(|a, b| near(&outer, *a).total_cmp(&near(&outer, *b))).unwrap_or(0);
+    let ground = (0..256)
+        .max_by(|a, b| near(&outer, *a).total_cmp(&near(&outer, *b)))
+        .unwrap_or(0);
     let plain = |counts: &[f32; 256]| near(counts, ground) / counts.iter().sum::<f32>().max(1.0);
     let share = count / all;
     // The rest of a page is mostly plain too, but its ground goes on inside.
     let ground_ends = plain(&inner) < PLAIN.1 / 2.0;
     let is_border = plain(&outer) > PLAIN.0 || (plain(&outer) > PLAIN.1 && ground_ends && share < LARGEST_BARS);
-    Beyond { share, reach, is_border, is_padding: is_border && (ground_ends || !map.is_upright()) }
+    Beyond {
+        share,
+        reach,
+        is_border,
+        is_padding: is_border && (ground_ends || !map.is_upright()),
+    }
 }

@@ -10,7 +10,10 @@ impl<const N: usize> LeastSquares<N> {
     /// Each unknown is drawn to 0 with its weight, which must be positive; so there always is one solution.
     pub(crate) fn new(weights: [f32; N]) -> Self {
         let matrix = std::array::from_fn(|i| std::array::from_fn(|j| if i == j { weights[i].into() } else { 0.0 }));
-        Self { matrix, right: [0.0; N] }
+        Self {
+            matrix,
+            right: [0.0; N],
+        }
     }
 
     /// Asks that the unknowns, times `factors`, add up to `value`.
@@ -64,7 +67,11 @@ pub(crate) fn median(values: impl Iterator<Item = f32>) -> f32 {
 pub(crate) fn quantile(values: impl Iterator<Item = f32>, share: f32) -> f32 {
     let mut values: Vec<_> = values.collect();
     let rank = (values.len() as f32 * share) as usize;
-    if values.is_empty() { 0.0 } else { *values.select_nth_unstable_by(rank, f32::total_cmp).1 }
+    if values.is_empty() {
+        0.0
+    } else {
+        *values.select_nth_unstable_by(rank, f32::total_cmp).1
+    }
 }
 
 #[cfg(test)]

@@ -24,13 +24,19 @@ const ENOUGH_PIXELS: f32 = 12_000.0;
 /// The part may be resized, recompressed, brighter or turned by a few degrees, and covers 1.5 % of the whole or more.
 /// `None` if it is not there, or if it has too little detail to tell, like a clear sky or a single edge.
 pub fn locate(part: &Picture, whole: &Picture) -> Option<[f32; 4]> {
-    if [part, whole].iter().any(|picture| picture.is_tiny() || picture.is_blank()) {
+    if [part, whole]
+        .iter()
+        .any(|picture| picture.is_tiny() || picture.is_blank())
+    {
         return None;
     }
     let mut places = search::places(part, whole);
     for (count, cells, least) in ROUNDS {
         places.sort_by(|a, b| b.score.total_cmp(&a.score));
-        let fitted = places.iter().take(count).filter_map(|place| fit::fitted(part, whole, place.map, cells));
+        let fitted = places
+            .iter()
+            .take(count)
+            .filter_map(|place| fit::fitted(part, whole, place.map, cells));
         places = fitted.filter(|place| place.score >= least).collect();
     }
     let map = places
@@ -39,7 +45,10 @@ pub fn locate(part: &Picture, whole: &Picture) -> Option<[f32; 4]> {
         .filter(|&map| colours_agree(part, whole, map) && !has_other_content(part, whole, map))?;
     let [(left, right), (top, bottom)] = [0, 1].map(|i| {
         let ends = corners(part.size()).map(|corner| (map.apply(corner)[i] / whole.size()[i]).clamp(0.0, 1.0));
-        (ends.into_iter().fold(1.0, f32::min), ends.into_iter().fold(0.0, f32::max))
+        (
+            ends.into_iter().fold(1.0, f32::min),
+            ends.into_iter().fold(0.0, f32::max),
+        )
     });
     Some([left, top, right - left, bottom - top])
 }
@@ -63,7 +72,10 @@ impl Grid {
     fn new(part: Point, cells: f32) -> Self {
         let cell = (part[0] * part[1] / cells).sqrt();
         let size = part.map(|side| ((side / cell).round() as usize).max(5));
-        Self { size, map: Affine::scaling([0, 1].map(|i| part[i] / size[i] as f32)) }
+        Self {
+            size,
+            map: Affine::scaling([0, 1].map(|i| part[i] / size[i] as f32)),
+        }
     }
 }
 
@@ -80,10 +92,18 @@ fn has_other_content(part: &Picture, whole: &Picture, map: Affine) -> bool {
 
 /// Every cell must agree, as two flavours of a product may differ in little but one patch of colour.
 fn colours_agree(part: &Picture, whole: &Picture, map: Affine) -> bool {
-    let grid = Grid::new(part.size(), COLOUR_GRID.0.min(shared_pixels(part, map) / COLOUR_STEP.pow(2) as f32));
+    let grid = Grid::new(
+        part.size(),
+        COLOUR_GRID.0.min(shared_pixels(part, map) / COLOUR_STEP.pow(2) as f32),
+    );
     let [ours, theirs] = [(part, grid.map), (whole, grid.map.then(map))].map(|(picture, map)| {
-        let map = map.then(Affine::scaling([0, 1].map(|i| picture.colour[0].size()[i] / picture.size()[i])));
-        let pyramids = picture.colour.each_ref().map(|plane| Pyramid::new(plane.map(f32::from)));
+        let map = map.then(Affine::scaling(
+            [0, 1].map(|i| picture.colour[0].size()[i] / picture.size()[i]),
+        ));
+        let pyramids = picture
+            .colour
+            .each_ref()
+            .map(|plane| Pyramid::new(plane.map(f32::from)));
         pyramids.map(|pyramid| pyramid.view(map, grid.size).blurred(COLOUR_GRID.1).values)
     });
     (0..ours[0].len()).all(|i| {

@@ -40,17 +40,27 @@ impl Picture {
             return None;
         }
         let pixels = rgb.as_chunks::<3>().0;
-        let values = pixels.iter().map(|&[red, green, blue]| luma([red.into(), green.into(), blue.into()])).collect();
+        let values = pixels
+            .iter()
+            .map(|&[red, green, blue]| luma([red.into(), green.into(), blue.into()]))
+            .collect();
         let mut grey = Plane { width, height, values };
         let scale = (LARGEST.0 / width.min(height) as f32).min(LARGEST.1 / width.max(height) as f32);
         if scale < 1.0 {
             let scaled = |side: usize| ((side as f32 * scale).round() as usize).max(1);
             grey = grey.resized(scaled(width), scaled(height));
         }
-        let colour = coarse_colour(pixels, width, [grey.width, grey.height].map(|side| side.div_ceil(COLOUR_STEP)));
+        let colour = coarse_colour(
+            pixels,
+            width,
+            [grey.width, grey.height].map(|side| side.div_ceil(COLOUR_STEP)),
+        );
         let miniature = grey.resized(MINIATURE, MINIATURE);
         let grey = grey.map(|level| (level + 0.5) as u8);
-        let (low, high) = grey.values.iter().fold((u8::MAX, 0), |(low, high), &v| (low.min(v), high.max(v)));
+        let (low, high) = grey
+            .values
+            .iter()
+            .fold((u8::MAX, 0), |(low, high), &v| (low.min(v), high.max(v)));
         Some(Self {
             grey,
             colour,
@@ -84,8 +94,14 @@ impl Picture {
     /// The most common level, and the share of the pixels that have about that.
     pub(crate) fn ground(&self) -> (usize, f32) {
         let mut counts = [0_u32; 256];
-        self.grey.values.iter().step_by(GROUND_STEP).for_each(|&level| counts[usize::from(level)] += 1);
-        let near = counts.windows(usize::from(BLANK_RANGE) + 1).map(|near| near.iter().sum::<u32>());
+        self.grey
+            .values
+            .iter()
+            .step_by(GROUND_STEP)
+            .for_each(|&level| counts[usize::from(level)] += 1);
+        let near = counts
+            .windows(usize::from(BLANK_RANGE) + 1)
+            .map(|near| near.iter().sum::<u32>());
         let (level, count) = near.enumerate().max_by_key(|(_, count)| *count).unwrap_or_default();
         (level, count as f32 / counts.iter().sum::<u32>() as f32)
     }
@@ -105,18 +121,27 @@ fn luma([red, green, blue]: [f32; 3]) -> f32 {
 /// The means of Cb and Cr in a grid of so many columns and rows.
 fn coarse_colour(pixels: &[[u8; 3]], width: usize, [columns, rows]: [usize; 2]) -> [Plane<i8>; 2] {
     let height = pixels.len() / width;
-    let mut means = Plane { width: columns, height: rows, values: Vec::with_capacity(columns * rows) };
+    let mut means = Plane {
+        width: columns,
+        height: rows,
+        values: Vec::with_capacity(columns * rows),
+    };
     let mut sums = vec![[0.0; 3]; width];
     for row in 0..rows {
         let (top, bottom) = (row * height / rows, (row + 1) * height / rows);
         sums.fill([0.0; 3]);
         for line in pixels[top * width..bottom * width].chunks_exact(width) {
-            sums.as_flattened_mut().iter_mut().zip(line.as_flattened()).for_each(|(sum, &v)| *sum += f32::from(v));
+            sums.as_flattened_mut()
+                .iter_mut()
+                .zip(line.as_flattened())
+                .for_each(|(sum, &v)| *sum += f32::from(v));
         }
         means.values.extend((0..columns).map(|column| {
             let cell = &sums[column * width / columns..(column + 1) * width / columns];
             let count = (cell.len() * (bottom - top)) as f32;
-            let [red, green, blue] = cell.iter().fold([0.0; 3], |a, b| [a[0] + b[0], a[1] + b[1], a[2] + b[2]]);
+            let [red, green, blue] = cell
+                .iter()
+                .fold([0.0; 3], |a, b| [a[0] + b[0], a[1] + b[1], a[2] + b[2]]);
             [red / count, green / count, blue / count]
         }));
     }

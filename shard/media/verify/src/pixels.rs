@@ -96,25 +96,46 @@ fn is_small(correction: Affine, overlap: &Overlap, pixels: f32) -> bool {
 fn compare_blocks(overlap: &mut Overlap, blocks: Vec<Block>) -> Findings {
     let (distance, correlation) = (overlap.distance(), blocks::correlation(&blocks));
     let is_featureless = blocks::details(&blocks) < FEWEST_DETAILS;
-    let different = Findings { distance, correlation, is_featureless, other_content: true, ..Findings::default() };
+    let different = Findings {
+        distance,
+        correlation,
+        is_featureless,
+        other_content: true,
+        ..Findings::default()
+    };
     if blocks.is_empty() || (correlation < HOPELESS && !is_featureless) {
         return different;
     }
     let (blur, softer, blocks) = sharpness::equalise(overlap, blocks);
     let tone = tone::equalise(overlap, &blocks);
     let other_brightness = tone.change > 0.0;
-    let blocks = if other_brightness { blocks::measure(overlap) } else { blocks };
+    let blocks = if other_brightness {
+        blocks::measure(overlap)
+    } else {
+        blocks
+    };
     let (correlation, moved) = (blocks::correlation(&blocks), motion::moved(&blocks, blur));
     let is_aligned = is_small(motion::correction(&blocks, overlap.size()), overlap, SETTLED);
     let noise = changes::noise(overlap, &blocks).min(MOST_NOISE);
     let needed = COPY_CORRELATION.0 + (COPY_CORRELATION.1 - COPY_CORRELATION.0) * noise / MOST_NOISE;
     let has_moved = moved > MOST_MOVED.0 + MOST_MOVED.1 * tone.change;
     if !is_featureless && (correlation < needed || has_moved || tone.is_extreme) {
-        return Findings { correlation, is_aligned: is_aligned && correlation > needed, ..different };
+        return Findings {
+            correlation,
+            is_aligned: is_aligned && correlation > needed,
+            ..different
+        };
     }
     let other_sharpness = noise > VISIBLE.0 || blur > VISIBLE.1;
     let is_edited = overlap.in_order([0, 1].map(|side| blur > VISIBLE.1 && side == softer));
-    let so_far = Findings { is_edited, correlation, is_aligned, other_brightness, other_sharpness, ..different };
+    let so_far = Findings {
+        is_edited,
+        correlation,
+        is_aligned,
+        other_brightness,
+        other_sharpness,
+        ..different
+    };
     compare_places(overlap, noise, &tone, so_far)
 }
 

@@ -35,7 +35,11 @@ impl<T: Copy> Plane<T> {
     }
 
     pub(crate) fn map<U>(&self, change: impl Fn(T) -> U) -> Plane<U> {
-        Plane { width: self.width, height: self.height, values: self.values.iter().copied().map(change).collect() }
+        Plane {
+            width: self.width,
+            height: self.height,
+            values: self.values.iter().copied().map(change).collect(),
+        }
     }
 }
 
@@ -59,7 +63,10 @@ impl Plane {
         let at = |i: usize| [start[0] + i as f32 * step[0], start[1] + i as f32 * step[1]];
         let is_inside = |point: Point| (0..2).all(|i| (1.0..self.size()[i] - 1.0).contains(&point[i]));
         if !(is_inside(start) && is_inside(at(out.len()))) {
-            return out.iter_mut().enumerate().for_each(|(i, value)| *value = self.sample(at(i)));
+            return out
+                .iter_mut()
+                .enumerate()
+                .for_each(|(i, value)| *value = self.sample(at(i)));
         }
         // Away from the edge, fixed point with 16 bits of fraction takes half of the time.
         let fixed = |value: f32| (value * 65536.0) as isize;
@@ -77,7 +84,9 @@ impl Plane {
     /// Blurred by a Gaussian with this standard deviation in pixels.
     pub(crate) fn blurred(&self, sigma: f32) -> Self {
         let (width, radius) = (self.width, ((REACH * sigma).round() as usize).max(1));
-        let mut kernel: Vec<f32> = (0..=radius).map(|i| (-0.5 * (i as f32 / sigma.max(0.01)).powi(2)).exp()).collect();
+        let mut kernel: Vec<f32> = (0..=radius)
+            .map(|i| (-0.5 * (i as f32 / sigma.max(0.01)).powi(2)).exp())
+            .collect();
         let sum = 2.0 * kernel.iter().sum::<f32>() - kernel[0];
         kernel.iter_mut().for_each(|weight| *weight /= sum);
         let (mut values, mut line) = (vec![0.0; self.values.len()], vec![0.0; width + 2 * radius]);
@@ -99,10 +108,16 @@ impl Plane {
         for (top, weights) in tents(self.height, height) {
             line.fill(0.0);
             for (y, weight) in (top..).zip(weights) {
-                line.iter_mut().zip(self.row(y)).for_each(|(sum, value)| *sum += weight * value);
+                line.iter_mut()
+                    .zip(self.row(y))
+                    .for_each(|(sum, value)| *sum += weight * value);
             }
             let across = |(left, weights): &(usize, Vec<f32>)| -> f32 {
-                weights.iter().zip(&line[*left..]).map(|(weight, value)| weight * value).sum()
+                weights
+                    .iter()
+                    .zip(&line[*left..])
+                    .map(|(weight, value)| weight * value)
+                    .sum()
             };
             values.extend(columns.iter().map(across));
         }
@@ -112,7 +127,10 @@ impl Plane {
     /// The gradient in levels a pixel, at a pixel that is not at the edge.
     #[inline]
     pub(crate) fn gradient(&self, x: usize, y: usize) -> Point {
-        [(self.at(x + 1, y) - self.at(x - 1, y)) / 2.0, (self.at(x, y + 1) - self.at(x, y - 1)) / 2.0]
+        [
+            (self.at(x + 1, y) - self.at(x - 1, y)) / 2.0,
+            (self.at(x, y + 1) - self.at(x, y - 1)) / 2.0,
+        ]
     }
 
     pub(crate) fn mean(&self) -> f32 {
@@ -122,10 +140,15 @@ impl Plane {
 
 /// Applies a symmetric kernel; `pair` gives the values that lie so many steps before and after.
 fn convolve<'a>(out: &mut [f32], kernel: &[f32], pair: impl Fn(usize) -> (&'a [f32], &'a [f32])) {
-    out.iter_mut().zip(pair(0).0).for_each(|(sum, value)| *sum = kernel[0] * value);
+    out.iter_mut()
+        .zip(pair(0).0)
+        .for_each(|(sum, value)| *sum = kernel[0] * value);
     for (i, weight) in kernel.iter().enumerate().skip(1) {
         let (before, after) = pair(i);
-        out.iter_mut().zip(before).zip(after).for_each(|((sum, before), after)| *sum += weight * (before + after));
+        out.iter_mut()
+            .zip(before)
+            .zip(after)
+            .for_each(|((sum, before), after)| *sum += weight * (before + after));
     }
 }
 

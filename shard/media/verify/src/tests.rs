@@ -12,7 +12,10 @@ use canvas::Canvas;
 /// Compares both ways round, which must come to the same.
 fn likeness(first: &Canvas, second: &Canvas) -> Option<Likeness> {
     let (first, second) = (first.picture(), second.picture());
-    let (forth, back) = (compare(&first, &second), compare(&second, &first).map(Likeness::swapped));
+    let (forth, back) = (
+        compare(&first, &second),
+        compare(&second, &first).map(Likeness::swapped),
+    );
     let summary = |likeness: &Likeness| (likeness.kind, likeness.differences.clone(), likeness.agreement);
     assert_eq!(forth.as_ref().map(summary), back.as_ref().map(summary));
     forth

@@ -24,7 +24,11 @@ impl Deriver for Colours {
 
 /// A filter for images that show a colour of each list in `colours`, or whose colours are unknown. `None` if `colours` is empty.
 pub(crate) fn filter(colours: &[&[&str]]) -> Option<Filter> {
-    let shown = all_of(colours.iter().map(|names| is_in(COLOURS_NAME, names.iter().map(|name| string(*name)))));
+    let shown = all_of(
+        colours
+            .iter()
+            .map(|names| is_in(COLOURS_NAME, names.iter().map(|name| string(*name)))),
+    );
     (!colours.is_empty()).then(|| any_of([shown, not(exists(COLOURS_NAME))]))
 }
 
@@ -37,8 +41,13 @@ mod tests {
     #[test]
     fn an_image_needs_one_colour_of_each_list_unless_its_colours_are_unknown() {
         let wanted = filter(&[&["red", "pink"], &["white"]]).unwrap();
-        let has =
-            |names: &[&str]| matches(&wanted, "", &[(COLOURS_NAME.to_owned(), strings(names.iter().copied()))].into());
+        let has = |names: &[&str]| {
+            matches(
+                &wanted,
+                "",
+                &[(COLOURS_NAME.to_owned(), strings(names.iter().copied()))].into(),
+            )
+        };
         assert!(has(&["white", "pink"]) && !has(&["red", "pink"]) && !has(&[]));
         assert!(matches(&wanted, "", &Default::default()) && filter(&[]).is_none());
     }

@@ -4,8 +4,11 @@ use omma_encoder::RgbImage;
 
 use super::deriver::{OfPixels, Source};
 
-pub(super) const SOURCE: Source =
-    Source::number("darkness", "from 0 if something is bright to 1 for black", &OfPixels(darkness));
+pub(super) const SOURCE: Source = Source::number(
+    "darkness",
+    "from 0 if something is bright to 1 for black",
+    &OfPixels(darkness),
+);
 
 /// One in so many pixels may be a lamp, and does not count.
 const LAMPS: usize = 100;
@@ -26,7 +29,11 @@ mod tests {
 
     #[test]
     fn a_lamp_does_not_light_the_night_but_a_small_subject_does() {
-        let lit = |rows| darkness(&RgbImage::from_fn(10, 200, |_, y| Rgb([0, 0, if y < rows { 255 } else { 51 }])));
+        let lit = |rows| {
+            darkness(&RgbImage::from_fn(10, 200, |_, y| {
+                Rgb([0, 0, if y < rows { 255 } else { 51 }])
+            }))
+        };
         assert_eq!([lit(0), lit(2), lit(3)], [0.8, 0.8, 0.0]);
         assert_eq!(darkness(&RgbImage::new(1, 1)), 1.0);
     }

@@ -53,7 +53,11 @@ struct Verification {
 
 impl Batch {
     pub(super) fn new(Members { ids, bytes }: Members) -> Self {
-        Self { unread: ids, bytes, ..Self::default() }
+        Self {
+            unread: ids,
+            bytes,
+            ..Self::default()
+        }
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -62,7 +66,11 @@ impl Batch {
 
     /// Estimate of the most memory that it may still take.
     pub(super) fn bytes(&self) -> usize {
-        self.bytes.max(self.verifying.as_ref().map_or(0, |own| own.graph.relations.len() * RELATION_BYTES))
+        self.bytes.max(
+            self.verifying
+                .as_ref()
+                .map_or(0, |own| own.graph.relations.len() * RELATION_BYTES),
+        )
     }
 
     /// Does the next piece of the work. After an error, that piece is still to do.
@@ -76,7 +84,11 @@ impl Batch {
             (self.verifying, self.unstored) = blocking(move || verification.next_round()).await;
         } else if let Some(Verification { graph, calls, .. }) = &mut self.verifying {
             let rest = calls.len().saturating_sub(Finder::at_once());
-            let looks = Vec::from_iter(calls[rest..].iter().map(|(own, others)| look(finder, graph, *own, others)));
+            let looks = Vec::from_iter(
+                calls[rest..]
+                    .iter()
+                    .map(|(own, others)| look(finder, graph, *own, others)),
+            );
             let found = try_join_all(looks).await?;
             graph.relations.extend(found.into_iter().flatten());
             calls.truncate(rest);
@@ -93,14 +105,27 @@ impl Verification {
     fn new(images: Vec<Entry>) -> Self {
         let known = images.iter().filter_map(|image| {
             let representative = image.state.membership.as_ref()?.representative.as_ref()?;
-            Some((pair(image.identity, representative.identity[..].try_into().ok()?), representative.relation.clone()?))
+            Some((
+                pair(image.identity, representative.identity[..].try_into().ok()?),
+                representative.relation.clone()?,
+            ))
         });
-        Self { known: known.collect(), graph: Graph::new(images), calls: Vec::new(), round: 0 }
+        Self {
+            known: known.collect(),
+            graph: Graph::new(images),
+            calls: Vec::new(),
+            round: 0,
+        }
     }
 
     /// Plans the calls for the pairs that are in doubt. If there are none, returns the changes instead, the first one last.
     fn next_round(mut self) -> (Option<Self>, Vec<DuplicateChange>) {
-        let Self { graph, known, calls, round } = &mut self;
+        let Self {
+            graph,
+            known,
+            calls,
+            round,
+        } = &mut self;
         let groups = graph.groups();
         if groups.in_doubt.is_empty() || *round == MAX_ROUNDS {
             let mut changes = changes(graph, &groups.representatives);
@@ -115,8 +140,11 @@ impl Verification {
                 unknown.entry(representative).or_default().push(other);
             }
         }
-        calls
-            .extend(unknown.iter().flat_map(|(own, others)| others.chunks(COMPARED).map(|some| (*own, some.to_vec()))));
+        calls.extend(
+            unknown
+                .iter()
+                .flat_map(|(own, others)| others.chunks(COMPARED).map(|some| (*own, some.to_vec()))),
+        );
         *round += 1;
         (Some(self), Vec::new())
     }
@@ -129,14 +157,25 @@ async fn look(
     own: usize,
     others: &[usize],
 ) -> Result<Vec<(Pair, Option<Relation>)>, ApiError> {
-    let ids = others.iter().chain([&own]).map(|at| graph.images[*at].id.clone()).collect();
+    let ids = others
+        .iter()
+        .chain([&own])
+        .map(|at| graph.images[*at].id.clone())
+        .collect();
     let mut subjects = finder.subjects(ids, false).await?;
-    let Some(own) = subjects.remove(&graph.images[own].id) else { return Ok(Vec::new()) };
+    let Some(own) = subjects.remove(&graph.images[own].id) else {
+        return Ok(Vec::new());
+    };
     let others: Vec<_> = subjects.values().collect();
     let compared = finder.compare(&own, &others).await?;
     let relations = others.iter().zip(compared).map(|(other, compared)| {
         // Each was compared with some image before, so a lasting failure is too rare for a way around it.
-        let problem = || format!("two thumbnails cannot be compared: delete {:?} or {:?}", own.id, other.id);
+        let problem = || {
+            format!(
+                "two thumbnails cannot be compared: delete {:?} or {:?}",
+                own.id, other.id
+            )
+        };
         let look = compared.map_err(|_| ApiError::new(Reason::Internal, problem()))?;
         Ok((pair(own.identity, other.identity), look.map(|look| look.relation)))
     });
@@ -164,7 +203,14 @@ pub(super) async fn entries(finder: &Finder<'_>, found: Vec<GroupImage>) -> Resu
         // Only a forged backup has more, which would take far more memory than bytes.
         matches.matches.truncate(4 * MAX_COPIES);
         state.separations.truncate(MAX_SEPARATIONS);
-        Entry { id, etag, identity, merits, matches: detached(&matches), state: detached(&state) }
+        Entry {
+            id,
+            etag,
+            identity,
+            merits,
+            matches: detached(&matches),
+            state: detached(&state),
+        }
     };
     Ok(blocking(move || found.into_iter().map(entry).collect()).await)
 }

@@ -29,7 +29,10 @@ pub(crate) async fn store(
         let (images, changes) = (shard.state.clone(), changes.clone());
         let records = node.compute(node.accounts.client_of(uid), move || {
             let snapshot = images.snapshot_of(uid)?;
-            changes.iter().map(|change| record(&snapshot, change)).collect::<Result<_, _>>()
+            changes
+                .iter()
+                .map(|change| record(&snapshot, change))
+                .collect::<Result<_, _>>()
         });
         let put = command_for(header, request_id, Command::Put(put_of(header, records.await?)));
         if let Some((_, index)) = shard.try_propose(put, deadline).await? {
@@ -43,11 +46,20 @@ fn record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<PutRecord, St
     Ok(PutRecord {
         id: change.id.clone(),
         mode: PutMode::Update.into(),
-        values: [(DUPLICATES, state::to_value(&state::changed(state::read(&stored.values), change)))].into(),
+        values: [(
+            DUPLICATES,
+            state::to_value(&state::changed(state::read(&stored.values), change)),
+        )]
+        .into(),
         expected_etag: change.expected_etag.clone(),
         expected_versions: [(DUPLICATES, stored.versions.get(&DUPLICATES).copied().unwrap_or(0))].into(),
         // A retry may choose another image to stand in.
-        intent: DuplicateChange { stand_in: 0, ..change.clone() }.encode_to_vec().into(),
+        intent: DuplicateChange {
+            stand_in: 0,
+            ..change.clone()
+        }
+        .encode_to_vec()
+        .into(),
         ..PutRecord::default()
     })
 }

@@ -62,10 +62,15 @@ impl Components {
             self.name(&found.id);
         }
         self.pictures[picture].image_count += 1;
-        self.crowds.extend((self.pictures[picture].image_count == MAX_COPIES).then(|| image.id.clone()));
+        self.crowds
+            .extend((self.pictures[picture].image_count == MAX_COPIES).then(|| image.id.clone()));
         let encoded = image.id.len() + image.matches.encoded_len() + image.state.encoded_len();
         let bytes = BATCH_BYTES.0 + BATCH_BYTES.1 * image.matches.matches.len() + BATCH_BYTES.2 * encoded;
-        let added = Image { picture, bytes, is_in_group: image.state.membership.is_some() };
+        let added = Image {
+            picture,
+            bytes,
+            is_in_group: image.state.membership.is_some(),
+        };
         if self.images.insert(image.id.as_str().into(), Some(added)).is_none() {
             self.id_bytes += image.id.len();
         }
@@ -81,14 +86,20 @@ impl Components {
 
     /// The images that are named, and not added.
     pub(super) fn only_named(&self) -> Vec<String> {
-        self.images.iter().filter(|(_, image)| image.is_none()).map(|(id, _)| id.to_string()).collect()
+        self.images
+            .iter()
+            .filter(|(_, image)| image.is_none())
+            .map(|(id, _)| id.to_string())
+            .collect()
     }
 
     /// Batches that take at most `bytes`, unless one component takes more. Images that were and stay alone are left out. The
     /// largest batch comes first.
     pub(super) fn into_batches(mut self, bytes: usize) -> Vec<Members> {
         self.positions.clear();
-        let added = std::mem::take(&mut self.images).into_iter().filter_map(|(id, image)| Some((id, image?)));
+        let added = std::mem::take(&mut self.images)
+            .into_iter()
+            .filter_map(|(id, image)| Some((id, image?)));
         let mut images: Vec<_> = added.map(|(id, image)| (self.root(image.picture), id, image)).collect();
         images.sort_unstable_by_key(|(root, ..)| *root);
         let (mut batches, mut open) = (Vec::new(), Members::default());
@@ -100,7 +111,8 @@ impl Components {
             if open.bytes + size > bytes {
                 batches.push(std::mem::take(&mut open));
             }
-            open.ids.extend(component.iter_mut().map(|(_, id, _)| std::mem::take(id).into_string()));
+            open.ids
+                .extend(component.iter_mut().map(|(_, id, _)| std::mem::take(id).into_string()));
             open.bytes += size;
         }
         batches.push(open);
@@ -112,7 +124,10 @@ impl Components {
     fn position(&mut self, identity: &[u8]) -> usize {
         let key = identity.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
         *self.positions.entry(key).or_insert_with(|| {
-            self.pictures.push(Picture { parent: self.pictures.len(), image_count: 0 });
+            self.pictures.push(Picture {
+                parent: self.pictures.len(),
+                image_count: 0,
+            });
             self.pictures.len() - 1
         })
     }
@@ -133,14 +148,25 @@ mod tests {
     #[test]
     fn batches_are_bounded_and_have_only_the_images_whose_groups_may_change() {
         let mut components = Components::default();
-        let image = |id: u8, picture| Entry { id: id.to_string(), identity: [picture; 16], ..Entry::default() };
+        let image = |id: u8, picture| Entry {
+            id: id.to_string(),
+            identity: [picture; 16],
+            ..Entry::default()
+        };
         (0..=100).for_each(|id| components.add(&image(id, id / 2)));
         let mut left_over = image(200, 200);
         left_over.state.membership = Some(Default::default());
         components.add(&left_over);
         let batches = components.into_batches(10_000);
         assert!(batches.iter().all(|batch| batch.bytes <= 10_000));
-        let ids: Vec<_> = batches.iter().flat_map(|batch| &batch.ids).map(String::as_str).collect();
-        assert!(ids.len() == 101 && ids.contains(&"200") && !ids.contains(&"100"), "{ids:?}");
+        let ids: Vec<_> = batches
+            .iter()
+            .flat_map(|batch| &batch.ids)
+            .map(String::as_str)
+            .collect();
+        assert!(
+            ids.len() == 101 && ids.contains(&"200") && !ids.contains(&"100"),
+            "{ids:?}"
+        );
     }
 }

@@ -69,19 +69,36 @@ impl Findings {
     /// What a job stores for the picture `own`: each other picture once.
     fn into_matches(self, own: Identity) -> Matches {
         let mut pictures = HashSet::new();
-        let stored = self.found.into_iter().filter(|found| is_close(&found.comparison.relation)).filter(|found| {
-            let is_first = pictures.len() < MAX_COPIES && pictures.insert(found.identity);
-            // An image that was alone when a job looked at it is only known from the matches of others.
-            is_first || (found.identity == own && !found.has_matches)
-        });
-        let matches = stored.map(|Found { hit, identity, comparison, .. }| Match {
-            id: hit.id,
-            identity: identity.to_vec().into(),
-            relation: Some(comparison.relation),
-        });
-        let skip_reason =
-            if self.seen.values().all(Result::is_ok) { SkipReason::Unspecified } else { SkipReason::Unusable };
-        Matches { matches: matches.collect(), skip_reason: skip_reason.into() }
+        let stored = self
+            .found
+            .into_iter()
+            .filter(|found| is_close(&found.comparison.relation))
+            .filter(|found| {
+                let is_first = pictures.len() < MAX_COPIES && pictures.insert(found.identity);
+                // An image that was alone when a job looked at it is only known from the matches of others.
+                is_first || (found.identity == own && !found.has_matches)
+            });
+        let matches = stored.map(
+            |Found {
+                 hit,
+                 identity,
+                 comparison,
+                 ..
+             }| Match {
+                id: hit.id,
+                identity: identity.to_vec().into(),
+                relation: Some(comparison.relation),
+            },
+        );
+        let skip_reason = if self.seen.values().all(Result::is_ok) {
+            SkipReason::Unspecified
+        } else {
+            SkipReason::Unusable
+        };
+        Matches {
+            matches: matches.collect(),
+            skip_reason: skip_reason.into(),
+        }
     }
 }
 
@@ -92,8 +109,14 @@ impl<'a> Finder<'a> {
         purpose: Purpose,
         deadline: Deadline,
     ) -> Result<Self, ApiError> {
-        let field = Schema::from(&header).for_duplicates(BUILT_IN_NAME).ok_or(StateError::FieldDropped)?.id;
-        Ok(Self { collection: RemoteCollection::new(node, header, purpose, deadline), field })
+        let field = Schema::from(&header)
+            .for_duplicates(BUILT_IN_NAME)
+            .ok_or(StateError::FieldDropped)?
+            .id;
+        Ok(Self {
+            collection: RemoteCollection::new(node, header, purpose, deadline),
+            field,
+        })
     }
 
     /// The field that names the candidates.
@@ -103,17 +126,27 @@ impl<'a> Finder<'a> {
 
     /// The vector space of that field, if it has a model.
     pub(crate) fn model_space(&self) -> Option<&str> {
-        Schema::from(&self.collection.header).get(self.field).filter(|field| field.has_model()).map(FieldView::space_id)
+        Schema::from(&self.collection.header)
+            .get(self.field)
+            .filter(|field| field.has_model())
+            .map(FieldView::space_id)
     }
 
     /// The copies and other shots of each subject, the closest first.
     pub(crate) async fn copies(&self, mut subjects: Vec<Subject>) -> Result<Vec<Vec<Duplicate>>, ApiError> {
         let of = |(own, Findings { found, .. }): (Identity, Findings)| {
-            let copies = found.into_iter().take(MAX_COPIES).map(|Found { hit, identity, comparison, .. }| Duplicate {
-                id: hit.id,
-                score: hit.score,
-                relation: Some(seen_from(identity, own, &comparison.relation)),
-            });
+            let copies = found.into_iter().take(MAX_COPIES).map(
+                |Found {
+                     hit,
+                     identity,
+                     comparison,
+                     ..
+                 }| Duplicate {
+                    id: hit.id,
+                    score: hit.score,
+                    relation: Some(seen_from(identity, own, &comparison.relation)),
+                },
+            );
             copies.collect()
         };
         let found: Vec<_> = self.find(&mut subjects).await?.try_collect().await?;
@@ -125,7 +158,11 @@ impl<'a> Finder<'a> {
         // Identical images have the same matches.
         let (mut positions, mut different, mut wanted) = (HashMap::new(), Vec::new(), Vec::new());
         for subject in subjects {
-            let key = (subject.identity, subject.embedding.is_empty(), subject.thumbnail.clone());
+            let key = (
+                subject.identity,
+                subject.embedding.is_empty(),
+                subject.thumbnail.clone(),
+            );
             wanted.push(*positions.entry(key).or_insert_with(|| {
                 different.push(subject);
                 different.len() - 1
@@ -146,8 +183,16 @@ impl<'a> Finder<'a> {
     pub(super) async fn unmatched_twins(&self, id: &str) -> Result<Vec<String>, ApiError> {
         let subject = self.subjects(vec![id.to_owned()], true).await?.remove(id);
         let embedding = Vec::from_iter(subject.map(|subject| subject.embedding).filter(|own| !own.is_empty()));
-        let hits = self.collection.search(self.field, &embedding, HITS, Some(&not(exists(MATCHED)))).await?.concat();
-        Ok(hits.into_iter().filter(|hit| hit.score >= IDENTICAL_SCORE).map(|hit| hit.id).collect())
+        let hits = self
+            .collection
+            .search(self.field, &embedding, HITS, Some(&not(exists(MATCHED))))
+            .await?
+            .concat();
+        Ok(hits
+            .into_iter()
+            .filter(|hit| hit.score >= IDENTICAL_SCORE)
+            .map(|hit| hit.id)
+            .collect())
     }
 
     /// Number of subjects that keep the cores busy.
@@ -162,12 +207,24 @@ impl<'a> Finder<'a> {
         for subject in subjects.iter_mut().filter(|subject| subject.embedding.is_empty()) {
             subject.embedding = self.encode(&subject.thumbnail).await?;
         }
-        let embeddings: Vec<_> = subjects.iter().map(|s| s.embedding.clone()).filter(|e| !e.is_empty()).collect();
-        let mut hits = self.collection.search(self.field, &embeddings, HITS, None).await?.into_iter();
+        let embeddings: Vec<_> = subjects
+            .iter()
+            .map(|s| s.embedding.clone())
+            .filter(|e| !e.is_empty())
+            .collect();
+        let mut hits = self
+            .collection
+            .search(self.field, &embeddings, HITS, None)
+            .await?
+            .into_iter();
         let each = subjects.iter().map(|subject| {
             self.find_one(
                 subject,
-                if subject.embedding.is_empty() { Vec::new() } else { hits.next().unwrap_or_default() },
+                if subject.embedding.is_empty() {
+                    Vec::new()
+                } else {
+                    hits.next().unwrap_or_default()
+                },
             )
         });
         Ok(futures::stream::iter(each.collect::<Vec<_>>()).buffered(Self::at_once()))
@@ -175,13 +232,26 @@ impl<'a> Finder<'a> {
 
     /// The embedding of a thumbnail; empty if there can be none.
     async fn encode(&self, thumbnail: &Bytes) -> Result<Bytes, ApiError> {
-        let Some(space_id) = self.model_space().filter(|_| !thumbnail.is_empty()) else { return Ok(Bytes::new()) };
-        let RemoteCollection { node, purpose, deadline, .. } = self.collection;
+        let Some(space_id) = self.model_space().filter(|_| !thumbnail.is_empty()) else {
+            return Ok(Bytes::new());
+        };
+        let RemoteCollection {
+            node,
+            purpose,
+            deadline,
+            ..
+        } = self.collection;
         let vector_space_id = space_id.to_owned();
         let (picture, client, background) = (thumbnail.clone(), self.collection.tenant(), purpose == Purpose::Job);
         match node
             .encode_anywhere(
-                EncodePictureRequest { picture, vector_space_id, client, background, ..Default::default() },
+                EncodePictureRequest {
+                    picture,
+                    vector_space_id,
+                    client,
+                    background,
+                    ..Default::default()
+                },
                 deadline,
             )
             .await
@@ -197,7 +267,11 @@ impl<'a> Finder<'a> {
         let has_ended = self.go_through(subject, hits, &mut findings).await?;
         if !has_ended && is_full && findings.seen.len() <= ROUND_OF_JOB && !subject.thumbnail.is_empty() {
             let embedding = std::slice::from_ref(&subject.embedding);
-            let mut more = self.collection.search(self.field, embedding, HITS_IN_A_CROWD, None).await?.concat();
+            let mut more = self
+                .collection
+                .search(self.field, embedding, HITS_IN_A_CROWD, None)
+                .await?
+                .concat();
             more.retain(|hit| hit.score < lowest - SCORE_NOISE);
             more.dedup_by(|later, earlier| earlier.score - later.score < SCORE_NOISE);
             more.truncate(HITS);
@@ -205,7 +279,11 @@ impl<'a> Finder<'a> {
         }
         findings.found.sort_by(|a, b| {
             let (x, y) = (&a.comparison, &b.comparison);
-            let closer = x.relation.kind.cmp(&y.relation.kind).then(y.agreement.total_cmp(&x.agreement));
+            let closer = x
+                .relation
+                .kind
+                .cmp(&y.relation.kind)
+                .then(y.agreement.total_cmp(&x.agreement));
             closer.then_with(|| (a.identity, &a.hit.id).cmp(&(b.identity, &b.hit.id)))
         });
         Ok((subject.identity, findings))
@@ -220,12 +298,24 @@ impl<'a> Finder<'a> {
     ) -> Result<bool, ApiError> {
         let may_be_identical = |hit: &GroupHit| hit.score >= IDENTICAL_SCORE;
         hits.retain(|hit| hit.id != subject.id && (!subject.thumbnail.is_empty() || may_be_identical(hit)));
-        let size = if self.collection.purpose == Purpose::Job { ROUND_OF_JOB } else { ROUND };
-        let first = hits.iter().take(ROUND).filter(|hit| hit.score > ALIKE_SCORE).count().max(size).min(hits.len());
+        let size = if self.collection.purpose == Purpose::Job {
+            ROUND_OF_JOB
+        } else {
+            ROUND
+        };
+        let first = hits
+            .iter()
+            .take(ROUND)
+            .filter(|hit| hit.score > ALIKE_SCORE)
+            .count()
+            .max(size)
+            .min(hits.len());
         for round in hits[..first].chunks(ROUND).chain(hits[first..].chunks(size)) {
             let before = findings.found.len();
             self.look_at(subject, round, findings).await?;
-            let has_copy = findings.found[before..].iter().any(|found| is_copy(found.comparison.relation.kind()));
+            let has_copy = findings.found[before..]
+                .iter()
+                .any(|found| is_copy(found.comparison.relation.kind()));
             if !has_copy && !round.iter().all(may_be_identical) {
                 return Ok(true);
             }
@@ -234,12 +324,27 @@ impl<'a> Finder<'a> {
     }
 
     async fn look_at(&self, subject: &Subject, hits: &[GroupHit], findings: &mut Findings) -> Result<(), ApiError> {
-        let candidates = self.subjects(hits.iter().map(|hit| hit.id.clone()).collect(), !subject.has_digest).await?;
+        let candidates = self
+            .subjects(hits.iter().map(|hit| hit.id.clone()).collect(), !subject.has_digest)
+            .await?;
         let new = candidates.values().filter(|c| !findings.seen.contains_key(&c.identity));
-        let new: Vec<_> = new.map(|c| (c.identity, c)).collect::<HashMap<_, _>>().into_values().collect();
-        findings.seen.extend(new.iter().map(|candidate| candidate.identity).zip(self.compare(subject, &new).await?));
+        let new: Vec<_> = new
+            .map(|c| (c.identity, c))
+            .collect::<HashMap<_, _>>()
+            .into_values()
+            .collect();
+        findings.seen.extend(
+            new.iter()
+                .map(|candidate| candidate.identity)
+                .zip(self.compare(subject, &new).await?),
+        );
         for hit in hits {
-            let Some(&Subject { identity, has_matches, .. }) = candidates.get(&hit.id) else { continue };
+            let Some(&Subject {
+                identity, has_matches, ..
+            }) = candidates.get(&hit.id)
+            else {
+                continue;
+            };
             let comparison = findings.seen.get(&identity).cloned().and_then(Result::ok).flatten();
             findings.found.extend(comparison.map(|comparison| Found {
                 hit: hit.clone(),
@@ -257,9 +362,13 @@ impl<'a> Finder<'a> {
         ids: Vec<String>,
         include_embeddings: bool,
     ) -> Result<HashMap<String, Subject>, ApiError> {
-        let fields = [FILE, THUMBNAIL, MATCHES].into_iter().chain(include_embeddings.then_some(self.field));
+        let fields = [FILE, THUMBNAIL, MATCHES]
+            .into_iter()
+            .chain(include_embeddings.then_some(self.field));
         let images = self.collection.get(ids, &Vec::from_iter(fields)).await?.into_iter();
-        Ok(images.map(|image| (image.id.clone(), Subject::of(&image, self.field))).collect())
+        Ok(images
+            .map(|image| (image.id.clone(), Subject::of(&image, self.field)))
+            .collect())
     }
 
     /// What `subject` has in common with each candidate, as in a `Match`.
@@ -277,13 +386,25 @@ impl<'a> Finder<'a> {
     }
 
     async fn compare_together(&self, subject: &Subject, candidates: &[&Subject]) -> Result<Vec<Compared>, ApiError> {
-        let RemoteCollection { node, purpose, deadline, .. } = self.collection;
+        let RemoteCollection {
+            node,
+            purpose,
+            deadline,
+            ..
+        } = self.collection;
         let is_in_doubt =
             |c: &Subject| c.identity != subject.identity && !c.thumbnail.is_empty() && !subject.thumbnail.is_empty();
         let in_doubt = candidates.iter().filter(|candidate| is_in_doubt(candidate));
-        let pair = |c: &&Subject| Candidate { thumbnail: c.thumbnail.clone(), is_first: c.identity < subject.identity };
+        let pair = |c: &&Subject| Candidate {
+            thumbnail: c.thumbnail.clone(),
+            is_first: c.identity < subject.identity,
+        };
         let pairs: Vec<_> = in_doubt.map(pair).collect();
-        let comparer = if purpose == Purpose::Job { &node.job_comparer } else { &node.comparer };
+        let comparer = if purpose == Purpose::Job {
+            &node.job_comparer
+        } else {
+            &node.comparer
+        };
         let mut looks = match pairs.is_empty() {
             true => Vec::new().into_iter(),
             false => comparer
@@ -291,15 +412,19 @@ impl<'a> Finder<'a> {
                 .await?
                 .into_iter(),
         };
-        let result =
-            |candidate: &&Subject| match is_in_doubt(candidate) {
-                true => {
-                    let look = looks.next().ok_or(NotCompared)??;
-                    Ok(look.map(|look| Comparison { relation: subject.corrected(candidate, look.relation), ..look }))
-                }
-                false => Ok((candidate.identity == subject.identity)
-                    .then(|| Comparison { relation: identical(), agreement: 1.0 })),
-            };
+        let result = |candidate: &&Subject| match is_in_doubt(candidate) {
+            true => {
+                let look = looks.next().ok_or(NotCompared)??;
+                Ok(look.map(|look| Comparison {
+                    relation: subject.corrected(candidate, look.relation),
+                    ..look
+                }))
+            }
+            false => Ok((candidate.identity == subject.identity).then(|| Comparison {
+                relation: identical(),
+                agreement: 1.0,
+            })),
+        };
         Ok(candidates.iter().map(result).collect())
     }
 }

@@ -66,14 +66,21 @@ impl Graph {
     pub(super) fn new(mut images: Vec<Entry>) -> Self {
         let mut merits = HashMap::<_, Merits>::new();
         for image in &images {
-            merits.entry(image.identity).and_modify(|best| *best = image.merits.max(*best)).or_insert(image.merits);
+            merits
+                .entry(image.identity)
+                .and_modify(|best| *best = image.merits.max(*best))
+                .or_insert(image.merits);
         }
         let mut pictures: HashMap<_, _> = merits.keys().map(|identity| (*identity, Picture::default())).collect();
         let (mut relations, mut marks) = (HashMap::new(), HashMap::<_, Marks>::new());
         for image in &mut images {
             for found in std::mem::take(&mut image.matches).matches {
-                let other = Identity::try_from(&found.identity[..]).ok().filter(|other| merits.contains_key(other));
-                let (Some(other), Some(relation)) = (other, found.relation) else { continue };
+                let other = Identity::try_from(&found.identity[..])
+                    .ok()
+                    .filter(|other| merits.contains_key(other));
+                let (Some(other), Some(relation)) = (other, found.relation) else {
+                    continue;
+                };
                 let (low, high) = pair(image.identity, other);
                 for (own, other, seen) in [(low, high, relation.clone()), (high, low, reversed(&relation))] {
                     marks.entry(own).or_default().add(&merits[&own], &merits[&other], &seen);
@@ -83,23 +90,42 @@ impl Graph {
                 relations.insert((low, high), Some(relation));
             }
         }
-        let rank = |image: &Entry| marks.get(&image.identity).copied().unwrap_or_default().rank(image.merits);
+        let rank = |image: &Entry| {
+            marks
+                .get(&image.identity)
+                .copied()
+                .unwrap_or_default()
+                .rank(image.merits)
+        };
         images.sort_by_cached_key(|image| (rank(image), image.id.len(), image.id.clone()));
-        images.iter().enumerate().for_each(|(at, image)| pictures.entry(image.identity).or_default().images.push(at));
-        Self { images, pictures, relations }
+        images
+            .iter()
+            .enumerate()
+            .for_each(|(at, image)| pictures.entry(image.identity).or_default().images.push(at));
+        Self {
+            images,
+            pictures,
+            relations,
+        }
     }
 
     /// How one image relates to another; `None` if they are unrelated, or that is not known.
     pub(super) fn relation(&self, of: usize, to: usize) -> Option<Relation> {
         let (of, to) = (self.images[of].identity, self.images[to].identity);
-        if of == to { Some(identical()) } else { Some(seen_from(of, to, self.relations.get(&pair(of, to))?.as_ref()?)) }
+        if of == to {
+            Some(identical())
+        } else {
+            Some(seen_from(of, to, self.relations.get(&pair(of, to))?.as_ref()?))
+        }
     }
 
     /// The best images of those pictures that a match shows to be plain copies of an image's.
     pub(super) fn plain_copies(&self, of: usize) -> impl Iterator<Item = usize> {
         let own = self.images[of].identity;
         let is_wanted = move |other: &&Identity| {
-            self.relations.get(&pair(own, **other)).is_some_and(|known| known.as_ref().is_some_and(is_plain))
+            self.relations
+                .get(&pair(own, **other))
+                .is_some_and(|known| known.as_ref().is_some_and(is_plain))
         };
         self.pictures[&own]
             .linked
@@ -109,7 +135,10 @@ impl Graph {
     }
 
     pub(super) fn groups(&self) -> Groups {
-        let mut groups = Groups { representatives: vec![None; self.images.len()], in_doubt: Vec::new() };
+        let mut groups = Groups {
+            representatives: vec![None; self.images.len()],
+            in_doubt: Vec::new(),
+        };
         for is_wanted in [is_copy, |kind| kind == DuplicateKind::AnotherShot] {
             for representative in 0..self.images.len() {
                 if groups.representatives[representative].is_none_or(|own| own == representative) {
@@ -139,11 +168,16 @@ impl Graph {
                     .iter()
                     .filter(|at| **at != representative && groups.representatives[**at] == Some(representative)),
             );
-            let (mut free, is_member) =
-                (picture.images.iter().copied().filter(is_free).peekable(), members.len() > size);
+            let (mut free, is_member) = (
+                picture.images.iter().copied().filter(is_free).peekable(),
+                members.len() > size,
+            );
             let kind = match self.relations.get(&pair(identity, own)) {
                 _ if identity == own => Some(DuplicateKind::Identical),
-                Some(relation) => relation.as_ref().filter(|relation| is_close(relation)).map(Relation::kind),
+                Some(relation) => relation
+                    .as_ref()
+                    .filter(|relation| is_close(relation))
+                    .map(Relation::kind),
                 None => {
                     in_doubt.extend(free.peek().map(|at| (representative, *at)));
                     None
@@ -152,12 +186,20 @@ impl Graph {
             let joins = kind.is_some_and(is_wanted) && free.peek().is_some();
             joining.extend(free.filter(|_| joins));
             if joins || is_member || identity == own {
-                waiting.extend(picture.linked.iter().filter(|next| seen.len() < MAX_CANDIDATES && seen.insert(**next)));
+                waiting.extend(
+                    picture
+                        .linked
+                        .iter()
+                        .filter(|next| seen.len() < MAX_CANDIDATES && seen.insert(**next)),
+                );
             }
         }
         groups.in_doubt.extend(in_doubt);
         joining.sort_unstable();
-        let mut separations: HashSet<_> = members.iter().flat_map(|at| &self.images[*at].state.separations).collect();
+        let mut separations: HashSet<_> = members
+            .iter()
+            .flat_map(|at| &self.images[*at].state.separations)
+            .collect();
         for at in joining {
             let own = &self.images[at].state.separations;
             if members.len() < MAX_GROUP_IMAGES && !own.iter().any(|separation| separations.contains(separation)) {

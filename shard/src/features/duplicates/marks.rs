@@ -37,8 +37,13 @@ impl Marks {
 
     /// Lower for a better representative.
     pub(super) fn rank(self, merits: Merits) -> impl Ord {
-        let plainly =
-            (merits.is_whole_file, merits.pixels, merits.has_camera_data, merits.is_untouched, merits.is_upright);
+        let plainly = (
+            merits.is_whole_file,
+            merits.pixels,
+            merits.has_camera_data,
+            merits.is_untouched,
+            merits.is_upright,
+        );
         let flaws = [!merits.is_sound, self.is_cropped, self.is_edited, self.is_derived];
         (flaws, Reverse((plainly, self.has_plain_copy, merits)))
     }

@@ -15,12 +15,19 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
     let (mut shown, mut best_shown, mut unseen) = (HashSet::new(), HashMap::new(), HashSet::new());
     let old_group = |image: &Entry| image.state.membership.as_ref().map(|old| old.group_id.clone());
     for ((image, representative), own) in graph.images.iter().zip(representatives).zip(&memberships) {
-        let (Some(group), Some(own), decision) = (*representative, own, image.state.decision()) else { continue };
-        let shows_all =
-            own.relation.as_ref().is_none_or(|to| to.is_whole || to.kind <= DuplicateKind::SamePicture as i32);
+        let (Some(group), Some(own), decision) = (*representative, own, image.state.decision()) else {
+            continue;
+        };
+        let shows_all = own
+            .relation
+            .as_ref()
+            .is_none_or(|to| to.is_whole || to.kind <= DuplicateKind::SamePicture as i32);
         // Whoever hides a representative has chosen one of the others, be it a crop or another shot.
-        let was_representative =
-            graph.images[group].state.membership.as_ref().is_some_and(|old| old.relation.is_none());
+        let was_representative = graph.images[group]
+            .state
+            .membership
+            .as_ref()
+            .is_some_and(|old| old.relation.is_none());
         if decision != Decision::Hidden {
             shown.insert((group, own.picture));
         }
@@ -52,12 +59,22 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
             ..DuplicateChange::default()
         })
     };
-    graph.images.iter().zip(memberships).enumerate().filter_map(change).collect()
+    graph
+        .images
+        .iter()
+        .zip(memberships)
+        .enumerate()
+        .filter_map(change)
+        .collect()
 }
 
 /// See `Membership.picture`.
 fn picture(image: &Entry) -> i64 {
-    image.identity.first_chunk().map_or(0, |bytes| i64::from_le_bytes(*bytes)) | 1
+    image
+        .identity
+        .first_chunk()
+        .map_or(0, |bytes| i64::from_le_bytes(*bytes))
+        | 1
 }
 
 fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<Membership>> {
@@ -65,15 +82,29 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
     let of = |(at, image): (usize, &Entry)| {
         let representative = representatives[at]?;
         let (Entry { id, identity, .. }, picture) = (&graph.images[representative], picture(image));
-        let mut plain =
-            Vec::from_iter(graph.plain_copies(at).filter(|other| representatives[*other] == Some(representative)));
+        let mut plain = Vec::from_iter(
+            graph
+                .plain_copies(at)
+                .filter(|other| representatives[*other] == Some(representative)),
+        );
         plain.sort_unstable();
-        let plain_copies =
-            plain.iter().take(MAX_PLAIN_COPIES).map(|other| self::picture(&graph.images[*other])).collect();
+        let plain_copies = plain
+            .iter()
+            .take(MAX_PLAIN_COPIES)
+            .map(|other| self::picture(&graph.images[*other]))
+            .collect();
         if representative == at {
-            return Some(Membership { group_id: id.clone(), picture, plain_copies, ..Membership::default() });
+            return Some(Membership {
+                group_id: id.clone(),
+                picture,
+                plain_copies,
+                ..Membership::default()
+            });
         }
-        let (relation, is_twin) = (graph.relation(at, representative)?, !seen.insert((image.identity, representative)));
+        let (relation, is_twin) = (
+            graph.relation(at, representative)?,
+            !seen.insert((image.identity, representative)),
+        );
         kinds.entry(representative).or_default().insert(if is_twin {
             DuplicateKind::Identical.into()
         } else {
@@ -81,7 +112,11 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
         });
         let stored = graph.relations.get(&pair(image.identity, *identity)).cloned().flatten();
         let stored = stored.filter(|_| image.identity != *identity);
-        let representative = Some(Match { id: String::new(), identity: identity.to_vec().into(), relation: stored });
+        let representative = Some(Match {
+            id: String::new(),
+            identity: identity.to_vec().into(),
+            relation: stored,
+        });
         Some(Membership {
             group_id: id.clone(),
             representative,
@@ -94,7 +129,9 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
     };
     let mut all: Vec<_> = graph.images.iter().enumerate().map(of).collect();
     for (representative, kinds) in kinds {
-        all[representative].iter_mut().for_each(|membership| membership.kinds.extend(&kinds));
+        all[representative]
+            .iter_mut()
+            .for_each(|membership| membership.kinds.extend(&kinds));
     }
     all
 }
@@ -108,7 +145,10 @@ mod tests {
 
     #[test]
     fn a_better_image_that_comes_after_a_choice_is_kept_too() {
-        let mut images = ["a", "chosen"].map(|id| Entry { id: id.into(), ..Entry::default() });
+        let mut images = ["a", "chosen"].map(|id| Entry {
+            id: id.into(),
+            ..Entry::default()
+        });
         (images[1].state.decision, images[1].state.membership) = (Decision::Kept.into(), Some(Membership::default()));
         let first = changes(&Graph::new(images.into()), &[Some(0); 2]).remove(0);
         assert_eq!(first.decision(), Decision::Kept);
@@ -117,14 +157,24 @@ mod tests {
     #[test]
     fn another_shot_does_not_stand_in_for_a_copy_whose_original_is_gone() {
         for was_representative in [false, true] {
-            let mut images = [1, 2].map(|n| Entry { id: n.to_string(), identity: [n; 16], ..Entry::default() });
+            let mut images = [1, 2].map(|n| Entry {
+                id: n.to_string(),
+                identity: [n; 16],
+                ..Entry::default()
+            });
             images[0].state.set_decision(Decision::Hidden);
-            images[0].state.membership =
-                Some(Membership { relation: (!was_representative).then(identical), ..Default::default() });
+            images[0].state.membership = Some(Membership {
+                relation: (!was_representative).then(identical),
+                ..Default::default()
+            });
             let mut graph = Graph::new(images.into());
-            graph
-                .relations
-                .insert(([1; 16], [2; 16]), Some(Relation { kind: DuplicateKind::AnotherShot.into(), ..identical() }));
+            graph.relations.insert(
+                ([1; 16], [2; 16]),
+                Some(Relation {
+                    kind: DuplicateKind::AnotherShot.into(),
+                    ..identical()
+                }),
+            );
             let first = changes(&graph, &[Some(0); 2]).remove(0);
             assert_eq!(first.decision() == Decision::Hidden, was_representative);
         }

@@ -45,7 +45,11 @@ impl Regrouping {
 
     /// Fails unless as much memory is free as the work has taken, or is about to. So it leaves about half to others.
     pub(crate) fn check_memory(&self, finder: &Finder<'_>) -> Result<(), ApiError> {
-        let bytes = if let Stage::Grouping(_, batch) = &self.stage { batch.bytes() } else { self.components.bytes() };
+        let bytes = if let Stage::Grouping(_, batch) = &self.stage {
+            batch.bytes()
+        } else {
+            self.components.bytes()
+        };
         let config = &finder.collection.node.config;
         config.images.memory.check_for_job(bytes).map_err(|why| {
             let problem = format!(
@@ -63,7 +67,9 @@ impl Regrouping {
             Stage::New => *stage = Stage::Listing(now.into_iter().cloned().collect(), Bytes::new()),
             Stage::Listing(groups, after) if let Some(old) = groups.last() => {
                 // Its images may have moved to a group that is listed already.
-                let Some(group) = now.iter().find(|group| (group.group_id, &group.slots) == (old.group_id, &old.slots))
+                let Some(group) = now
+                    .iter()
+                    .find(|group| (group.group_id, &group.slots) == (old.group_id, &old.slots))
                 else {
                     *stage = Stage::New;
                     return Ok(());
@@ -77,14 +83,22 @@ impl Regrouping {
                     ..Default::default()
                 };
                 let page = finder.collection.list(group, request).await?;
-                let next = page.images.last().filter(|_| page.more).map(|last| last.sort_key.clone());
+                let next = page
+                    .images
+                    .last()
+                    .filter(|_| page.more)
+                    .map(|last| last.sort_key.clone());
                 let images = page.images.into_iter().filter_map(|listed| listed.image).collect();
                 add(components, entries(finder, images).await?).await;
                 groups.pop_if(|_| next.is_none());
                 *after = next.unwrap_or_default();
             }
             Stage::Listing(..) if let Some(id) = components.crowds.last() => {
-                finder.unmatched_twins(id).await?.iter().for_each(|twin| components.name(twin));
+                finder
+                    .unmatched_twins(id)
+                    .await?
+                    .iter()
+                    .for_each(|twin| components.name(twin));
                 components.crowds.pop();
             }
             Stage::Listing(..) => {

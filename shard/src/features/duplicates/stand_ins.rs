@@ -29,9 +29,16 @@ pub(crate) fn of_group(
             .as_ref()
             .map(|words| now.index.matching(words, LEAST_MATCH).intersection(&members))
             .unwrap_or(members);
-        ([STAND_IN, PICTURE].map(|attribute| now.index.integers(attribute, &members)), expired(now, expiry.as_ref()))
+        (
+            [STAND_IN, PICTURE].map(|attribute| now.index.integers(attribute, &members)),
+            expired(now, expiry.as_ref()),
+        )
     })?;
-    Ok(GetStandInsResponse { wanted, present, digest: digest(&snapshot, expired) })
+    Ok(GetStandInsResponse {
+        wanted,
+        present,
+        digest: digest(&snapshot, expired),
+    })
 }
 
 /// The digest that [`of_group`] would return, and whether an image is marked as hidden. It takes microseconds.
@@ -40,7 +47,10 @@ pub(crate) fn summary(
     header: &GroupRequestHeader,
     slots: Option<&SlotSet>,
 ) -> Result<(u64, bool), StateError> {
-    if state.collection(header.collection_uid).is_none_or(|stored| image_count_of(&stored, DUPLICATES) == 0) {
+    if state
+        .collection(header.collection_uid)
+        .is_none_or(|stored| image_count_of(&stored, DUPLICATES) == 0)
+    {
         return Ok((0, false));
     }
     let expiry = Expiry::of(header);
@@ -53,11 +63,16 @@ pub(crate) fn summary(
 fn expired(now: Selecting, expiry: Option<&Expiry>) -> u64 {
     let Some(expired) = now.expired(expiry) else { return 0 };
     let members = expired.intersection(&now.index.select(&exists(GROUP)));
-    members.keys().fold(0, |sum, doc| sum.wrapping_add(xxhash_rust::xxh3::xxh3_64(&doc.to_le_bytes())))
+    members.keys().fold(0, |sum, doc| {
+        sum.wrapping_add(xxhash_rust::xxh3::xxh3_64(&doc.to_le_bytes()))
+    })
 }
 
 fn digest(snapshot: &Snapshot, expired: u64) -> u64 {
-    let of_field =
-        snapshot.collection().totals.get(&DUPLICATES).and_then(|totals| totals.digest.first_chunk().copied());
+    let of_field = snapshot
+        .collection()
+        .totals
+        .get(&DUPLICATES)
+        .and_then(|totals| totals.digest.first_chunk().copied());
     of_field.map_or(0, u64::from_le_bytes).wrapping_add(expired)
 }

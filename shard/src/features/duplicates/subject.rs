@@ -40,14 +40,29 @@ pub(crate) struct Subject {
 impl Subject {
     /// The image with these `values`. The embeddings of `field` name its candidates.
     pub(crate) fn new(id: &str, digest: &[u8], values: &Values, field: FieldId) -> Self {
-        let embedding = values::whole_embedding(values, field).map(|whole| to_bytes(&whole)).unwrap_or_default();
-        let (thumbnail, mut shot) =
-            (values.get(&THUMBNAIL).cloned().unwrap_or_default(), values::attributes_value(values, FILE).attributes);
+        let embedding = values::whole_embedding(values, field)
+            .map(|whole| to_bytes(&whole))
+            .unwrap_or_default();
+        let (thumbnail, mut shot) = (
+            values.get(&THUMBNAIL).cloned().unwrap_or_default(),
+            values::attributes_value(values, FILE).attributes,
+        );
         // Images that have neither are not identical.
-        let hash = || blake3::hash(if embedding.is_empty() { id.as_bytes() } else { &embedding });
-        let identity = digest.first_chunk().copied().or_else(|| hash().as_bytes().first_chunk().copied());
+        let hash = || {
+            blake3::hash(if embedding.is_empty() {
+                id.as_bytes()
+            } else {
+                &embedding
+            })
+        };
+        let identity = digest
+            .first_chunk()
+            .copied()
+            .or_else(|| hash().as_bytes().first_chunk().copied());
         shot.retain(|name, _| [TAKEN, SOURCE, "camera", "exposure", "format"].contains(&name.as_str()));
-        let has_matches = values::attributes_value(values, MATCHES).attributes.contains_key(MATCHED);
+        let has_matches = values::attributes_value(values, MATCHES)
+            .attributes
+            .contains_key(MATCHED);
         Self {
             id: id.to_owned(),
             identity: identity.unwrap_or_default(),
@@ -72,7 +87,12 @@ impl Subject {
             true if are("RAW")[0] != are("RAW")[1] => DuplicateKind::RawPair,
             _ => return relation,
         };
-        Relation { kind: kind.into(), is_whole: false, r#box: None, ..relation }
+        Relation {
+            kind: kind.into(),
+            is_whole: false,
+            r#box: None,
+            ..relation
+        }
     }
 }
 
@@ -80,7 +100,12 @@ fn are_other_shots(files: [File<'_>; 2]) -> bool {
     let [Some(one), Some(other)] = files.map(|file| file.taken().filter(|_| file.text(SOURCE).is_none())) else {
         return false;
     };
-    let are_equal = |name| files[0].text(name).zip(files[1].text(name)).map(|(one, other)| one == other);
+    let are_equal = |name| {
+        files[0]
+            .text(name)
+            .zip(files[1].text(name))
+            .map(|(one, other)| one == other)
+    };
     match one.seconds.abs_diff(other.seconds) {
         // Many programs drop the fraction of a second.
         0 => (one.nanos != other.nanos && one.nanos.min(other.nanos) > 0) || are_equal("exposure") == Some(false),
@@ -106,19 +131,38 @@ mod tests {
             Subject::new("", &[], &[(FILE, values::of_attributes(file, Bytes::new()))].into(), 0)
         };
         let shot = of(json!({ "taken": "2020-01-01T10:00:00.2Z", "camera": "X", "exposure": "f/2.0" }));
-        let same = Relation { kind: DuplicateKind::SamePicture.into(), ..Relation::default() };
+        let same = Relation {
+            kind: DuplicateKind::SamePicture.into(),
+            ..Relation::default()
+        };
         for (other, expected) in [
             (json!({ "format": "PNG" }), DuplicateKind::SamePicture),
-            (json!({ "taken": "2020-01-01T10:00:00Z", "camera": "X" }), DuplicateKind::SamePicture),
+            (
+                json!({ "taken": "2020-01-01T10:00:00Z", "camera": "X" }),
+                DuplicateKind::SamePicture,
+            ),
             (json!({ "taken": "2020-01-01T11:00:00Z" }), DuplicateKind::SamePicture),
-            (json!({ "taken": "2020-01-01T10:00:09Z", "taken_source": "guessed" }), DuplicateKind::SamePicture),
+            (
+                json!({ "taken": "2020-01-01T10:00:09Z", "taken_source": "guessed" }),
+                DuplicateKind::SamePicture,
+            ),
             (json!({ "taken": "2020-01-01T10:00:01Z" }), DuplicateKind::AnotherShot),
             (json!({ "taken": "2020-01-01T10:00:00.6Z" }), DuplicateKind::AnotherShot),
-            (json!({ "taken": "2020-01-01T10:00:00Z", "exposure": "f/2.0, +1.0 EV" }), DuplicateKind::AnotherShot),
-            (json!({ "taken": "2020-01-01T11:00:00Z", "camera": "X" }), DuplicateKind::AnotherShot),
+            (
+                json!({ "taken": "2020-01-01T10:00:00Z", "exposure": "f/2.0, +1.0 EV" }),
+                DuplicateKind::AnotherShot,
+            ),
+            (
+                json!({ "taken": "2020-01-01T11:00:00Z", "camera": "X" }),
+                DuplicateKind::AnotherShot,
+            ),
             (json!({ "format": "RAW" }), DuplicateKind::RawPair),
         ] {
-            assert_eq!(shot.corrected(&of(other.clone()), same.clone()).kind(), expected, "{other}");
+            assert_eq!(
+                shot.corrected(&of(other.clone()), same.clone()).kind(),
+                expected,
+                "{other}"
+            );
         }
     }
 }

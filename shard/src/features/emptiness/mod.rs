@@ -5,8 +5,11 @@ use omma_encoder::RgbImage;
 
 use super::deriver::{OfPixels, Source};
 
-pub(super) const SOURCE: Source =
-    Source::number("emptiness", "the share that is plain, from 0 to 1", &OfPixels(emptiness));
+pub(super) const SOURCE: Source = Source::number(
+    "emptiness",
+    "the share that is plain, from 0 to 1",
+    &OfPixels(emptiness),
+);
 
 /// The shorter side has so many square cells.
 const CELLS: u32 = 32;
@@ -19,15 +22,26 @@ fn emptiness(pixels: &RgbImage) -> f64 {
     let (columns, rows) = ((pixels.width() / side) as usize, (pixels.height() / side) as usize);
     let mut sums = vec![vec![[0; 3]; columns]; rows];
     for (x, y, pixel) in pixels.enumerate_pixels() {
-        if let Some(sum) = sums.get_mut((y / side) as usize).and_then(|row| row.get_mut((x / side) as usize)) {
-            sum.iter_mut().zip(pixel.0).for_each(|(sum, level)| *sum += u32::from(level));
+        if let Some(sum) = sums
+            .get_mut((y / side) as usize)
+            .and_then(|row| row.get_mut((x / side) as usize))
+        {
+            sum.iter_mut()
+                .zip(pixel.0)
+                .for_each(|(sum, level)| *sum += u32::from(level));
         }
     }
     let alike = |a: [u32; 3], b: [u32; 3]| a.iter().zip(b).all(|(a, b)| a.abs_diff(b) < LEVELS * side * side);
     let is_plain = |&(x, y): &(usize, usize)| {
-        [sums[y][(x + 1).min(columns - 1)], sums[(y + 1).min(rows - 1)][x]].iter().all(|next| alike(sums[y][x], *next))
+        [sums[y][(x + 1).min(columns - 1)], sums[(y + 1).min(rows - 1)][x]]
+            .iter()
+            .all(|next| alike(sums[y][x], *next))
     };
-    (0..rows).flat_map(|y| (0..columns).map(move |x| (x, y))).filter(is_plain).count() as f64 / (columns * rows) as f64
+    (0..rows)
+        .flat_map(|y| (0..columns).map(move |x| (x, y)))
+        .filter(is_plain)
+        .count() as f64
+        / (columns * rows) as f64
 }
 
 #[cfg(test)]

@@ -31,12 +31,23 @@ impl Deriver for Placer {
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
             let embedding = image.input_embedding(field)?;
-            let weights = image.node.models.projections.get(&field.projection.clone().unwrap_or_default()).await?;
-            let placed = image.node.compute(image.flow.client, move || place(&weights, &embedding)).await;
+            let weights = image
+                .node
+                .models
+                .projections
+                .get(&field.projection.clone().unwrap_or_default())
+                .await?;
+            let placed = image
+                .node
+                .compute(image.flow.client, move || place(&weights, &embedding))
+                .await;
             let ([x, y], cluster) =
                 placed.ok_or_else(|| ApiError::new(Reason::Internal, "an embedding does not fit its map"))?;
             let cluster = field.words.get(cluster).map(string);
-            Ok(attributes_of(field, [Some(float(x.into())), Some(float(y.into())), cluster]))
+            Ok(attributes_of(
+                field,
+                [Some(float(x.into())), Some(float(y.into())), cluster],
+            ))
         })
     }
 }
@@ -49,15 +60,23 @@ fn place(weights: &[f32], embedding: &[f32]) -> Option<([f32; 2], usize)> {
     for [row @ .., x, y, cluster] in landmarks.as_chunks::<{ MAP_ROWS + 3 }>().0 {
         let squares = own_squares - 2.0 * dot(&own, row) + dot(row, row);
         if near.get(NEIGHBOURS - 1).is_none_or(|(worst, ..)| squares < *worst) {
-            near.insert(near.partition_point(|(other, ..)| *other <= squares), (squares, [*x, *y], *cluster as usize));
+            near.insert(
+                near.partition_point(|(other, ..)| *other <= squares),
+                (squares, [*x, *y], *cluster as usize),
+            );
             near.truncate(NEIGHBOURS);
         }
     }
     // A landmark's own image has next to no distance, and so gets its place.
     let pulls = Vec::from_iter(near.iter().map(|(squares, at, _)| (squares.max(1e-6).powi(-2), *at)));
     let at = mode(&pulls)?;
-    let nearest = near.iter().min_by(|a, b| squared_distance(a.1, at).total_cmp(&squared_distance(b.1, at)))?;
-    Some((at.map(|side| if side.is_finite() { side.clamp(0.0, 1.0) } else { 0.0 }), nearest.2))
+    let nearest = near
+        .iter()
+        .min_by(|a, b| squared_distance(a.1, at).total_cmp(&squared_distance(b.1, at)))?;
+    Some((
+        at.map(|side| if side.is_finite() { side.clamp(0.0, 1.0) } else { 0.0 }),
+        nearest.2,
+    ))
 }
 
 /// Where weighted places are densest, by mean shift (Cheng, 1995). Their mean could lie in the gap between two clusters.
@@ -68,7 +87,10 @@ fn mode(places: &[(f32, [f32; 2])]) -> Option<[f32; 2]> {
             .map(move |(weight, other)| (weight / (1.0 + squared_distance(*other, at) / (REACH * REACH)), *other))
     };
     let density = |at: &[f32; 2]| pulls(*at).map(|(pull, _)| pull).sum::<f32>();
-    let first = places.iter().map(|(_, at)| *at).max_by(|a, b| density(a).total_cmp(&density(b)))?;
+    let first = places
+        .iter()
+        .map(|(_, at)| *at)
+        .max_by(|a, b| density(a).total_cmp(&density(b)))?;
     let shift =
         |at, _| [0, 1].map(|side| pulls(at).map(|(pull, other)| pull * other[side]).sum::<f32>() / density(&at));
     Some((0..STEPS).fold(first, shift))
@@ -94,7 +116,11 @@ mod tests {
 
     #[test]
     fn an_image_joins_its_neighbours_and_never_the_gap_between_them() {
-        let weights = map(&[(0.0, [0.10, 0.1, 0.0]), (0.1, [0.102, 0.1, 0.0]), (0.5, [0.9, 0.9, 1.0])]);
+        let weights = map(&[
+            (0.0, [0.10, 0.1, 0.0]),
+            (0.1, [0.102, 0.1, 0.0]),
+            (0.5, [0.9, 0.9, 1.0]),
+        ]);
         let ([x, y], cluster) = place(&weights, &[0.5]).unwrap();
         assert!((x - 0.9).abs() < 1e-4 && (y - 0.9).abs() < 1e-4 && cluster == 1);
         assert!((0.1008..0.1012).contains(&place(&weights, &[0.05]).unwrap().0[0]));

@@ -30,12 +30,19 @@ impl Deriver for Vote {
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
-            let near = image.neighbours(field, NEIGHBOURS, Some(&exists(&field.label_attribute))).await?;
+            let near = image
+                .neighbours(field, NEIGHBOURS, Some(&exists(&field.label_attribute)))
+                .await?;
             let (collection, id) = image.stored()?;
-            let (ids, schema) =
-                (near.iter().map(|hit| hit.id.clone()).chain([id.to_owned()]), stored::of(&collection.header));
+            let (ids, schema) = (
+                near.iter().map(|hit| hit.id.clone()).chain([id.to_owned()]),
+                stored::of(&collection.header),
+            );
             let mut labels = HashMap::new();
-            for one in collection.get(ids.collect(), &Vec::from_iter(stored::filterable(&schema))).await? {
+            for one in collection
+                .get(ids.collect(), &Vec::from_iter(stored::filterable(&schema)))
+                .await?
+            {
                 let value = values::filterable(&schema, &one.values).remove(&field.label_attribute);
                 labels.extend(value.and_then(label).map(|label| (one.id, label)));
             }
@@ -66,11 +73,18 @@ fn judge<L: PartialEq + Copy>(own: Option<L>, votes: &[(L, f32)]) -> (f32, Optio
     let all: f32 = votes.iter().map(weight).sum();
     let share = |label: L| votes.iter().filter(|vote| vote.0 == label).map(weight).sum::<f32>() / all;
     let best = |except: Option<L>| {
-        let labels = votes.iter().map(|(label, _)| *label).filter(|label| Some(*label) != except);
+        let labels = votes
+            .iter()
+            .map(|(label, _)| *label)
+            .filter(|label| Some(*label) != except);
         labels.max_by(|a, b| share(*a).total_cmp(&share(*b)))
     };
     let other = best(own).map_or(0.0, share) + PRIOR;
-    (own.filter(|_| !votes.is_empty()).map_or(0.0, |own| other / (other + share(own) + PRIOR)), best(None))
+    (
+        own.filter(|_| !votes.is_empty())
+            .map_or(0.0, |own| other / (other + share(own) + PRIOR)),
+        best(None),
+    )
 }
 
 #[cfg(test)]
@@ -79,9 +93,21 @@ mod tests {
 
     #[test]
     fn near_neighbours_outvote_far_ones() {
-        let votes = [("shirt", 0.95), ("shirt", 0.9), ("hat", 0.6), ("hat", 0.6), ("hat", 0.6)];
+        let votes = [
+            ("shirt", 0.95),
+            ("shirt", 0.9),
+            ("hat", 0.6),
+            ("hat", 0.6),
+            ("hat", 0.6),
+        ];
         let [(right, _), (wrong, likelier)] = ["shirt", "hat"].map(|own| judge(Some(own), &votes));
-        assert!(right < 0.05 && wrong > 0.95 && likelier == Some("shirt"), "{right}, {wrong}");
-        assert_eq!([judge(None, &votes), judge(Some("hat"), &[])], [(0.0, Some("shirt")), (0.0, None)]);
+        assert!(
+            right < 0.05 && wrong > 0.95 && likelier == Some("shirt"),
+            "{right}, {wrong}"
+        );
+        assert_eq!(
+            [judge(None, &votes), judge(Some("hat"), &[])],
+            [(0.0, Some("shirt")), (0.0, None)]
+        );
     }
 }

@@ -25,16 +25,27 @@ impl Deriver for Ocr {
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
-            let own_text = values::attributes_value(&image.values, FILE).attributes.remove(TEXT).unwrap_or_default();
-            if words::strings(&own_text).iter().any(|text| text.len() >= OWN_TEXT_BYTES) {
+            let own_text = values::attributes_value(&image.values, FILE)
+                .attributes
+                .remove(TEXT)
+                .unwrap_or_default();
+            if words::strings(&own_text)
+                .iter()
+                .any(|text| text.len() >= OWN_TEXT_BYTES)
+            {
                 return Ok(values::of_lines([]));
             }
             let not_loaded = || {
-                let problem =
-                    format!("the node {} has not loaded the model {}", image.node.config.advertise, field.model);
+                let problem = format!(
+                    "the node {} has not loaded the model {}",
+                    image.node.config.advertise, field.model
+                );
                 ApiError::new(Reason::ModelNotReady, format!("{problem}: `omma status` says why"))
             };
-            let (reader, deadline) = (image.node.models.reader(&field.model).ok_or_else(not_loaded)?, image.deadline);
+            let (reader, deadline) = (
+                image.node.models.reader(&field.model).ok_or_else(not_loaded)?,
+                image.deadline,
+            );
             // Before any pixels are in memory. The blocking work keeps it, even if the caller goes away.
             let mut turn = reader.turn(image.flow.client, deadline).await?;
             if field.gated && !image.thumbnail().is_empty() {
@@ -45,8 +56,14 @@ impl Deriver for Ocr {
                     return Ok(values::of_lines([]));
                 }
             }
-            let pixels = image.node.encoder.large_pixels(image.picture.clone(), image.flow, deadline).await?;
-            blocking(move || (reader.read(&pixels, deadline), turn).0).await.map(values::of_lines)
+            let pixels = image
+                .node
+                .encoder
+                .large_pixels(image.picture.clone(), image.flow, deadline)
+                .await?;
+            blocking(move || (reader.read(&pixels, deadline), turn).0)
+                .await
+                .map(values::of_lines)
         })
     }
 }

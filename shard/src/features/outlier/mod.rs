@@ -21,7 +21,9 @@ impl Deriver for Outlier {
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
             let near = image.neighbours(field, NEIGHBOURS, None).await?;
-            let distances = near.iter().fold(0.0, |sum, hit| sum + f64::from(1.0 - hit.score).clamp(0.0, 2.0));
+            let distances = near
+                .iter()
+                .fold(0.0, |sum, hit| sum + f64::from(1.0 - hit.score).clamp(0.0, 2.0));
             Ok(values::of_scalar(&float(distances / near.len().max(1) as f64)))
         })
     }

@@ -24,9 +24,14 @@ impl Deriver for Projector {
             let unfit = |problem| ApiError::new(Reason::Internal, format!("the input of a projection {problem}"));
             let input = Embeddings::from_value(&image.values.get(&field.base().id).cloned().unwrap_or_default())
                 .map_err(unfit)?;
-            Ok(project(image.node, image.flow.client, &field.projection.clone().unwrap_or_default(), input)
-                .await?
-                .to_value())
+            Ok(project(
+                image.node,
+                image.flow.client,
+                &field.projection.clone().unwrap_or_default(),
+                input,
+            )
+            .await?
+            .to_value())
         })
     }
 }
@@ -40,17 +45,26 @@ pub(crate) async fn project(
 ) -> Result<Embeddings, ApiError> {
     let weights = node.models.projections.get(projection).await?;
     let projected = node.compute(client, move || {
-        let parts = input.parts.iter().map(|(place, numbers)| Some((*place, apply(&weights, numbers)?)));
-        Some(Embeddings { whole: apply(&weights, &input.whole)?, parts: parts.collect::<Option<_>>()? })
+        let parts = input
+            .parts
+            .iter()
+            .map(|(place, numbers)| Some((*place, apply(&weights, numbers)?)));
+        Some(Embeddings {
+            whole: apply(&weights, &input.whole)?,
+            parts: parts.collect::<Option<_>>()?,
+        })
     });
-    projected.await.ok_or_else(|| ApiError::new(Reason::Internal, "an embedding does not fit its projection"))
+    projected
+        .await
+        .ok_or_else(|| ApiError::new(Reason::Internal, "an embedding does not fit its projection"))
 }
 
 /// The product of each row of `Projection.weights` with an embedding less the centre. `None` if they are not for one of this length.
 pub(super) fn products(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
     let dimension = embedding.len();
-    let (centre, rows) =
-        weights.split_at_checked(dimension).filter(|(_, rows)| dimension > 0 && rows.len() % dimension == 0)?;
+    let (centre, rows) = weights
+        .split_at_checked(dimension)
+        .filter(|(_, rows)| dimension > 0 && rows.len() % dimension == 0)?;
     let centred: Vec<f32> = embedding.iter().zip(centre).map(|(own, mean)| own - mean).collect();
     Some(rows.chunks_exact(dimension).map(|row| dot(row, &centred)).collect())
 }

@@ -8,8 +8,11 @@ use omma_encoder::RgbImage;
 
 use super::deriver::{OfPixels, Source};
 
-pub(super) const SOURCE: Source =
-    Source::number("sharpness", "from 0 for blurred or blank to 1 for sharp", &OfPixels(sharpness));
+pub(super) const SOURCE: Source = Source::number(
+    "sharpness",
+    "from 0 for blurred or blank to 1 for sharp",
+    &OfPixels(sharpness),
+);
 
 /// The paper blurs with the mean of 9 pixels in a line. With another size, new values would not compare with stored ones.
 const RADIUS: usize = 4;
@@ -87,7 +90,10 @@ mod tests {
 
     #[test]
     fn brightness_and_contrast_do_not_count() {
-        assert_eq!([squares(0, 20), squares(200, 40)].map(|dull| sharpness(&dull)), [sharpness(&squares(0, 255)); 2]);
+        assert_eq!(
+            [squares(0, 20), squares(200, 40)].map(|dull| sharpness(&dull)),
+            [sharpness(&squares(0, 255)); 2]
+        );
     }
 
     #[test]

@@ -27,7 +27,11 @@ pub(in crate::group) struct EntryCache {
 
 impl EntryCache {
     pub(in crate::group) fn new(all_bytes: Arc<AtomicUsize>) -> Self {
-        Self { entries: VecDeque::new(), bytes: 0, all_bytes }
+        Self {
+            entries: VecDeque::new(),
+            bytes: 0,
+            all_bytes,
+        }
     }
 
     /// Index of the first entry in memory.
@@ -37,17 +41,31 @@ impl EntryCache {
 
     /// Adds the entry that follows the last one.
     pub(in crate::group) fn push(&mut self, entry: Entry, bytes: usize, operation: u64) {
-        assert!(self.entries.back().is_none_or(|k| k.entry.log_id.index + 1 == entry.log_id.index));
+        assert!(
+            self.entries
+                .back()
+                .is_none_or(|k| k.entry.log_id.index + 1 == entry.log_id.index)
+        );
         self.bytes += bytes;
         self.all_bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.entries.push_back(CachedEntry { entry, bytes, operation });
+        self.entries.push_back(CachedEntry {
+            entry,
+            bytes,
+            operation,
+        });
     }
 
     /// Entries of `from..end`: about `budget` bytes, but at least one. Empty if `from` is not in memory.
     pub(in crate::group) fn read(&self, from: u64, end: u64, budget: usize) -> Vec<Entry> {
-        let Some(skip) = self.first().and_then(|first| from.checked_sub(first)) else { return Vec::new() };
+        let Some(skip) = self.first().and_then(|first| from.checked_sub(first)) else {
+            return Vec::new();
+        };
         let mut bytes = 0;
-        let fitting = self.entries.iter().skip(skip as usize).take(end.saturating_sub(from) as usize);
+        let fitting = self
+            .entries
+            .iter()
+            .skip(skip as usize)
+            .take(end.saturating_sub(from) as usize);
         fitting
             .enumerate()
             .take_while(|(nth, cached)| {
@@ -103,8 +121,18 @@ mod tests {
     fn cache(indices: std::ops::Range<u64>) -> EntryCache {
         let mut cache = EntryCache::default();
         for index in indices {
-            let log_id = LogId { leader_id: Leader { term: 1, node_id: 1 }, index };
-            cache.push(Entry { log_id, payload: EntryPayload::Blank }, 10, index);
+            let log_id = LogId {
+                leader_id: Leader { term: 1, node_id: 1 },
+                index,
+            };
+            cache.push(
+                Entry {
+                    log_id,
+                    payload: EntryPayload::Blank,
+                },
+                10,
+                index,
+            );
         }
         cache
     }
@@ -138,7 +166,10 @@ mod tests {
         let all_bytes = cache.all_bytes.clone();
         cache.truncate(8);
         cache.purge(5);
-        assert_eq!((indices(cache.read(6, 99, 1000)), all_bytes.load(Ordering::Relaxed)), (vec![6, 7], 20));
+        assert_eq!(
+            (indices(cache.read(6, 99, 1000)), all_bytes.load(Ordering::Relaxed)),
+            (vec![6, 7], 20)
+        );
         drop(cache);
         assert_eq!(all_bytes.load(Ordering::Relaxed), 0);
     }

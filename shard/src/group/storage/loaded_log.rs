@@ -53,18 +53,43 @@ impl LoadedLog {
             Some((_, end)) => Some(db.entry(group, end - 1)?.0.log_id),
         };
         let cache = EntryCache::new(db.cached_bytes.clone());
-        Ok(Self { vote, committed, committed_stored: committed, purged, erased, first, last, cache, ..Self::default() })
+        Ok(Self {
+            vote,
+            committed,
+            committed_stored: committed,
+            purged,
+            erased,
+            first,
+            last,
+            cache,
+            ..Self::default()
+        })
     }
 
     /// Loads what is needed to erase a damaged log: its vote, and a last log id that is not before the real one.
     pub(super) fn load_damaged(db: &LogDb, group: GroupId) -> Result<Self, GroupError> {
         let vote = metadata(db, group, RecordKind::Vote)?.map(wire::read_vote);
-        let erased = metadata(db, group, RecordKind::Erased).unwrap_or_default().map(wire::read_log_id);
+        let erased = metadata(db, group, RecordKind::Erased)
+            .unwrap_or_default()
+            .map(wire::read_log_id);
         // No entry has a later term than the vote. Without entries the log's end is unknown: then only logs of a later
         // term count as longer.
-        let (first, index) = db.log.index().range(group).map_or((0, u64::MAX), |(first, end)| (first, end - 1));
-        let last = vote.map(|vote| LogId { leader_id: vote.leader_id, index });
-        Ok(Self { vote, erased, first, last, ..Self::default() })
+        let (first, index) = db
+            .log
+            .index()
+            .range(group)
+            .map_or((0, u64::MAX), |(first, end)| (first, end - 1));
+        let last = vote.map(|vote| LogId {
+            leader_id: vote.leader_id,
+            index,
+        });
+        Ok(Self {
+            vote,
+            erased,
+            first,
+            last,
+            ..Self::default()
+        })
     }
 
     /// Index after the last entry.
@@ -79,5 +104,9 @@ impl LoadedLog {
 }
 
 fn metadata<M: Message + Default>(db: &LogDb, group: GroupId, kind: RecordKind) -> Result<Option<M>, Damage> {
-    db.log.index().group_metadata(group, kind as u8).map(|record| decode_record(group, kind, 0, record)).transpose()
+    db.log
+        .index()
+        .group_metadata(group, kind as u8)
+        .map(|record| decode_record(group, kind, 0, record))
+        .transpose()
 }

@@ -31,7 +31,11 @@ pub(in crate::group) struct LogDb {
 impl LogDb {
     /// Opens or creates the store in `folder` and starts the writer. Blocks.
     pub(in crate::group) fn open(folder: &Path, disk_space: DiskSpace) -> Result<Arc<Self>, GroupError> {
-        let Opened { writer, reader: log, suspects } = log::open(folder, SEGMENT_BYTES, disk_space)?;
+        let Opened {
+            writer,
+            reader: log,
+            suspects,
+        } = log::open(folder, SEGMENT_BYTES, disk_space)?;
         let damage = DamageRegistry::default();
         for (group, index) in suspects {
             // It may have been removed since.
@@ -42,9 +46,16 @@ impl LogDb {
             }
         }
         let (jobs, waiting) = mpsc::channel(queue::QUEUE_LENGTH);
-        let thread = std::thread::Builder::new().name("raft-log".into()).spawn(move || queue::run(waiting, writer));
+        let thread = std::thread::Builder::new()
+            .name("raft-log".into())
+            .spawn(move || queue::run(waiting, writer));
         thread.map_err(|e| GroupError::new(Reason::Internal, format!("cannot start the log's writer: {e}")))?;
-        Ok(Arc::new(Self { jobs, log, damage, cached_bytes: Arc::default() }))
+        Ok(Arc::new(Self {
+            jobs,
+            log,
+            damage,
+            cached_bytes: Arc::default(),
+        }))
     }
 
     /// Writes what waits, and closes the store. Later operations fail.
@@ -78,7 +89,9 @@ impl LogDb {
     ) -> io::Result<(Vec<Entry>, usize)> {
         let (mut entries, mut bytes) = (Vec::new(), 0);
         for index in from..end {
-            let entry = self.entry(group, index).inspect_err(|error| self.note_damage(group, error));
+            let entry = self
+                .entry(group, index)
+                .inspect_err(|error| self.note_damage(group, error));
             let (entry, length) = entry.map_err(io::Error::other)?;
             bytes += length;
             if bytes > budget && !entries.is_empty() {
@@ -95,6 +108,11 @@ fn read_entry(group: GroupId, index: u64, record: &[u8]) -> Result<Entry, Damage
     let entry = wire::read_entry(entry).map_err(|e| damaged(group, RecordKind::Entry, index, e))?;
     match entry.log_id.index == index {
         true => Ok(entry),
-        false => Err(damaged(group, RecordKind::Entry, index, format!("it is entry {}", entry.log_id.index))),
+        false => Err(damaged(
+            group,
+            RecordKind::Entry,
+            index,
+            format!("it is entry {}", entry.log_id.index),
+        )),
     }
 }

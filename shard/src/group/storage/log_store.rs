@@ -61,13 +61,22 @@ impl LogStore {
     }
 
     fn new(db: &Arc<LogDb>, group: GroupId, log: LoadedLog) -> Self {
-        Self { db: db.clone(), group, log: Arc::new(Mutex::new(log)), written: Arc::default() }
+        Self {
+            db: db.clone(),
+            group,
+            log: Arc::new(Mutex::new(log)),
+            written: Arc::default(),
+        }
     }
 
     /// Sets or removes a record of the group that is not an entry.
     fn metadata_change(&self, kind: RecordKind, message: Option<impl Message>) -> Change {
         let value = message.map(|message| encode_record(self.group, kind, 0, &message));
-        Change::GroupMetadata { group: self.group, kind: kind as u8, value: value.unwrap_or_default() }
+        Change::GroupMetadata {
+            group: self.group,
+            kind: kind as u8,
+            value: value.unwrap_or_default(),
+        }
     }
 
     /// Reserves space in the writer's queue. Callers do that first, so that memory and queue change together even if
@@ -82,7 +91,11 @@ impl LogStore {
             traces.iter().for_each(|trace| trace.flushed(queued, flush));
             callback.io_completed(result);
         });
-        Job::Write(WriteOperation { changes, written: (self.written.clone(), number), done })
+        Job::Write(WriteOperation {
+            changes,
+            written: (self.written.clone(), number),
+            done,
+        })
     }
 
     /// Queues an operation, and waits until it is on disk.
@@ -110,10 +123,18 @@ impl LogStore {
             log.removals += 1;
             (log.next_operation(), log.erased)
         };
-        let metadata = [(RecordKind::Committed, None), (RecordKind::Purged, None), (RecordKind::Erased, erased)];
+        let metadata = [
+            (RecordKind::Committed, None),
+            (RecordKind::Purged, None),
+            (RecordKind::Erased, erased),
+        ];
         let metadata = metadata.map(|(kind, id)| self.metadata_change(kind, id.map(wire::log_id)));
-        let entries = Change::Truncate { group: self.group, from: 0 };
-        self.write(permit, number, metadata.into_iter().chain([entries]).collect()).await
+        let entries = Change::Truncate {
+            group: self.group,
+            from: 0,
+        };
+        self.write(permit, number, metadata.into_iter().chain([entries]).collect())
+            .await
     }
 
     /// Reads entries of `from..end`, beginning with the first that the log has: about `budget` bytes, but at least one.
@@ -181,7 +202,9 @@ impl RaftLogReader<Config> for LogStore {
         let log = self.clone();
         let pieces = stream::try_unfold((log, from), move |(log, from)| async move {
             let entries = log.read(from, end, READ_BYTES).await?;
-            let Some(last) = entries.last() else { return Ok::<_, io::Error>(None) };
+            let Some(last) = entries.last() else {
+                return Ok::<_, io::Error>(None);
+            };
             let next = last.log_id.index + 1;
             Ok(Some((stream::iter(entries.into_iter().map(Ok)), (log, next))))
         });
@@ -202,7 +225,10 @@ impl RaftLogStorage<Config> for LogStore {
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Config>> {
         let log = self.log.lock();
-        Ok(LogState { last_purged_log_id: log.purged, last_log_id: log.last })
+        Ok(LogState {
+            last_purged_log_id: log.purged,
+            last_log_id: log.last,
+        })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -237,7 +263,11 @@ impl RaftLogStorage<Config> for LogStore {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let encoded = entries.iter().map(|entry| {
             let (group, index) = (self.group, entry.log_id.index);
-            Change::Entry { group, index, value: encode_record(group, RecordKind::Entry, index, &wire::entry(entry)) }
+            Change::Entry {
+                group,
+                index,
+                value: encode_record(group, RecordKind::Entry, index, &wire::entry(entry)),
+            }
         });
         let mut changes: Vec<_> = encoded.collect();
         let traces = entries.iter().filter_map(recorded).collect();
@@ -276,7 +306,10 @@ impl RaftLogStorage<Config> for LogStore {
             log.removals += 1;
             (log.next_operation(), keep)
         };
-        let changes = vec![Change::Truncate { group: self.group, from: keep }];
+        let changes = vec![Change::Truncate {
+            group: self.group,
+            from: keep,
+        }];
         permit.send(self.job(number, changes, IOFlushed::noop(), Vec::new()));
         Ok(())
     }
@@ -295,8 +328,14 @@ impl RaftLogStorage<Config> for LogStore {
             log.removals += 1;
             log.next_operation()
         };
-        let removed = Change::Purge { group: self.group, to: upto.index + 1 };
-        let changes = vec![removed, self.metadata_change(RecordKind::Purged, Some(wire::log_id(upto)))];
+        let removed = Change::Purge {
+            group: self.group,
+            to: upto.index + 1,
+        };
+        let changes = vec![
+            removed,
+            self.metadata_change(RecordKind::Purged, Some(wire::log_id(upto))),
+        ];
         permit.send(self.job(number, changes, IOFlushed::noop(), Vec::new()));
         Ok(())
     }

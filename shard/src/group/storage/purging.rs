@@ -52,7 +52,9 @@ impl SnapshotTransfers {
     fn is_running_or_recent(&self, now: Instant) -> bool {
         let transfers = self.0.lock();
         transfers.running > 0
-            || transfers.last_ended.is_some_and(|ended| now.duration_since(ended) < KEEP_AFTER_TRANSFER)
+            || transfers
+                .last_ended
+                .is_some_and(|ended| now.duration_since(ended) < KEEP_AFTER_TRANSFER)
     }
 }
 
@@ -78,8 +80,10 @@ fn purge_limit(
 ) -> Option<u64> {
     let (flushed, first) = (flushed?, purged.map_or(0, |purged| purged + 1));
     let by_number = flushed.checked_sub(keep).filter(|upto| *upto >= first + batch);
-    let by_bytes =
-        trim_index.and_then(|from| from.checked_sub(1)).map(|upto| upto.min(flushed)).filter(|at| *at >= first);
+    let by_bytes = trim_index
+        .and_then(|from| from.checked_sub(1))
+        .map(|upto| upto.min(flushed))
+        .filter(|at| *at >= first);
     by_number.max(by_bytes)
 }
 
@@ -104,7 +108,11 @@ impl Activity {
 
 /// How many entries and bytes to keep now.
 fn retention(activity: Activity, disk_space: DiskSpaceLevel, timings: &RaftTimings) -> (u64, u64) {
-    let RaftTimings { keep_logs, keep_log_bytes, .. } = *timings;
+    let RaftTimings {
+        keep_logs,
+        keep_log_bytes,
+        ..
+    } = *timings;
     match (disk_space == DiskSpaceLevel::Ample, activity) {
         (_, Activity::Idle) => (keep_logs, IDLE_LOG_BYTES.min(keep_log_bytes / 4)),
         (true, Activity::SendingSnapshot) => (keep_logs.saturating_mul(TRANSFER_KEEP_FACTOR), u64::MAX),
@@ -138,10 +146,16 @@ pub(in crate::group) async fn purge_log(
             if now.last_log_index != last_index {
                 (last_index, last_changed) = (now.last_log_index, Instant::now());
             }
-            now.replication.iter().flatten().any(|(_, matched)| matched.index() < last_index)
+            now.replication
+                .iter()
+                .flatten()
+                .any(|(_, matched)| matched.index() < last_index)
         };
-        let activity =
-            Activity::of(sending.is_running_or_recent(Instant::now()), follower_lags, last_changed.elapsed());
+        let activity = Activity::of(
+            sending.is_running_or_recent(Instant::now()),
+            follower_lags,
+            last_changed.elapsed(),
+        );
         let (log, timings, disk_space) = (log.clone(), timings.clone(), disk_space.clone());
         // Looking at the disk and the whole log blocks.
         let assessed = blocking(move || {
@@ -186,7 +200,13 @@ mod tests {
 
     #[test]
     fn a_snapshot_transfer_keeps_more_entries_if_the_disk_has_space() {
-        let (sending, timings) = (SnapshotTransfers::default(), RaftTimings { keep_logs: 7, ..RaftTimings::default() });
+        let (sending, timings) = (
+            SnapshotTransfers::default(),
+            RaftTimings {
+                keep_logs: 7,
+                ..RaftTimings::default()
+            },
+        );
         let entries = |free| {
             let disk_space = DiskSpace::with_free(1_000, free);
             let activity = Activity::of(sending.is_running_or_recent(Instant::now()), false, IDLE_AFTER);
@@ -212,9 +232,17 @@ mod tests {
     fn large_entries_are_purged_up_to_the_flushed_index() {
         assert_eq!(purge_limit(Some(9), None, Some(8), 10, 5), Some(7));
         assert_eq!(purge_limit(Some(9), None, Some(20), 10, 5), Some(9));
-        assert_eq!(purge_limit(Some(9), Some(9), Some(20), 10, 5), None, "to be flushed first");
+        assert_eq!(
+            purge_limit(Some(9), Some(9), Some(20), 10, 5),
+            None,
+            "to be flushed first"
+        );
         assert_eq!(purge_limit(None, None, Some(8), 10, 5), None);
-        assert_eq!(purge_limit(Some(30), Some(5), Some(8), 10, 5), Some(20), "more are there than are kept");
+        assert_eq!(
+            purge_limit(Some(30), Some(5), Some(8), 10, 5),
+            Some(20),
+            "more are there than are kept"
+        );
     }
 
     #[test]

@@ -30,11 +30,19 @@ async fn a_group_survives_the_loss_of_its_leader_and_lets_it_return() {
         cluster.propose(&command).await;
         acknowledged.insert(Bytes::from(command));
         println!("writes resumed {:?} after the leader was gone", begun.elapsed());
-        assert!(begun.elapsed() < Duration::from_secs(10), "writes resumed after {:?}", begun.elapsed());
+        assert!(
+            begun.elapsed() < Duration::from_secs(10),
+            "writes resumed after {:?}",
+            begun.elapsed()
+        );
         assert_ne!(cluster.leader().await, leader);
         cluster.start(leader).await;
         let all: BTreeSet<_> = cluster.converged().await.into_iter().collect();
-        assert!(all.is_superset(&acknowledged), "lost: {:?}", acknowledged.difference(&all));
+        assert!(
+            all.is_superset(&acknowledged),
+            "lost: {:?}",
+            acknowledged.difference(&all)
+        );
     }
     cluster.end().await;
 }
@@ -42,15 +50,30 @@ async fn a_group_survives_the_loss_of_its_leader_and_lets_it_return() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_replica_votes_only_after_the_lease() {
     let lease = Duration::from_secs(3);
-    let mut cluster = Cluster::formed(3, RaftTimings { election_max: lease, ..RaftTimings::default() }).await;
+    let mut cluster = Cluster::formed(
+        3,
+        RaftTimings {
+            election_max: lease,
+            ..RaftTimings::default()
+        },
+    )
+    .await;
     let leader = cluster.leader().await;
     let mut others = (1..=3).filter(|id| *id != leader);
     let (back, candidate) = (others.next().unwrap(), others.next().unwrap());
     // The request of a candidate for whom every replica may vote.
     let ask = |pre_vote, transfer_from| proto::VoteRequest {
         group_id: GROUP,
-        vote: Some(proto::RaftVote { term: 99, node_id: candidate, committed: false }),
-        last_log_id: Some(proto::RaftLogId { term: 98, node_id: candidate, index: 1_000 }),
+        vote: Some(proto::RaftVote {
+            term: 99,
+            node_id: candidate,
+            committed: false,
+        }),
+        last_log_id: Some(proto::RaftLogId {
+            term: 98,
+            node_id: candidate,
+            index: 1_000,
+        }),
         transfer_from,
         pre_vote,
         to: back,
@@ -61,7 +84,11 @@ async fn a_restarted_replica_votes_only_after_the_lease() {
     // A start takes time on a slow disk.
     let started = Instant::now();
     let host = cluster.nodes[&back].host.clone();
-    let earlier_leader = Some(proto::RaftVote { term: 0, node_id: candidate, committed: true });
+    let earlier_leader = Some(proto::RaftVote {
+        term: 0,
+        node_id: candidate,
+        committed: true,
+    });
     for (pre_vote, transfer_from) in [(true, None), (false, None), (false, earlier_leader)] {
         let refused = host.handle_vote(ask(pre_vote, transfer_from)).await.unwrap_err();
         assert_eq!(refused.code(), tonic::Code::Unavailable, "{refused:?}");
@@ -70,7 +97,12 @@ async fn a_restarted_replica_votes_only_after_the_lease() {
     cluster.kill(leader).await;
     cluster.kill(candidate).await;
     while begun.elapsed() < lease - Duration::from_millis(200) {
-        assert_ne!(cluster.nodes[&back].replica.status().role, Role::Candidate, "after {:?}", begun.elapsed());
+        assert_ne!(
+            cluster.nodes[&back].replica.status().role,
+            Role::Candidate,
+            "after {:?}",
+            begun.elapsed()
+        );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     tokio::time::sleep((lease + Duration::from_millis(200)).saturating_sub(started.elapsed())).await;
@@ -82,13 +114,24 @@ async fn a_restarted_replica_votes_only_after_the_lease() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_replica_leads_at_once_after_a_restart() {
     let lease = Duration::from_secs(15);
-    let mut cluster = Cluster::formed(1, RaftTimings { election_max: lease, ..RaftTimings::default() }).await;
+    let mut cluster = Cluster::formed(
+        1,
+        RaftTimings {
+            election_max: lease,
+            ..RaftTimings::default()
+        },
+    )
+    .await;
     cluster.propose("before").await;
     cluster.kill(1).await;
     let begun = Instant::now();
     cluster.start(1).await;
     cluster.leader().await;
-    assert!(begun.elapsed() < lease, "it waited for a lease that it never gave: {:?}", begun.elapsed());
+    assert!(
+        begun.elapsed() < lease,
+        "it waited for a lease that it never gave: {:?}",
+        begun.elapsed()
+    );
     cluster.end().await;
 }
 
@@ -111,7 +154,9 @@ async fn a_group_without_majority_refuses_and_recovers_from_disk() {
         "without a majority: {lost:?}"
     );
     tokio::time::sleep(Duration::from_millis(1500)).await;
-    let read = replica.read_barrier(Barrier::Linearizable, Deadline::after(Duration::from_secs(3))).await;
+    let read = replica
+        .read_barrier(Barrier::Linearizable, Deadline::after(Duration::from_secs(3)))
+        .await;
     assert!(read.is_err(), "a read without a majority: {read:?}");
     cluster.kill(leader).await;
     for id in 1..=3 {
@@ -151,9 +196,15 @@ async fn a_leader_serves_no_stale_reads_after_a_hand_over() {
         assert!(begun.elapsed() < Duration::from_secs(20), "{new} does not lead");
         tokio::time::sleep(Duration::from_millis(2)).await;
     };
-    let read = cluster.replica(old).read_barrier(Barrier::Linearizable, Deadline::after(Duration::from_secs(3))).await;
+    let read = cluster
+        .replica(old)
+        .read_barrier(Barrier::Linearizable, Deadline::after(Duration::from_secs(3)))
+        .await;
     println!("read {:?} after the hand-over began: {read:?}", begun.elapsed());
-    assert!(read.as_ref().map_or(true, |index| *index >= written), "entry {written} is committed, but read: {read:?}");
+    assert!(
+        read.as_ref().map_or(true, |index| *index >= written),
+        "entry {written} is committed, but read: {read:?}"
+    );
     let _ = handing.await;
     assert_ne!(cluster.leader().await, old, "of {new} and {third}");
     cluster.end().await;
@@ -172,7 +223,16 @@ async fn a_leader_votes_only_after_it_has_stepped_down() {
         let (replica, other) = (cluster.replica(leader), leader % 3 + 1);
         let vote = replica.metrics().vote;
         let term = vote.leader_id.term;
-        for candidate in [Leader { term: term + 1, node_id: other }, Leader { term, node_id: u64::MAX }] {
+        for candidate in [
+            Leader {
+                term: term + 1,
+                node_id: other,
+            },
+            Leader {
+                term,
+                node_id: u64::MAX,
+            },
+        ] {
             let waited = tokio::time::timeout(Duration::from_millis(200), replica.wait_until_stepped_down(candidate));
             if let Ok(Ok(())) = waited.await {
                 let now = replica.metrics();
@@ -187,7 +247,13 @@ async fn a_leader_votes_only_after_it_has_stepped_down() {
             break (replica, other, term);
         }
     };
-    replica.wait_until_stepped_down(Leader { term: term + 1, node_id: other }).await.unwrap();
+    replica
+        .wait_until_stepped_down(Leader {
+            term: term + 1,
+            node_id: other,
+        })
+        .await
+        .unwrap();
     cluster.end().await;
 }
 

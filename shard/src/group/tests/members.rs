@@ -19,7 +19,11 @@ use crate::group::{Barrier, RaftTimings};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lagging_and_a_new_replica_catch_up_by_snapshot() {
-    let timings = RaftTimings { snapshot_every: 50, keep_logs: 10, ..RaftTimings::default() };
+    let timings = RaftTimings {
+        snapshot_every: 50,
+        keep_logs: 10,
+        ..RaftTimings::default()
+    };
     let mut cluster = Cluster::formed(3, timings).await;
     cluster.propose("first").await;
     let leader = cluster.leader().await;
@@ -34,7 +38,10 @@ async fn a_lagging_and_a_new_replica_catch_up_by_snapshot() {
         cluster.propose(&n.to_string()).await;
     }
     assert_eq!(cluster.converged().await.len(), 401);
-    assert!(cluster.nodes[&lagging].state.installs.load(Ordering::Relaxed) > 0, "it caught up without a snapshot");
+    assert!(
+        cluster.nodes[&lagging].state.installs.load(Ordering::Relaxed) > 0,
+        "it caught up without a snapshot"
+    );
     // A wiped node must return under a new id, because its old votes are lost.
     cluster.kill(lagging).await;
     cluster.wipe(lagging);
@@ -44,16 +51,26 @@ async fn a_lagging_and_a_new_replica_catch_up_by_snapshot() {
     assert_eq!(cluster.replica(leader).status().learners, [4]);
     let voters: BTreeSet<NodeId> = [1, 2, 3, 4].into_iter().filter(|id| *id != lagging).collect();
     cluster.change(leader, set_voters(voters.clone())).await;
-    assert_eq!(cluster.replica(leader).status().voters, voters.into_iter().collect::<Vec<_>>());
+    assert_eq!(
+        cluster.replica(leader).status().voters,
+        voters.into_iter().collect::<Vec<_>>()
+    );
     cluster.propose("last").await;
     assert_eq!(cluster.converged().await.len(), 402);
-    assert!(cluster.nodes[&4].state.installs.load(Ordering::Relaxed) > 0, "it caught up without a snapshot");
+    assert!(
+        cluster.nodes[&4].state.installs.load(Ordering::Relaxed) > 0,
+        "it caught up without a snapshot"
+    );
     cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_replica_needs_only_one_snapshot_under_constant_writes() {
-    let timings = RaftTimings { snapshot_every: 50, keep_logs: 10, ..RaftTimings::default() };
+    let timings = RaftTimings {
+        snapshot_every: 50,
+        keep_logs: 10,
+        ..RaftTimings::default()
+    };
     let mut cluster = Cluster::formed(3, timings).await;
     cluster.propose("first").await;
     let lagging = cluster.leader().await % 3 + 1;
@@ -61,7 +78,10 @@ async fn a_slow_replica_needs_only_one_snapshot_under_constant_writes() {
     for n in 0..300 {
         cluster.propose(&n.to_string()).await;
     }
-    cluster.storage[&lagging].disk.install_ms.store(3_000, Ordering::Relaxed);
+    cluster.storage[&lagging]
+        .disk
+        .install_ms
+        .store(3_000, Ordering::Relaxed);
     let begun = Instant::now();
     cluster.start(lagging).await;
     let mut written = 301;
@@ -85,10 +105,19 @@ async fn a_peer_that_drops_connections_is_retried_with_a_pause() {
     let begun = Instant::now();
     cluster.add_learner(1, 2).await;
     for _ in 0..ATTEMPTS {
-        drop(tokio::time::timeout(soon().left(), peer.accept()).await.unwrap().unwrap());
+        drop(
+            tokio::time::timeout(soon().left(), peer.accept())
+                .await
+                .unwrap()
+                .unwrap(),
+        );
     }
     // Heartbeats and entries are each tried ten times a second.
-    assert!(begun.elapsed() > ATTEMPTS * Duration::from_millis(10), "{:?}", begun.elapsed());
+    assert!(
+        begun.elapsed() > ATTEMPTS * Duration::from_millis(10),
+        "{:?}",
+        begun.elapsed()
+    );
     cluster.end().await;
 }
 
@@ -107,9 +136,15 @@ async fn a_wiped_node_does_not_acknowledge_for_its_old_id() {
     cluster.kill(other).await;
     // Only the leader is left of the old members. If the new node counted as the wiped one, this would be acknowledged.
     let alone = Deadline::after(Duration::from_secs(3));
-    let refused = cluster.replica(leader).propose(Bytes::from_static(b"with one of three"), alone).await;
+    let refused = cluster
+        .replica(leader)
+        .propose(Bytes::from_static(b"with one of three"), alone)
+        .await;
     assert!(refused.is_err(), "{refused:?}");
-    assert!(!cluster.replica(4).is_initialised().await.unwrap(), "it took a log that is not its own");
+    assert!(
+        !cluster.replica(4).is_initialised().await.unwrap(),
+        "it took a log that is not its own"
+    );
     cluster.end().await;
 }
 
@@ -128,7 +163,11 @@ async fn a_new_node_at_an_old_address_gets_no_entries_of_the_old_node() {
         cluster.propose(&n.to_string()).await;
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    assert_eq!(cluster.replica(4).status().last_log, 0, "it took what was meant for the other");
+    assert_eq!(
+        cluster.replica(4).status().last_log,
+        0,
+        "it took what was meant for the other"
+    );
     assert_eq!(cluster.replica(leader).status().voters, [1, 2, 3]);
     cluster.end().await;
 }
@@ -141,16 +180,26 @@ async fn a_late_or_repeated_change_of_members_is_refused() {
     let leader = cluster.leader().await;
     let before = cluster.replica(leader).status().members_index;
     cluster.add_learner(leader, 4).await;
-    let again = cluster.replica(leader).change_members(before, Change::RemoveLearner(4), soon()).await.unwrap_err();
+    let again = cluster
+        .replica(leader)
+        .change_members(before, Change::RemoveLearner(4), soon())
+        .await
+        .unwrap_err();
     assert_eq!(again.reason(), Reason::MembersChanged, "{again}");
     let state = cluster.replica(leader).status();
-    assert!(state.members_committed && !state.joint && state.learners == [4], "{state:?}");
+    assert!(
+        state.members_committed && !state.joint && state.learners == [4],
+        "{state:?}"
+    );
     // The leader itself leaves, and the others elect a new one.
     let voters: BTreeSet<NodeId> = (1..=4).filter(|id| *id != leader).collect();
     cluster.change(leader, set_voters(voters.clone())).await;
     cluster.kill(leader).await;
     cluster.propose("y").await;
-    assert_eq!(cluster.replica(cluster.leader().await).status().voters, voters.into_iter().collect::<Vec<_>>());
+    assert_eq!(
+        cluster.replica(cluster.leader().await).status().voters,
+        voters.into_iter().collect::<Vec<_>>()
+    );
     cluster.end().await;
 }
 
@@ -164,7 +213,9 @@ async fn a_leader_that_leaves_its_group_serves_no_stale_reads() {
         cluster.add_learner(1, 2).await;
         let changed = async {
             let (one, change) = (cluster.replica(1), set_voters([2]));
-            while let Err(error) = one.change_members(one.status().members_index, change.clone(), soon()).await
+            while let Err(error) = one
+                .change_members(one.status().members_index, change.clone(), soon())
+                .await
                 && error.reason() == Reason::MembersChanged
             {
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -216,16 +267,27 @@ async fn an_emptied_member_votes_only_after_it_has_caught_up() {
     node.host.stop(GROUP).await;
     node.host.erase(GROUP).await.unwrap();
     let state = MemoryState::on(&Arc::default());
-    let empty = node.host.start(GROUP, state.clone() as Arc<dyn StateMachine>).await.unwrap();
+    let empty = node
+        .host
+        .start(GROUP, state.clone() as Arc<dyn StateMachine>)
+        .await
+        .unwrap();
     assert_eq!((empty.status().last_log, empty.0.log.may_vote_for(None)), (0, false));
     let ask = proto::VoteRequest {
         group_id: GROUP,
         to: gone,
-        vote: Some(proto::RaftVote { term: 99, node_id: gone % 3 + 1, committed: false }),
+        vote: Some(proto::RaftVote {
+            term: 99,
+            node_id: gone % 3 + 1,
+            committed: false,
+        }),
         pre_vote: true,
         ..Default::default()
     };
-    assert!(node.host.handle_vote(ask).await.is_err(), "it would elect a candidate that lacks acknowledged entries");
+    assert!(
+        node.host.handle_vote(ask).await.is_err(),
+        "it would elect a candidate that lacks acknowledged entries"
+    );
     // The same after a restart.
     cluster.kill(gone).await;
     cluster.storage.get_mut(&gone).unwrap().disk = Arc::default();

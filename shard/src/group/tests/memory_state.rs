@@ -34,7 +34,11 @@ impl MemoryState {
     /// The state after a crash: what was flushed.
     pub(in crate::group) fn on(disk: &Arc<Disk>) -> Arc<Self> {
         let contents = Arc::new(Mutex::new(disk.contents.lock().clone()));
-        Arc::new(Self { contents, disk: Some(disk.clone()), installs: Default::default() })
+        Arc::new(Self {
+            contents,
+            disk: Some(disk.clone()),
+            installs: Default::default(),
+        })
     }
 
     pub(in crate::group) fn commands(&self) -> Vec<Bytes> {
@@ -89,9 +93,15 @@ impl StateMachine for MemoryState {
             let command = index.split_off(8);
             commands.insert(u64::from_be_bytes(index.as_ref().try_into().unwrap()), command);
         }
-        let slow = self.disk.as_ref().map_or(0, |disk| disk.install_ms.load(std::sync::atomic::Ordering::Relaxed));
+        let slow = self
+            .disk
+            .as_ref()
+            .map_or(0, |disk| disk.install_ms.load(std::sync::atomic::Ordering::Relaxed));
         std::thread::sleep(std::time::Duration::from_millis(slow));
-        *self.contents.lock() = Contents { commands, raft: Some(raft) };
+        *self.contents.lock() = Contents {
+            commands,
+            raft: Some(raft),
+        };
         self.installs.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         self.flush()
     }

@@ -34,7 +34,9 @@ fn soon() -> Deadline {
 }
 
 fn set_voters(voters: impl IntoIterator<Item = NodeId>) -> Change {
-    Change::SetVoters(NodeSet { node_ids: voters.into_iter().collect() })
+    Change::SetVoters(NodeSet {
+        node_ids: voters.into_iter().collect(),
+    })
 }
 
 /// A running node.
@@ -64,7 +66,13 @@ impl Cluster {
     async fn idle(nodes: u64, timings: RaftTimings) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let addresses = AddressBook::default();
-        let mut cluster = Self { dir, timings, addresses, storage: BTreeMap::new(), nodes: BTreeMap::new() };
+        let mut cluster = Self {
+            dir,
+            timings,
+            addresses,
+            storage: BTreeMap::new(),
+            nodes: BTreeMap::new(),
+        };
         for id in 1..=nodes {
             cluster.start(id).await;
         }
@@ -87,11 +95,22 @@ impl Cluster {
     }
 
     async fn start(&mut self, id: NodeId) {
-        let new = || Storage { folder: self.dir.path().join(id.to_string()), disk: Arc::default() };
+        let new = || Storage {
+            folder: self.dir.path().join(id.to_string()),
+            disk: Arc::default(),
+        };
         let storage = self.storage.entry(id).or_insert_with(new);
         let (folder, timings, addresses) = (storage.folder.clone(), self.timings.clone(), self.addresses.clone());
         let host = tokio::task::spawn_blocking(move || {
-            GroupHost::open(&folder, id, timings, addresses, Default::default(), DiskSpace::unchecked()).unwrap()
+            GroupHost::open(
+                &folder,
+                id,
+                timings,
+                addresses,
+                Default::default(),
+                DiskSpace::unchecked(),
+            )
+            .unwrap()
         });
         let host = host.await.unwrap();
         let state = MemoryState::on(&storage.disk);
@@ -100,10 +119,22 @@ impl Cluster {
         let service = RaftServiceServer::new(RaftApi(host.clone())).max_decoding_message_size(MAX_MESSAGE_BYTES);
         let server = tokio::spawn(async move {
             let incoming = tokio_stream::wrappers::TcpListenerStream::new(listener);
-            tonic::transport::Server::builder().add_service(service).serve_with_incoming(incoming).await.unwrap();
+            tonic::transport::Server::builder()
+                .add_service(service)
+                .serve_with_incoming(incoming)
+                .await
+                .unwrap();
         });
         let replica = host.start(GROUP, state.clone() as Arc<dyn StateMachine>).await.unwrap();
-        self.nodes.insert(id, Node { host, replica, state, server });
+        self.nodes.insert(
+            id,
+            Node {
+                host,
+                replica,
+                state,
+                server,
+            },
+        );
     }
 
     /// Stops a node without warning the others.
@@ -128,7 +159,11 @@ impl Cluster {
         let begun = Instant::now();
         loop {
             let states: Vec<_> = self.nodes.values().map(|n| n.replica.status()).collect();
-            let leads = |id: &NodeId| self.nodes.get(id).is_some_and(|n| n.replica.status().role == Role::Leader);
+            let leads = |id: &NodeId| {
+                self.nodes
+                    .get(id)
+                    .is_some_and(|n| n.replica.status().role == Role::Leader)
+            };
             let leader = states
                 .iter()
                 .filter_map(|s| s.leader)
@@ -146,7 +181,11 @@ impl Cluster {
         let begun = Instant::now();
         loop {
             let leader = self.leader().await;
-            match self.replica(leader).propose(Bytes::from(command.to_owned()), soon()).await {
+            match self
+                .replica(leader)
+                .propose(Bytes::from(command.to_owned()), soon())
+                .await
+            {
                 Ok(proposed) => return proposed,
                 Err(error) => assert!(begun.elapsed() < Duration::from_secs(20), "{error}"),
             }
@@ -171,7 +210,10 @@ impl Cluster {
     /// Changes the current members through `leader`. Tries again while new voters lag.
     async fn change(&self, leader: NodeId, change: Change) {
         let (replica, begun) = (self.replica(leader), Instant::now());
-        while let Err(error) = replica.change_members(replica.status().members_index, change.clone(), soon()).await {
+        while let Err(error) = replica
+            .change_members(replica.status().members_index, change.clone(), soon())
+            .await
+        {
             assert_eq!(error.reason(), Reason::MembersChanged, "{change:?}: {error}");
             assert!(begun.elapsed() < Duration::from_secs(20), "{change:?}: {error}");
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -180,7 +222,8 @@ impl Cluster {
 
     async fn add_learner(&self, leader: NodeId, node: NodeId) {
         let address = self.addresses.get(node).unwrap();
-        self.change(leader, Change::AddLearner(RaftNode { node_id: node, address })).await;
+        self.change(leader, Change::AddLearner(RaftNode { node_id: node, address }))
+            .await;
     }
 
     async fn end(mut self) {
@@ -192,6 +235,9 @@ impl Cluster {
 
 impl GroupHost {
     async fn handle_vote(self: &Arc<Self>, request: VoteRequest) -> Result<VoteResponse, tonic::Status> {
-        RaftApi(self.clone()).vote(tonic::Request::new(request)).await.map(tonic::Response::into_inner)
+        RaftApi(self.clone())
+            .vote(tonic::Request::new(request))
+            .await
+            .map(tonic::Response::into_inner)
     }
 }

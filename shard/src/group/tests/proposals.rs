@@ -51,36 +51,63 @@ async fn a_group_elects_a_leader_and_serves_writes_and_reads() {
 
     let follower = (1..=3).find(|id| *id != leader).unwrap();
     let follower = cluster.replica(follower);
-    assert_eq!(follower.read_barrier(Barrier::AtLeast(read), soon()).await.unwrap(), read);
-    let here = [("leader_node_id", leader.to_string()), ("leader_address", cluster.addresses.get(leader).unwrap())];
+    assert_eq!(
+        follower.read_barrier(Barrier::AtLeast(read), soon()).await.unwrap(),
+        read
+    );
+    let here = [
+        ("leader_node_id", leader.to_string()),
+        ("leader_address", cluster.addresses.get(leader).unwrap()),
+    ];
     let names_leader = |refused: &GroupError| {
-        let GroupError::Request(error) = refused else { return false };
+        let GroupError::Request(error) = refused else {
+            return false;
+        };
         error.reason == Reason::NotLeader && error.metadata == here
     };
     let refused = follower.propose(Bytes::from_static(b"x"), soon()).await.unwrap_err();
     assert!(names_leader(&refused), "{refused:?}");
     let refused = follower.read_barrier(Barrier::Linearizable, soon()).await.unwrap_err();
     assert!(names_leader(&refused), "{refused:?}");
-    let late = follower.read_barrier(Barrier::AtLeast(read + 1), Deadline::after(Duration::from_millis(50))).await;
+    let late = follower
+        .read_barrier(Barrier::AtLeast(read + 1), Deadline::after(Duration::from_millis(50)))
+        .await;
     assert_eq!(late.unwrap_err().reason(), Reason::DeadlineExceeded);
     // No write can have this index, so every replica refuses it at once.
     for replica in [&replica, follower] {
         let begun = Instant::now();
-        let forged = replica.read_barrier(Barrier::AtLeast(1 << 63), soon()).await.unwrap_err();
+        let forged = replica
+            .read_barrier(Barrier::AtLeast(1 << 63), soon())
+            .await
+            .unwrap_err();
         assert_eq!(forged.reason(), Reason::InvalidArgument);
-        assert!(forged.to_string().contains("send tokens as writes to this cluster returned them"), "{forged}");
+        assert!(
+            forged
+                .to_string()
+                .contains("send tokens as writes to this cluster returned them"),
+            "{forged}"
+        );
         assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
     }
     // Nor can a write have this one. The leader knows that. A follower gives up early, so that its caller can ask the
     // leader.
     let begun = Instant::now();
-    let forged = replica.read_barrier(Barrier::AtLeast(read + 1), soon()).await.unwrap_err();
+    let forged = replica
+        .read_barrier(Barrier::AtLeast(read + 1), soon())
+        .await
+        .unwrap_err();
     assert_eq!(forged.reason(), Reason::InvalidArgument, "{forged}");
     assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
-    let unheard = follower.read_barrier(Barrier::AtLeast(read + 1), soon()).await.unwrap_err();
+    let unheard = follower
+        .read_barrier(Barrier::AtLeast(read + 1), soon())
+        .await
+        .unwrap_err();
     assert_eq!(unheard.reason(), Reason::GroupUnavailable, "{unheard}");
     let took = begun.elapsed();
-    assert!(took >= timings.election_max && took < timings.election_max + Duration::from_secs(4), "{took:?}");
+    assert!(
+        took >= timings.election_max && took < timings.election_max + Duration::from_secs(4),
+        "{took:?}"
+    );
     // A follower learns of what is written while it waits.
     let waiting = follower.clone();
     let waiting = tokio::spawn(async move { waiting.read_barrier(Barrier::AtLeast(read + 1), soon()).await });
@@ -103,9 +130,16 @@ async fn proposals_stay_bounded_when_their_callers_give_up() {
     let gone = Deadline::after(Duration::from_millis(100));
     let attempts = (0..1100).map(|n: u32| replica.propose(Bytes::from(n.to_string()), gone));
     let outcomes = futures::future::join_all(attempts).await;
-    let refused = outcomes.iter().flat_map(|o| o.as_ref().err()).filter(|e| e.reason() == Reason::Overloaded).count();
+    let refused = outcomes
+        .iter()
+        .flat_map(|o| o.as_ref().err())
+        .filter(|e| e.reason() == Reason::Overloaded)
+        .count();
     assert_eq!(refused, 76, "{:?}", outcomes.iter().find(|o| o.is_ok()));
-    let large = replica.propose(Bytes::from(vec![0; 33 << 20]), soon()).await.unwrap_err();
+    let large = replica
+        .propose(Bytes::from(vec![0; 33 << 20]), soon())
+        .await
+        .unwrap_err();
     assert_eq!(large.reason(), Reason::MessageTooLarge, "{large}");
     for id in (1..=3).filter(|id| *id != leader) {
         cluster.start(id).await;
@@ -115,7 +149,11 @@ async fn proposals_stay_bounded_when_their_callers_give_up() {
     let begun = Instant::now();
     // Raft has finished all proposals, so all of them can be replaced.
     while replica.queue_usage() != (crate::group::Usage { length: 0, limit: 1024 }) {
-        assert!(begun.elapsed() < Duration::from_secs(20), "{:?} proposals wait", replica.queue_usage());
+        assert!(
+            begun.elapsed() < Duration::from_secs(20),
+            "{:?} proposals wait",
+            replica.queue_usage()
+        );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     cluster.end().await;

@@ -10,17 +10,24 @@ fn through<M: Message + Default>(message: M) -> M {
 }
 
 fn votes() -> impl Strategy<Value = Vote> {
-    (any::<u64>(), any::<u64>(), any::<bool>())
-        .prop_map(|(term, node_id, committed)| Vote { leader_id: Leader { term, node_id }, committed })
+    (any::<u64>(), any::<u64>(), any::<bool>()).prop_map(|(term, node_id, committed)| Vote {
+        leader_id: Leader { term, node_id },
+        committed,
+    })
 }
 
 fn leaders_votes() -> impl Strategy<Value = Vote> {
-    votes().prop_map(|vote| Vote { committed: true, ..vote })
+    votes().prop_map(|vote| Vote {
+        committed: true,
+        ..vote
+    })
 }
 
 fn log_ids() -> impl Strategy<Value = LogId> {
-    (any::<u64>(), any::<u64>(), 0..u64::MAX / 2)
-        .prop_map(|(term, node_id, index)| LogId { leader_id: Leader { term, node_id }, index })
+    (any::<u64>(), any::<u64>(), 0..u64::MAX / 2).prop_map(|(term, node_id, index)| LogId {
+        leader_id: Leader { term, node_id },
+        index,
+    })
 }
 
 fn memberships() -> impl Strategy<Value = Membership> {
@@ -45,15 +52,26 @@ fn payloads() -> impl Strategy<Value = EntryPayload<Command, Membership>> {
 }
 
 fn append_requests() -> impl Strategy<Value = AppendEntriesRequest<Config>> {
-    let log = (proptest::option::of(log_ids()), proptest::collection::vec((payloads(), any::<u64>()), 0..6));
+    let log = (
+        proptest::option::of(log_ids()),
+        proptest::collection::vec((payloads(), any::<u64>()), 0..6),
+    );
     (leaders_votes(), log, proptest::option::of(log_ids())).prop_map(
         |(vote, (prev_log_id, payloads), leader_commit)| {
             let first = prev_log_id.map_or(0, |id| id.index + 1);
             let entries = (first..).zip(payloads).map(|(index, (payload, term))| Entry {
-                log_id: LogId { leader_id: Leader { term, node_id: 3 }, index },
+                log_id: LogId {
+                    leader_id: Leader { term, node_id: 3 },
+                    index,
+                },
                 payload,
             });
-            AppendEntriesRequest { vote, prev_log_id, entries: entries.collect(), leader_commit }
+            AppendEntriesRequest {
+                vote,
+                prev_log_id,
+                entries: entries.collect(),
+                leader_commit,
+            }
         },
     )
 }
@@ -146,15 +164,25 @@ proptest! {
 #[test]
 fn commands_are_not_copied() {
     let bytes = Bytes::from(vec![7u8; 1000]);
-    let log_id = LogId { leader_id: Leader { term: 1, node_id: 2 }, index: 3 };
-    let sent =
-        entry(&Entry { log_id, payload: EntryPayload::Normal(Command(bytes.clone(), ProposalTrace::default())) });
+    let log_id = LogId {
+        leader_id: Leader { term: 1, node_id: 2 },
+        index: 3,
+    };
+    let sent = entry(&Entry {
+        log_id,
+        payload: EntryPayload::Normal(Command(bytes.clone(), ProposalTrace::default())),
+    });
     let encoded = Bytes::from(sent.encode_to_vec());
     let range = encoded.as_ptr_range();
     let read = read_entry(proto::RaftEntry::decode(encoded.clone()).unwrap()).unwrap();
-    let EntryPayload::Normal(Command(command, _)) = read.payload else { panic!("not a command") };
+    let EntryPayload::Normal(Command(command, _)) = read.payload else {
+        panic!("not a command")
+    };
     assert_eq!(command, bytes);
-    assert!(range.contains(&command.as_ptr()), "the command was copied while decoding");
+    assert!(
+        range.contains(&command.as_ptr()),
+        "the command was copied while decoding"
+    );
 }
 
 /// Changes some of `bytes`, and truncates them.

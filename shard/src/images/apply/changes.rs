@@ -58,8 +58,12 @@ impl<'a> PendingChanges<'a> {
 
     /// Adds what one command changes; returns its encoded outcome.
     pub(super) fn add_command(&mut self, index: u64, bytes: &Bytes) -> Result<Bytes, StateError> {
-        let Ok(ImageCommand { collection_uid: uid, request_id, request_scope, command: Some(operation) }) =
-            ImageCommand::decode(bytes.clone())
+        let Ok(ImageCommand {
+            collection_uid: uid,
+            request_id,
+            request_scope,
+            command: Some(operation),
+        }) = ImageCommand::decode(bytes.clone())
         else {
             return Ok(refused(ImageRefusal::Invalid).encode_to_vec().into());
         };
@@ -73,7 +77,9 @@ impl<'a> PendingChanges<'a> {
         if stored.iter().any(|first| is_dropped(first.collection_uid)) {
             return Ok(refused(ImageRefusal::RequestIdReused).encode_to_vec().into());
         }
-        let known = match retry::look_up(&stored, &fingerprint, &parts, |p| self.slots.may_be_new(slot_of_part(p))) {
+        let known = match retry::look_up(&stored, &fingerprint, &parts, |p| {
+            self.slots.may_be_new(slot_of_part(p))
+        }) {
             ControlFlow::Break(outcome) => return Ok(outcome),
             ControlFlow::Continue(known) => known,
         };
@@ -87,7 +93,10 @@ impl<'a> PendingChanges<'a> {
             Some(remaining) => self.execute(uid, index, remaining)?,
             None => ImageOutcome::default(),
         };
-        let mut outcome = ImageOutcome { duplicates, ..retry::merge_outcomes(outcome, &known, is_delete) };
+        let mut outcome = ImageOutcome {
+            duplicates,
+            ..retry::merge_outcomes(outcome, &known, is_delete)
+        };
         outcome.remarks.extend(retry::remarks(&stored));
         if let Some(named) = named {
             outcome.remarks.retain(|id, _| named.contains(id));
@@ -101,11 +110,25 @@ impl<'a> PendingChanges<'a> {
         // later. So the outcome is not stored. Nor is it if the coordinator will try the collection that has the name now,
         // or the same one with its new schema, or the leader with what it reads anew.
         let is_redirected = request_scope != 0 && outcome.refusal() == ImageRefusal::CollectionDropped;
-        if !matches!(outcome.refusal(), ImageRefusal::SlotsMoved | ImageRefusal::StaleSchema | ImageRefusal::Raced)
-            && !is_redirected
+        if !matches!(
+            outcome.refusal(),
+            ImageRefusal::SlotsMoved | ImageRefusal::StaleSchema | ImageRefusal::Raced
+        ) && !is_redirected
         {
-            let first = StoredOutcome { index, collection_uid: uid, request_id, request_scope, ..Default::default() };
-            let new = StoredOutcome { outcome: encoded.clone(), fingerprint, parts, is_partial, ..first };
+            let first = StoredOutcome {
+                index,
+                collection_uid: uid,
+                request_id,
+                request_scope,
+                ..Default::default()
+            };
+            let new = StoredOutcome {
+                outcome: encoded.clone(),
+                fingerprint,
+                parts,
+                is_partial,
+                ..first
+            };
             outcomes::add(&mut self.staged.batch, stored, new);
         }
         Ok(encoded)
@@ -124,7 +147,9 @@ impl<'a> PendingChanges<'a> {
             Command::AdoptEvents(adopt) => self.adopt_events(uid, adopt),
             Command::Forget(forget) => {
                 self.forgotten = self.forgotten.max(forget.until_index.min(index));
-                self.staged.batch.insert(keys::FORGOTTEN, with_checksum(&self.forgotten.to_be_bytes()));
+                self.staged
+                    .batch
+                    .insert(keys::FORGOTTEN, with_checksum(&self.forgotten.to_be_bytes()));
                 Ok(ImageOutcome::default())
             }
         }
@@ -144,10 +169,13 @@ impl<'a> PendingChanges<'a> {
     /// Changes a collection, which is new if this group's log has never named it.
     pub(super) fn writer(&mut self, uid: u64) -> Writer<'_, 'a> {
         let stored = || {
-            self.data
-                .collections
-                .stored(uid)
-                .map_or(StoredCollection { uid, ..Default::default() }, Arc::unwrap_or_clone)
+            self.data.collections.stored(uid).map_or(
+                StoredCollection {
+                    uid,
+                    ..Default::default()
+                },
+                Arc::unwrap_or_clone,
+            )
         };
         Writer {
             collection: self.collections.entry(uid).or_insert_with(stored),

@@ -16,7 +16,12 @@ const PART_BITS: u32 = 52;
 
 /// A command whose request id, if it has one, is unique within its collection.
 pub(crate) fn new(request_id: &str, collection_uid: u64, command: Command) -> ImageCommand {
-    ImageCommand { request_id: request_id.to_owned(), request_scope: 0, collection_uid, command: Some(command) }
+    ImageCommand {
+        request_id: request_id.to_owned(),
+        request_scope: 0,
+        collection_uid,
+        command: Some(command),
+    }
 }
 
 /// Encodes a command for the log.
@@ -37,7 +42,9 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
     match command {
         Command::Put(put) => {
             add(&mut hasher, b"put");
-            put.records.iter().for_each(|record| add_record(&mut hasher, put, record));
+            put.records
+                .iter()
+                .for_each(|record| add_record(&mut hasher, put, record));
         }
         Command::Delete(delete) => {
             add(&mut hasher, b"delete");
@@ -63,7 +70,9 @@ fn add_record(hasher: &mut blake3::Hasher, put: &PutRecords, record: &PutRecord)
     if !record.intent.is_empty() {
         return add(hasher, &record.intent);
     }
-    put.schema.iter().for_each(|schema| add_sent(hasher, schema, &record.content_digest, &record.values));
+    put.schema
+        .iter()
+        .for_each(|schema| add_sent(hasher, schema, &record.content_digest, &record.values));
     if record.mode() == PutMode::Update {
         add(hasher, b"update");
     }
@@ -98,13 +107,19 @@ fn part(kind: &[u8], id: &str, add_all: impl Fn(&mut blake3::Hasher)) -> u64 {
     add(&mut hasher, kind);
     add_all(&mut hasher);
     let hash = hasher.finalize();
-    let hash = hash.as_bytes().first_chunk::<8>().map_or(0, |bytes| u64::from_le_bytes(*bytes));
+    let hash = hash
+        .as_bytes()
+        .first_chunk::<8>()
+        .map_or(0, |bytes| u64::from_le_bytes(*bytes));
     (u64::from(slot_of(id)) << PART_BITS) | (hash >> (u64::BITS - PART_BITS))
 }
 
 /// The outcome of a command that was refused and had no effect.
 pub(in crate::images) fn refused(why: ImageRefusal) -> ImageOutcome {
-    ImageOutcome { refusal: why as i32, ..ImageOutcome::default() }
+    ImageOutcome {
+        refusal: why as i32,
+        ..ImageOutcome::default()
+    }
 }
 
 #[cfg(test)]
@@ -116,7 +131,12 @@ mod tests {
 
     fn put(change: impl FnOnce(&mut PutRecord)) -> Bytes {
         let values = [(FIRST, vec![1, 2, 3, 4].into()), (ATTRIBUTES, vec![5].into())].into();
-        let mut record = PutRecord { id: "a".into(), values, content_digest: vec![7].into(), ..PutRecord::default() };
+        let mut record = PutRecord {
+            id: "a".into(),
+            values,
+            content_digest: vec![7].into(),
+            ..PutRecord::default()
+        };
         change(&mut record);
         fingerprint(&put_in(one_vector(1), vec![record]))
     }
@@ -128,7 +148,11 @@ mod tests {
     #[test]
     fn a_fingerprint_covers_exactly_what_the_caller_sent() {
         let base = put(|_| {});
-        assert_eq!(put(|r| set(r, FIRST)), base, "a picture embedded elsewhere is the same picture");
+        assert_eq!(
+            put(|r| set(r, FIRST)),
+            base,
+            "a picture embedded elsewhere is the same picture"
+        );
         assert_ne!(put(|r| r.id = "b".into()), base);
         assert_ne!(put(|r| r.content_digest = vec![8].into()), base);
         assert_ne!(put(|r| set(r, ATTRIBUTES)), base);

@@ -31,7 +31,10 @@ impl PendingChanges<'_> {
             let schema = schema_of(writer.collection);
             let is_expected = |old: &Document| {
                 let etag = || etag::of(schema, &old.record.content_digest, &old.values);
-                delete.versions.get(position).is_none_or(|versions| *versions == old.versions_digest(schema))
+                delete
+                    .versions
+                    .get(position)
+                    .is_none_or(|versions| *versions == old.versions_digest(schema))
                     && delete.expected_etags.get(id).is_none_or(|expected| *expected == etag())
             };
             let old = writer.find(id)?.filter(is_expected);
@@ -55,9 +58,16 @@ impl PendingChanges<'_> {
 
     /// Drops a collection. Its records are removed in the background: there may be millions.
     pub(super) fn drop_collection(&mut self, uid: u64) -> ImageOutcome {
-        let Writer { collection, removed_bytes, .. } = self.writer(uid);
+        let Writer {
+            collection,
+            removed_bytes,
+            ..
+        } = self.writer(uid);
         let deleted_count = u32::try_from(collection.image_count).unwrap_or(u32::MAX);
         *removed_bytes += data_bytes(&std::mem::replace(collection, dropped(uid)));
-        ImageOutcome { deleted_count, ..ImageOutcome::default() }
+        ImageOutcome {
+            deleted_count,
+            ..ImageOutcome::default()
+        }
     }
 }

@@ -16,7 +16,10 @@ impl Writer<'_, '_> {
     /// Stores an event or a head whose place is free.
     pub(super) fn add_event(&mut self, new: &StoredEvent) {
         let (collection_uid, subscription_id) = (self.collection.uid, place_of(new).subscription_id);
-        self.subscriptions.insert(SubscriptionKey { collection_uid, subscription_id });
+        self.subscriptions.insert(SubscriptionKey {
+            collection_uid,
+            subscription_id,
+        });
         write_event(&mut self.staged.batch, self.collection, new);
     }
 
@@ -29,8 +32,15 @@ impl Writer<'_, '_> {
     /// Notes in the head of its log that the event at `place` is gone, and so are all before it.
     fn note_forgotten(&mut self, place: EventPlace) -> Result<(), StateError> {
         let head = EventPlace { key: 0, ..place };
-        let forgotten_key = self.take_event(head)?.map_or(0, |head| head.forgotten_key).max(place.key);
-        self.add_event(&StoredEvent { place: Some(head), forgotten_key, ..StoredEvent::default() });
+        let forgotten_key = self
+            .take_event(head)?
+            .map_or(0, |head| head.forgotten_key)
+            .max(place.key);
+        self.add_event(&StoredEvent {
+            place: Some(head),
+            forgotten_key,
+            ..StoredEvent::default()
+        });
         Ok(())
     }
 }
@@ -40,7 +50,11 @@ impl PendingChanges<'_> {
         // What a dropped collection had vanishes at other times on each replica.
         let is_live = self.is_dropped(uid) == Some(false);
         if !is_live || forget.expired.len() + forget.orphaned.len() > RECORDS_PER_COMMAND {
-            return Ok(refused(if is_live { ImageRefusal::Invalid } else { ImageRefusal::CollectionDropped }));
+            return Ok(refused(if is_live {
+                ImageRefusal::Invalid
+            } else {
+                ImageRefusal::CollectionDropped
+            }));
         }
         let mut writer = self.writer(uid);
         for place in forget.expired.into_iter().filter(|place| place.key != 0) {
@@ -69,7 +83,10 @@ impl PendingChanges<'_> {
         for new in adopt.events {
             let place = place_of(&new);
             if place.key == 0 {
-                writer.note_forgotten(EventPlace { key: new.forgotten_key, ..place })?;
+                writer.note_forgotten(EventPlace {
+                    key: new.forgotten_key,
+                    ..place
+                })?;
             } else if event(writer.staged, uid, place)?.is_none() {
                 writer.add_event(&new);
             }

@@ -27,24 +27,45 @@ impl PendingChanges<'_> {
         if self.is_dropped(uid) == Some(true) {
             return Err(ImageRefusal::CollectionDropped);
         }
-        let Writer { collection, staged, index_changes, removed_bytes, .. } = self.writer(uid);
-        let schema =
-            collection.schema.get_or_insert(StoredSchema { quantization: new.quantization, ..Default::default() });
+        let Writer {
+            collection,
+            staged,
+            index_changes,
+            removed_bytes,
+            ..
+        } = self.writer(uid);
+        let schema = collection.schema.get_or_insert(StoredSchema {
+            quantization: new.quantization,
+            ..Default::default()
+        });
         let differs = |own: &StoredField, new: &StoredField| (own.kind, own.dimension) != (new.kind, new.dimension);
-        if new.fields.iter().any(|(id, new)| schema.fields.get(id).is_some_and(|own| differs(own, new))) {
+        if new
+            .fields
+            .iter()
+            .any(|(id, new)| schema.fields.get(id).is_some_and(|own| differs(own, new)))
+        {
             return Err(ImageRefusal::Dimension);
         }
-        for (id, field) in schema.fields.extract_if(..=new.last_id, |id, _| !new.fields.contains_key(id)) {
+        for (id, field) in schema
+            .fields
+            .extract_if(..=new.last_id, |id, _| !new.fields.contains_key(id))
+        {
             let totals = collection.totals.remove(&id).unwrap_or_default();
             digest::add(&mut collection.digest, -digest::from_bytes(&totals.digest));
             *removed_bytes += totals.bytes;
             staged.batch.insert(keys::dropped_field(uid, id), []);
-            let names = field.attributes.into_iter().chain(Some(field.name).filter(|name| !name.is_empty()));
+            let names = field
+                .attributes
+                .into_iter()
+                .chain(Some(field.name).filter(|name| !name.is_empty()));
             index_changes.extend(names.map(IndexChange::DropAttribute));
         }
-        schema
-            .fields
-            .extend(new.fields.iter().filter(|(id, _)| **id > schema.last_id).map(|(id, field)| (*id, field.clone())));
+        schema.fields.extend(
+            new.fields
+                .iter()
+                .filter(|(id, _)| **id > schema.last_id)
+                .map(|(id, field)| (*id, field.clone())),
+        );
         schema.last_id = schema.last_id.max(new.last_id);
         Ok(())
     }
@@ -54,14 +75,26 @@ impl PendingChanges<'_> {
     pub(super) fn set_current_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRefusal> {
         self.set_schema(uid, new)?;
         let is_current = new.last_id >= schema_of(self.writer(uid).collection).last_id;
-        if is_current { Ok(()) } else { Err(ImageRefusal::StaleSchema) }
+        if is_current {
+            Ok(())
+        } else {
+            Err(ImageRefusal::StaleSchema)
+        }
     }
 
     pub(super) fn set_fields(&mut self, uid: u64, index: u64, set: SetFields) -> Result<ImageOutcome, StateError> {
         let schema = set.schema.unwrap_or_default();
-        let as_record = |ComputedValue { value, dependents: mut values, .. }| {
+        let as_record = |ComputedValue {
+                             value,
+                             dependents: mut values,
+                             ..
+                         }| {
             values.insert(set.field_id, value);
-            PutRecord { values, mode: PutMode::Update.into(), ..PutRecord::default() }
+            PutRecord {
+                values,
+                mode: PutMode::Update.into(),
+                ..PutRecord::default()
+            }
         };
         let records: Vec<_> = set.values.iter().cloned().map(as_record).collect();
         if schema.last_id == 0 || is_malformed(&schema, &records) {
@@ -79,7 +112,10 @@ impl PendingChanges<'_> {
             }
             effects.push(writer.set(keys::version(index, position), set.field_id, computed, values)? as i32);
         }
-        Ok(ImageOutcome { effects, ..ImageOutcome::default() })
+        Ok(ImageOutcome {
+            effects,
+            ..ImageOutcome::default()
+        })
     }
 }
 
@@ -93,14 +129,22 @@ impl Writer<'_, '_> {
         mut new: Values,
     ) -> Result<PutEffect, StateError> {
         let (images, schema) = (self.images(), schema_of(self.collection));
-        let Some(input) = schema.fields.get(&field).map(|own| own.input_id) else { return Ok(PutEffect::Unspecified) };
+        let Some(input) = schema.fields.get(&field).map(|own| own.input_id) else {
+            return Ok(PutEffect::Unspecified);
+        };
         let doc = computed.doc;
-        let Some(record) = images.record(doc)?.filter(|record| self.slots.is_writable(slot_of(&record.id))) else {
+        let Some(record) = images
+            .record(doc)?
+            .filter(|record| self.slots.is_writable(slot_of(&record.id)))
+        else {
             return Ok(PutEffect::Unspecified);
         };
         new.retain(|id, value| schema.fields.contains_key(id) && (computed.replaces || !value.is_empty()));
         let is_filterable = stored::filterable(schema).any(|id| new.contains_key(&id));
-        let needed = stored::filterable(schema).filter(|_| is_filterable).chain(new.keys().copied()).chain([input]);
+        let needed = stored::filterable(schema)
+            .filter(|_| is_filterable)
+            .chain(new.keys().copied())
+            .chain([input]);
         let old = images.with_values(doc, record, needed)?;
         if old.values.contains_key(&field) && !computed.replaces {
             return Ok(PutEffect::Unchanged);

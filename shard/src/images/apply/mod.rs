@@ -28,7 +28,9 @@ use crate::group::state_machine::{CommittedEntry, StateError};
 
 /// Applies entries, and stores `raft` with them. Returns their encoded outcomes.
 pub(super) fn apply(data: &ReplicaData, entries: &[CommittedEntry], raft: &Bytes) -> Result<Vec<Bytes>, StateError> {
-    let Some(applied) = entries.last().map(|entry| entry.index) else { return Ok(Vec::new()) };
+    let Some(applied) = entries.last().map(|entry| entry.index) else {
+        return Ok(Vec::new());
+    };
     let _apply_lock = data.apply_lock.lock();
     let mut changes = PendingChanges::new(data);
     let (mut outcomes, mut digests) = (Vec::with_capacity(entries.len()), Vec::new());
@@ -39,19 +41,31 @@ pub(super) fn apply(data: &ReplicaData, entries: &[CommittedEntry], raft: &Bytes
         });
         if digest_history::is_digest_index(entry.index) {
             let digest = digest::to_bytes(data.collections.digest(&changes.collections));
-            digests.push(DigestMark { applied_index: entry.index, digest });
+            digests.push(DigestMark {
+                applied_index: entry.index,
+                digest,
+            });
         }
     }
-    let PendingChanges { staged, collections, index_changes, slots, forgotten, removed_bytes, .. } = changes;
+    let PendingChanges {
+        staged,
+        collections,
+        index_changes,
+        slots,
+        forgotten,
+        removed_bytes,
+        ..
+    } = changes;
     let mut batch = staged.batch;
     for (uid, collection) in &collections {
         batch.insert(keys::collection(*uid), message_with_checksum(collection));
     }
     for (uid, changes) in &index_changes {
         let changed = changed_documents(changes);
-        if let (count @ 1.., Some(indexes)) =
-            (changed.updated.len() + changed.removed.len(), data.collections.live(*uid))
-        {
+        if let (count @ 1.., Some(indexes)) = (
+            changed.updated.len() + changed.removed.len(),
+            data.collections.live(*uid),
+        ) {
             batch.insert(keys::changed_documents(*uid, applied), message_with_checksum(&changed));
             indexes.changed.fetch_add(count as u64, Ordering::Relaxed);
         }
@@ -59,7 +73,14 @@ pub(super) fn apply(data: &ReplicaData, entries: &[CommittedEntry], raft: &Bytes
     batch.insert(keys::RAFT, with_checksum(raft));
     batch.insert(keys::APPLIED, with_checksum(&applied.to_be_bytes()));
     data.recent_events.lock().note(applied, changes.subscriptions);
-    data.publish(NextMoment { applied, slots, batch, removed_bytes, collections, index_changes })?;
+    data.publish(NextMoment {
+        applied,
+        slots,
+        batch,
+        removed_bytes,
+        collections,
+        index_changes,
+    })?;
     data.forgotten.store(forgotten, Ordering::Relaxed);
     data.digest_history.lock().add(digests);
     Ok(outcomes)
@@ -75,9 +96,14 @@ fn changed_documents(changes: &[IndexChange]) -> ChangedDocuments {
         }
     }
     let steps = |docs: BTreeSet<DocId>| {
-        docs.into_iter().scan(0, |last, doc| Some(doc - std::mem::replace(last, doc))).collect()
+        docs.into_iter()
+            .scan(0, |last, doc| Some(doc - std::mem::replace(last, doc)))
+            .collect()
     };
-    ChangedDocuments { updated: steps(updated), removed: steps(removed) }
+    ChangedDocuments {
+        updated: steps(updated),
+        removed: steps(removed),
+    }
 }
 
 #[cfg(test)]

@@ -57,22 +57,49 @@ impl PendingChanges<'_> {
             }
         }
         let mut outcome = ImageOutcome::default();
-        let expiry = Expiry { attribute: expiry_attribute, until: timestamp(put_micros) };
+        let expiry = Expiry {
+            attribute: expiry_attribute,
+            until: timestamp(put_micros),
+        };
         for (position, record) in records.into_iter().enumerate() {
             // Times a microsecond apart keep the images of a request in order.
-            let (key, put_micros) = (keys::version(index, position), put_micros.saturating_add(position as i64));
+            let (key, put_micros) = (
+                keys::version(index, position),
+                put_micros.saturating_add(position as i64),
+            );
             let (effect, remark) = match &record.update {
                 Some(update) => writer.update_attributes(key, &record, update, limits.unwrap_or_default(), &expiry)?,
                 None => writer.put(key, &record, put_micros, &expiry)?,
             };
             if matches!(effect, PutEffect::Created | PutEffect::Replaced) {
-                for SubscriptionMatch { subscription_id, score, r#box } in record.matches {
-                    let (place, image_id) = (Some(EventPlace { subscription_id, origin, key }), record.id.clone());
-                    writer.add_event(&StoredEvent { place, image_id, score, r#box, put_micros, forgotten_key: 0 });
+                for SubscriptionMatch {
+                    subscription_id,
+                    score,
+                    r#box,
+                } in record.matches
+                {
+                    let (place, image_id) = (
+                        Some(EventPlace {
+                            subscription_id,
+                            origin,
+                            key,
+                        }),
+                        record.id.clone(),
+                    );
+                    writer.add_event(&StoredEvent {
+                        place,
+                        image_id,
+                        score,
+                        r#box,
+                        put_micros,
+                        forgotten_key: 0,
+                    });
                 }
             }
             outcome.effects.push(effect as i32);
-            outcome.remarks.extend((remark != RecordRemark::default()).then_some((record.id, remark)));
+            outcome
+                .remarks
+                .extend((remark != RecordRemark::default()).then_some((record.id, remark)));
         }
         Ok(outcome)
     }
@@ -82,11 +109,20 @@ impl PendingChanges<'_> {
 type Written = (PutEffect, RecordRemark);
 
 fn not_written(problem: RecordProblem) -> Written {
-    (PutEffect::Unspecified, RecordRemark { problem: problem.into(), ..RecordRemark::default() })
+    (
+        PutEffect::Unspecified,
+        RecordRemark {
+            problem: problem.into(),
+            ..RecordRemark::default()
+        },
+    )
 }
 
 fn has_expected_etag(schema: &StoredSchema, live: Option<&Document>, write: &PutRecord) -> bool {
-    let etag = || live.map(|old| etag::of(schema, &old.record.content_digest, &old.values)).unwrap_or_default();
+    let etag = || {
+        live.map(|old| etag::of(schema, &old.record.content_digest, &old.values))
+            .unwrap_or_default()
+    };
     write.expected_etag.as_ref().is_none_or(|expected| *expected == etag())
 }
 
@@ -95,8 +131,14 @@ impl Writer<'_, '_> {
         if record.expected_versions.is_empty() {
             return Ok(true);
         }
-        let stored = self.images().find(&record.id, record.expected_versions.keys().copied())?.unwrap_or_default();
-        Ok(record.expected_versions.iter().all(|(field, version)| stored.versions.get(field).unwrap_or(&0) == version))
+        let stored = self
+            .images()
+            .find(&record.id, record.expected_versions.keys().copied())?
+            .unwrap_or_default();
+        Ok(record
+            .expected_versions
+            .iter()
+            .all(|(field, version)| stored.versions.get(field).unwrap_or(&0) == version))
     }
 
     /// Changes the attributes of an image. Only an etag makes it read embeddings.
@@ -109,11 +151,15 @@ impl Writer<'_, '_> {
         expiry: &Expiry,
     ) -> Result<Written, StateError> {
         let (images, schema) = (self.images(), schema_of(self.collection));
-        let Some(doc) = images.doc_of(&write.id)? else { return Ok(Written::default()) };
+        let Some(doc) = images.doc_of(&write.id)? else {
+            return Ok(Written::default());
+        };
         let record = images.known_record(doc)?;
         let digest = write.expected_etag.as_ref().map(|_| record.content_digest.clone());
-        let tagged =
-            schema.fields.iter().filter(|(_, field)| digest.as_ref().is_some_and(|own| stored::is_sent(field, own)));
+        let tagged = schema
+            .fields
+            .iter()
+            .filter(|(_, field)| digest.as_ref().is_some_and(|own| stored::is_sent(field, own)));
         let old = images.with_values(doc, record, stored::filterable(schema).chain(tagged.map(|(id, _)| *id)))?;
         if expiry.includes(&old.values) || !has_expected_etag(schema, Some(&old), write) {
             return Ok(Written::default());
@@ -143,23 +189,40 @@ impl Writer<'_, '_> {
         // It must not matter whether an image that has expired was deleted yet.
         let live = old.as_ref().filter(|old| !expiry.includes(&old.values));
         let next = successor(schema, live.map(Document::as_predecessor), write);
-        let Some(next) = next.filter(|_| has_expected_etag(schema, live, write)) else { return Ok(Written::default()) };
+        let Some(next) = next.filter(|_| has_expected_etag(schema, live, write)) else {
+            return Ok(Written::default());
+        };
         if write.keeps_picture && live.is_some_and(|old| !old.record.content_digest.is_empty()) {
             return Ok(not_written(RecordProblem::HasPicture));
         }
-        let dropped_field_ids = live.map(|old| dropped(schema, &old.values, write, &next.values)).unwrap_or_default();
+        let dropped_field_ids = live
+            .map(|old| dropped(schema, &old.values, write, &next.values))
+            .unwrap_or_default();
         match live {
             Some(old) if next.is_same_document => self.update(old, version, next.values),
             _ => {
                 let inherited = live.map_or(now, |old| old.record.create_micros);
-                let create_micros = if write.create_micros == 0 { inherited } else { write.create_micros };
-                let record =
-                    StoredRecord { id: write.id.clone(), content_digest: write.content_digest.clone(), create_micros };
+                let create_micros = if write.create_micros == 0 {
+                    inherited
+                } else {
+                    write.create_micros
+                };
+                let record = StoredRecord {
+                    id: write.id.clone(),
+                    content_digest: write.content_digest.clone(),
+                    create_micros,
+                };
                 old.iter().for_each(|old| self.remove(old));
                 self.insert(version, record, next.values);
             }
         }
-        Ok((next.effect, RecordRemark { dropped_field_ids, ..RecordRemark::default() }))
+        Ok((
+            next.effect,
+            RecordRemark {
+                dropped_field_ids,
+                ..RecordRemark::default()
+            },
+        ))
     }
 }
 
@@ -169,9 +232,17 @@ pub(super) fn is_malformed(schema: &StoredSchema, records: &[PutRecord]) -> bool
         *id <= schema.last_id && field.input_id < *id && stored::has_embeddings(field) == (field.dimension > 0)
     };
     let fits = |(id, value): (&FieldId, &Bytes)| {
-        schema.fields.get(id).is_some_and(|field| value.is_empty() || values::fits(field, value))
+        schema
+            .fields
+            .get(id)
+            .is_some_and(|field| value.is_empty() || values::fits(field, value))
     };
-    let has_attributes = |id| schema.fields.get(id).is_some_and(|field| field.kind() == FieldKind::Attributes);
+    let has_attributes = |id| {
+        schema
+            .fields
+            .get(id)
+            .is_some_and(|field| field.kind() == FieldKind::Attributes)
+    };
     records.len() > RECORDS_PER_COMMAND
         || (records.iter().any(|record| record.update.is_some()) && ![ATTRIBUTES, FILE].iter().all(has_attributes))
         || !schema.fields.iter().all(is_sound)

@@ -44,7 +44,10 @@ pub(super) fn look_up(
     let has_room = stored.len() < MAX_OUTCOMES && stored.iter().map(|one| one.parts.len()).sum::<usize>() <= MAX_PARTS;
     let is_open = has_room && stored.iter().all(|outcome| outcome.position > 0 || outcome.is_partial);
     let is_explained = |part: &u64, effect: &Option<Effect>| effect.is_some() || is_open || may_be_new(*part);
-    let explained = parts.iter().zip(&found).all(|(part, effect)| is_explained(part, effect));
+    let explained = parts
+        .iter()
+        .zip(&found)
+        .all(|(part, effect)| is_explained(part, effect));
     match explained && !parts.is_empty() {
         true => ControlFlow::Continue(found),
         false => ControlFlow::Break(refused(ImageRefusal::RequestIdReused).encode_to_vec().into()),
@@ -55,17 +58,28 @@ pub(super) fn look_up(
 pub(in crate::images) fn known_effects(stored: &[StoredOutcome], parts: &[u64]) -> Vec<Option<Effect>> {
     let known: Vec<_> = stored.iter().filter_map(effects).collect();
     let effect = |part: &u64| {
-        known.iter().find_map(|(parts, effects)| effects.get(parts.iter().position(|p| p == part)?).copied())
+        known
+            .iter()
+            .find_map(|(parts, effects)| effects.get(parts.iter().position(|p| p == part)?).copied())
     };
     parts.iter().map(effect).collect()
 }
 
 /// The copies that the `stored` outcomes tell of, and those of the images that are put only `now`.
 pub(in crate::images) fn duplicates(stored: &[StoredOutcome], now: Option<&Command>) -> Vec<DuplicatesOfImage> {
-    let records = if let Some(Command::Put(put)) = now { &put.records[..] } else { &[] };
-    let new =
-        records.iter().filter(|one| !one.duplicates.is_empty()).map(|one| (one.id.clone(), one.duplicates.clone()));
-    let known = stored.iter().flat_map(|one| decode_outcome(&one.outcome).duplicates).map(|of| (of.id, of.duplicates));
+    let records = if let Some(Command::Put(put)) = now {
+        &put.records[..]
+    } else {
+        &[]
+    };
+    let new = records
+        .iter()
+        .filter(|one| !one.duplicates.is_empty())
+        .map(|one| (one.id.clone(), one.duplicates.clone()));
+    let known = stored
+        .iter()
+        .flat_map(|one| decode_outcome(&one.outcome).duplicates)
+        .map(|of| (of.id, of.duplicates));
     BTreeMap::from_iter(new.chain(known))
         .into_iter()
         .map(|(id, duplicates)| DuplicatesOfImage { id, duplicates })
@@ -74,12 +88,19 @@ pub(in crate::images) fn duplicates(stored: &[StoredOutcome], now: Option<&Comma
 
 /// The remarks of the `stored` outcomes, by the ids of their images.
 pub(in crate::images) fn remarks(stored: &[StoredOutcome]) -> BTreeMap<String, RecordRemark> {
-    stored.iter().flat_map(|one| decode_outcome(&one.outcome).remarks).collect()
+    stored
+        .iter()
+        .flat_map(|one| decode_outcome(&one.outcome).remarks)
+        .collect()
 }
 
 /// If the request `is_known`: the images of which the outcome of this command may tell. It must not repeat all earlier ones.
 pub(super) fn ids(command: &Command, is_known: bool) -> Option<HashSet<String>> {
-    let records = if let Command::Put(put) = command { &put.records[..] } else { &[] };
+    let records = if let Command::Put(put) = command {
+        &put.records[..]
+    } else {
+        &[]
+    };
     is_known.then(|| records.iter().map(|record| record.id.clone()).collect())
 }
 
@@ -87,7 +108,10 @@ pub(super) fn ids(command: &Command, is_known: bool) -> Option<HashSet<String>> 
 fn effects(stored: &StoredOutcome) -> Option<(&[u64], Vec<Effect>)> {
     let outcome = ImageOutcome::decode(stored.outcome.clone()).ok()?;
     let existed = outcome.existed.iter().map(|e| Effect::from(*e));
-    Some((stored.parts.as_slice(), outcome.effects.iter().copied().chain(existed).collect()))
+    Some((
+        stored.parts.as_slice(),
+        outcome.effects.iter().copied().chain(existed).collect(),
+    ))
 }
 
 /// The part of a command whose effects are not `known`; `None` if all are.
@@ -118,18 +142,32 @@ pub(super) fn merge_outcomes(outcome: ImageOutcome, known: &[Option<Effect>], is
     if outcome.refusal() != ImageRefusal::Unspecified || known.iter().all(Option::is_none) {
         return outcome;
     }
-    let mut new = outcome.effects.into_iter().chain(outcome.existed.into_iter().map(Effect::from));
-    let all: Vec<Effect> = known.iter().map(|k| k.or_else(|| new.next()).unwrap_or_default()).collect();
+    let mut new = outcome
+        .effects
+        .into_iter()
+        .chain(outcome.existed.into_iter().map(Effect::from));
+    let all: Vec<Effect> = known
+        .iter()
+        .map(|k| k.or_else(|| new.next()).unwrap_or_default())
+        .collect();
     match is_delete {
         true => delete_outcome(all.into_iter().map(|e| e != 0).collect()),
-        false => ImageOutcome { effects: all, remarks: outcome.remarks, ..ImageOutcome::default() },
+        false => ImageOutcome {
+            effects: all,
+            remarks: outcome.remarks,
+            ..ImageOutcome::default()
+        },
     }
 }
 
 /// The outcome of a delete.
 pub(super) fn delete_outcome(existed: Vec<bool>) -> ImageOutcome {
     let deleted_count = existed.iter().filter(|e| **e).count() as u32;
-    ImageOutcome { deleted_count, existed, ..ImageOutcome::default() }
+    ImageOutcome {
+        deleted_count,
+        existed,
+        ..ImageOutcome::default()
+    }
 }
 
 #[cfg(test)]
@@ -145,9 +183,20 @@ mod tests {
     fn outcomes(all: &[(u8, &[u64], &[PutEffect])]) -> Vec<StoredOutcome> {
         let outcome = |(position, (fingerprint, parts, effects)): (u32, &(u8, &[u64], &[PutEffect]))| {
             let effects = effects.iter().map(|e| *e as i32).collect();
-            let outcome = ImageOutcome { effects, ..ImageOutcome::default() }.encode_to_vec().into();
+            let outcome = ImageOutcome {
+                effects,
+                ..ImageOutcome::default()
+            }
+            .encode_to_vec()
+            .into();
             let (fingerprint, parts) = (vec![*fingerprint].into(), parts.to_vec());
-            StoredOutcome { position, outcome, fingerprint, parts, ..StoredOutcome::default() }
+            StoredOutcome {
+                position,
+                outcome,
+                fingerprint,
+                parts,
+                ..StoredOutcome::default()
+            }
         };
         (0..).zip(all).map(outcome).collect()
     }
@@ -176,14 +225,22 @@ mod tests {
         let effects = |all: &[PutEffect]| Found::Continue(all.iter().map(|e| Some(*e as i32)).collect());
         assert_eq!(look(&both, 3, &[6]), effects(&[Replaced]));
         assert_eq!(look(&both, 3, &[101, 5, 6]), effects(&[Replaced, Created, Replaced]));
-        assert_eq!(look(&both, 3, &[5, 102]), Continue(vec![Some(Created as i32), None]), "102 came later");
+        assert_eq!(
+            look(&both, 3, &[5, 102]),
+            Continue(vec![Some(Created as i32), None]),
+            "102 came later"
+        );
         assert_eq!(look(&both, 3, &[5, 7]), id_reused(), "7 was always here");
         assert_eq!(look(&both, 3, &[7]), id_reused());
     }
 
     #[test]
     fn a_partial_request_does_not_grow_for_ever() {
-        let partial = |parts: Vec<u64>| StoredOutcome { is_partial: true, parts, ..StoredOutcome::default() };
+        let partial = |parts: Vec<u64>| StoredOutcome {
+            is_partial: true,
+            parts,
+            ..StoredOutcome::default()
+        };
         assert_eq!(look(&[partial(vec![5])], 2, &[7]), Continue(vec![None]));
         assert_eq!(look(&vec![partial(vec![5]); MAX_OUTCOMES], 2, &[7]), id_reused());
         assert_eq!(look(&[partial(vec![5; MAX_PARTS + 1])], 2, &[7]), id_reused());
@@ -194,12 +251,23 @@ mod tests {
         use PutEffect::{Created, Replaced};
         // Image 5 came here with its slot, before the part with image 7 was written.
         let came = outcomes(&[(1, &[5], &[Created])]).remove(0);
-        let mut imported = vec![StoredOutcome { position: 1, ..came.clone() }];
+        let mut imported = vec![StoredOutcome {
+            position: 1,
+            ..came.clone()
+        }];
         assert_eq!(look(&imported, 2, &[7]), Continue(vec![None]));
         assert_eq!(look(&imported, 2, &[5, 7]), Continue(vec![Some(Created as i32), None]));
-        imported.push(StoredOutcome { fingerprint: vec![2].into(), parts: vec![7], ..came });
+        imported.push(StoredOutcome {
+            fingerprint: vec![2].into(),
+            parts: vec![7],
+            ..came
+        });
         assert!(is_known(look(&imported, 2, &[7])));
-        assert_eq!(look(&imported, 3, &[9]), id_reused(), "this group has executed its part");
+        assert_eq!(
+            look(&imported, 3, &[9]),
+            id_reused(),
+            "this group has executed its part"
+        );
         assert_eq!(look(&outcomes(&[(1, &[5], &[Replaced])]), 2, &[7]), id_reused());
     }
 
@@ -209,14 +277,19 @@ mod tests {
             Command::Delete(DeleteRecords { ids, .. }) => ids,
             other => panic!("{other:?}"),
         };
-        let delete =
-            Command::Delete(DeleteRecords { ids: vec!["a".into(), "b".into(), "c".into()], ..Default::default() });
+        let delete = Command::Delete(DeleteRecords {
+            ids: vec!["a".into(), "b".into(), "c".into()],
+            ..Default::default()
+        });
         let known = [None, Some(1), None];
         assert_eq!(ids(remaining(delete.clone(), &known).unwrap()), ["a", "c"]);
         assert!(remaining(delete, &[Some(1); 3]).is_none());
         let whole = merge_outcomes(delete_outcome(vec![false, true]), &known, true);
         assert_eq!((whole.deleted_count, whole.existed), (2, vec![false, true, true]));
-        let refused = ImageOutcome { refusal: ImageRefusal::SlotsMoved.into(), ..ImageOutcome::default() };
+        let refused = ImageOutcome {
+            refusal: ImageRefusal::SlotsMoved.into(),
+            ..ImageOutcome::default()
+        };
         assert_eq!(merge_outcomes(refused.clone(), &known, true), refused);
     }
 }

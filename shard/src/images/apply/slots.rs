@@ -21,7 +21,9 @@ impl PendingChanges<'_> {
     fn change_slots<T>(&mut self, change: impl FnOnce(&mut Slots) -> Option<T>) -> Option<T> {
         let mut slots = (*self.slots).clone();
         let changed = change(&mut slots)?;
-        self.staged.batch.insert(keys::SLOTS, message_with_checksum(&slots.to_stored()));
+        self.staged
+            .batch
+            .insert(keys::SLOTS, message_with_checksum(&slots.to_stored()));
         self.slots = Arc::new(slots);
         Some(changed)
     }
@@ -35,7 +37,16 @@ impl PendingChanges<'_> {
 
     /// Imports a batch of changes, if it is the next one.
     pub(super) fn import(&mut self, uid: u64, index: u64, import: ImportRecords) -> Result<ImageOutcome, StateError> {
-        let ImportRecords { move_id, from, to, dropped_uids, removed_ids, schema, records, outcomes } = import;
+        let ImportRecords {
+            move_id,
+            from,
+            to,
+            dropped_uids,
+            removed_ids,
+            schema,
+            records,
+            outcomes,
+        } = import;
         let schema = schema.unwrap_or_default();
         let (Some(from), Some(to), false) = (from, to, is_malformed(&schema, &records)) else {
             return Ok(refused(ImageRefusal::Invalid));
@@ -56,13 +67,22 @@ impl PendingChanges<'_> {
             for (position, record) in records.into_iter().enumerate().filter(|(_, record)| ours(&record.id)) {
                 // A copy keeps nothing of an earlier one, which may have been deleted meanwhile.
                 self.delete_id(uid, &record.id)?;
-                self.writer(uid).put(keys::version(index, position), &record, 0, &Expiry::default())?;
+                self.writer(uid)
+                    .put(keys::version(index, position), &record, 0, &Expiry::default())?;
             }
         }
         for (position, outcome) in (1..).zip(outcomes) {
             let known = self.outcomes_of(outcomes::scope_of(&outcome), &outcome.request_id)?;
             if known.iter().all(|known| known.fingerprint != outcome.fingerprint) {
-                outcomes::add(&mut self.staged.batch, known, StoredOutcome { index, position, ..outcome });
+                outcomes::add(
+                    &mut self.staged.batch,
+                    known,
+                    StoredOutcome {
+                        index,
+                        position,
+                        ..outcome
+                    },
+                );
             }
         }
         Ok(ImageOutcome::default())
@@ -76,6 +96,9 @@ impl PendingChanges<'_> {
                 deleted_count += u32::from(self.delete_id(uid, &id)?);
             }
         }
-        Ok(ImageOutcome { deleted_count, ..ImageOutcome::default() })
+        Ok(ImageOutcome {
+            deleted_count,
+            ..ImageOutcome::default()
+        })
     }
 }

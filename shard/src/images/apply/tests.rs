@@ -22,18 +22,32 @@ use crate::store::Store;
 fn empty() -> (tempfile::TempDir, Arc<ReplicaData>) {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), 1 << 20).unwrap();
-    let data = Inner::open(store, 1, &ImagesConfig::default(), Default::default()).unwrap().data();
+    let data = Inner::open(store, 1, &ImagesConfig::default(), Default::default())
+        .unwrap()
+        .data();
     (dir, data)
 }
 
 fn put(request_id: &str, ids: &[&str], x: f32) -> Bytes {
-    encode(request_id, 1, put_in(one_vector(2), ids.iter().map(|id| embedded(id, &[x, 0.0])).collect()))
+    encode(
+        request_id,
+        1,
+        put_in(one_vector(2), ids.iter().map(|id| embedded(id, &[x, 0.0])).collect()),
+    )
 }
 
 /// Puts the image `a`, always with the same picture.
 fn put_picture(mode: PutMode, x: f32, thumbnail: &'static str) -> Bytes {
-    let record = PutRecord { content_digest: vec![7].into(), mode: mode.into(), ..embedded("a", &[x, 0.0]) };
-    encode("", 1, put_in(one_vector(2), vec![with_value(record, THUMBNAIL, thumbnail)]))
+    let record = PutRecord {
+        content_digest: vec![7].into(),
+        mode: mode.into(),
+        ..embedded("a", &[x, 0.0])
+    };
+    encode(
+        "",
+        1,
+        put_in(one_vector(2), vec![with_value(record, THUMBNAIL, thumbnail)]),
+    )
 }
 
 fn stored(changes: &mut PendingChanges<'_>, id: &str) -> Document {
@@ -42,8 +56,17 @@ fn stored(changes: &mut PendingChanges<'_>, id: &str) -> Document {
 
 fn delete(ids: &[&str]) -> Bytes {
     let ids = ids.iter().map(|id| (*id).to_owned()).collect();
-    let command = Some(Command::Delete(DeleteRecords { ids, ..Default::default() }));
-    ImageCommand { collection_uid: 1, command, ..ImageCommand::default() }.encode_to_vec().into()
+    let command = Some(Command::Delete(DeleteRecords {
+        ids,
+        ..Default::default()
+    }));
+    ImageCommand {
+        collection_uid: 1,
+        command,
+        ..ImageCommand::default()
+    }
+    .encode_to_vec()
+    .into()
 }
 
 fn run(changes: &mut PendingChanges<'_>, index: u64, command: &Bytes) -> ImageOutcome {
@@ -55,7 +78,10 @@ fn puts_are_created_replaced_or_unchanged() {
     let (_dir, data) = empty();
     let mut p = PendingChanges::new(&data);
     let effects = |o: ImageOutcome| o.effects().collect::<Vec<_>>();
-    assert_eq!(effects(run(&mut p, 1, &put("", &["a", "b"], 1.0))), [PutEffect::Created; 2]);
+    assert_eq!(
+        effects(run(&mut p, 1, &put("", &["a", "b"], 1.0))),
+        [PutEffect::Created; 2]
+    );
     assert_eq!(effects(run(&mut p, 2, &put("", &["a"], 1.0))), [PutEffect::Unchanged]);
     assert_eq!(effects(run(&mut p, 3, &put("", &["a"], -1.0))), [PutEffect::Replaced]);
     assert_eq!(run(&mut p, 4, &delete(&["a", "x"])).deleted_count, 1);
@@ -69,11 +95,18 @@ fn a_picture_replaces_itself_only_when_it_was_encoded_again() {
     let mut effect = |index, x, mode| run(&mut p, index, &put_picture(mode, x, "")).effects().next();
     assert_eq!(effect(1, 1.0, PutMode::Unspecified), Some(PutEffect::Created));
     let of_another_machine = effect(2, -1.0, PutMode::Unspecified);
-    assert_eq!(of_another_machine, Some(PutEffect::Unchanged), "it may compute another embedding");
+    assert_eq!(
+        of_another_machine,
+        Some(PutEffect::Unchanged),
+        "it may compute another embedding"
+    );
     assert_eq!(effect(3, -1.0, PutMode::Reencode), Some(PutEffect::Replaced));
     assert_eq!(effect(4, -1.0, PutMode::Reencode), Some(PutEffect::Unchanged));
     let Document { doc, values, .. } = stored(&mut p, "a");
-    assert_eq!((keys::index_of(doc), &values[&FIRST]), (3, &embedding_value(&[-1.0, 0.0])));
+    assert_eq!(
+        (keys::index_of(doc), &values[&FIRST]),
+        (3, &embedding_value(&[-1.0, 0.0]))
+    );
     assert_eq!(p.collections[&1].image_count, 1);
 }
 
@@ -89,8 +122,16 @@ fn a_new_thumbnail_replaces_another_or_none() {
         ("new", PutEffect::Unchanged),
     ];
     for (index, (thumbnail, effect)) in (1..).zip(puts) {
-        assert_eq!(run(&mut p, index, &put_picture(PutMode::Reencode, 1.0, thumbnail)).effects().next(), Some(effect));
-        assert_eq!(stored(&mut p, "a").values.remove(&THUMBNAIL).unwrap_or_default(), thumbnail);
+        assert_eq!(
+            run(&mut p, index, &put_picture(PutMode::Reencode, 1.0, thumbnail))
+                .effects()
+                .next(),
+            Some(effect)
+        );
+        assert_eq!(
+            stored(&mut p, "a").values.remove(&THUMBNAIL).unwrap_or_default(),
+            thumbnail
+        );
     }
 }
 
@@ -103,10 +144,26 @@ fn an_update_of_attributes_touches_no_vector_index() {
     for (index, id) in [(3, "a"), (4, "b")] {
         let (before, keys) = (stored(&mut p, id), p.staged.batch.len());
         p.index_changes.clear();
-        let update = Some(AttributeUpdate { set: [("price".into(), integer(5))].into(), ..Default::default() });
-        let records = vec![PutRecord { id: id.into(), update, ..Default::default() }];
-        let limits = Some(AttributeLimits { attributes: 1, bytes: 100, list_strings: 0 });
-        let put = PutRecords { schema: one_vector(2), records, limits, ..Default::default() };
+        let update = Some(AttributeUpdate {
+            set: [("price".into(), integer(5))].into(),
+            ..Default::default()
+        });
+        let records = vec![PutRecord {
+            id: id.into(),
+            update,
+            ..Default::default()
+        }];
+        let limits = Some(AttributeLimits {
+            attributes: 1,
+            bytes: 100,
+            list_strings: 0,
+        });
+        let put = PutRecords {
+            schema: one_vector(2),
+            records,
+            limits,
+            ..Default::default()
+        };
         run(&mut p, index, &encode("", 1, Command::Put(put)));
         assert!(matches!(p.index_changes[&1][..], [IndexChange::Update { .. }]));
         assert_eq!(p.staged.batch.len(), keys + 1);
@@ -131,7 +188,10 @@ fn a_request_id_stands_for_one_request() {
     let (_dir, data) = empty();
     let mut p = PendingChanges::new(&data);
     run(&mut p, 1, &put("r", &["a"], 1.0));
-    let delete = Command::Delete(DeleteRecords { ids: vec!["a".into()], ..Default::default() });
+    let delete = Command::Delete(DeleteRecords {
+        ids: vec!["a".into()],
+        ..Default::default()
+    });
     let others = [put("r", &["b"], 1.0), put("r", &["a"], -1.0), encode("r", 1, delete)];
     for (other, index) in others.iter().zip(2..) {
         assert_eq!(run(&mut p, index, other).refusal(), ImageRefusal::RequestIdReused);
@@ -143,11 +203,19 @@ fn a_request_id_stands_for_one_request() {
 fn applying_again_changes_nothing() {
     let (_dir, data) = empty();
     let mut p = PendingChanges::new(&data);
-    let log = [put("", &["a"], 1.0), put("", &["a", "b"], -1.0), delete(&["b"]), put("", &["b"], 1.0)];
+    let log = [
+        put("", &["a"], 1.0),
+        put("", &["a", "b"], -1.0),
+        delete(&["b"]),
+        put("", &["b"], 1.0),
+    ];
     log.iter().zip(1..).for_each(|(c, i)| drop(run(&mut p, i, c)));
     let before = (p.collections[&1].clone(), stored(&mut p, "a"), stored(&mut p, "b"));
     log.iter().zip(1..).for_each(|(c, i)| drop(run(&mut p, i, c)));
-    assert_eq!((p.collections[&1].clone(), stored(&mut p, "a"), stored(&mut p, "b")), before);
+    assert_eq!(
+        (p.collections[&1].clone(), stored(&mut p, "a"), stored(&mut p, "b")),
+        before
+    );
 }
 
 #[test]
@@ -156,10 +224,22 @@ fn a_dropped_collection_refuses_for_ever() {
     let mut p = PendingChanges::new(&data);
     run(&mut p, 1, &put("", &["a"], 1.0));
     let command = Some(Command::Drop(DropRecords {}));
-    let drop = ImageCommand { collection_uid: 1, command, ..ImageCommand::default() }.encode_to_vec().into();
+    let drop = ImageCommand {
+        collection_uid: 1,
+        command,
+        ..ImageCommand::default()
+    }
+    .encode_to_vec()
+    .into();
     assert_eq!(run(&mut p, 2, &drop).deleted_count, 1);
-    assert_eq!(run(&mut p, 3, &put("", &["a"], 1.0)).refusal(), ImageRefusal::CollectionDropped);
-    assert_eq!(run(&mut p, 4, &delete(&["a"])).refusal(), ImageRefusal::CollectionDropped);
+    assert_eq!(
+        run(&mut p, 3, &put("", &["a"], 1.0)).refusal(),
+        ImageRefusal::CollectionDropped
+    );
+    assert_eq!(
+        run(&mut p, 4, &delete(&["a"])).refusal(),
+        ImageRefusal::CollectionDropped
+    );
 }
 
 #[test]
@@ -167,11 +247,32 @@ fn records_count_only_once_they_are_stored() {
     let (_dir, data) = empty();
     let mut p = PendingChanges::new(&data);
     run(&mut p, 1, &put("", &["a", "b"], 1.0));
-    let PendingChanges { staged, collections, mut index_changes, slots, removed_bytes, .. } = p;
+    let PendingChanges {
+        staged,
+        collections,
+        mut index_changes,
+        slots,
+        removed_bytes,
+        ..
+    } = p;
     // A damaged value lets the publication fail after the index has got the others.
-    let value = StoredValue { version: 1, bytes: Bytes::from_static(&[0xff]) };
-    index_changes.entry(1).or_default().push(IndexChange::AddEmbeddings { field: FIRST, doc: 1, value });
-    let next = NextMoment { applied: 1, slots, batch: staged.batch, removed_bytes, collections, index_changes };
+    let value = StoredValue {
+        version: 1,
+        bytes: Bytes::from_static(&[0xff]),
+    };
+    index_changes.entry(1).or_default().push(IndexChange::AddEmbeddings {
+        field: FIRST,
+        doc: 1,
+        value,
+    });
+    let next = NextMoment {
+        applied: 1,
+        slots,
+        batch: staged.batch,
+        removed_bytes,
+        collections,
+        index_changes,
+    };
     assert!(matches!(data.publish(next), Err(StateError::Damaged { .. })));
     assert_eq!(data.collections.live(1).unwrap().stats().graph, 2);
     assert_eq!(data.collections.stored(1).unwrap().image_count, 0);
@@ -182,11 +283,20 @@ fn records_count_only_once_they_are_stored() {
 fn malformed_commands_are_refused() {
     let (_dir, data) = empty();
     let mut p = PendingChanges::new(&data);
-    assert_eq!(run(&mut p, 1, &Bytes::from_static(&[0xff; 7])).refusal(), ImageRefusal::Invalid);
+    assert_eq!(
+        run(&mut p, 1, &Bytes::from_static(&[0xff; 7])).refusal(),
+        ImageRefusal::Invalid
+    );
     assert_eq!(run(&mut p, 2, &Bytes::new()).refusal(), ImageRefusal::Invalid);
     run(&mut p, 3, &put("", &["a"], 1.0));
     let of_one_number = |schema| encode("", 1, put_in(schema, vec![embedded("a", &[1.0])]));
-    assert_eq!(run(&mut p, 4, &of_one_number(one_vector(1))).refusal(), ImageRefusal::Dimension);
-    assert_eq!(run(&mut p, 5, &of_one_number(one_vector(2))).refusal(), ImageRefusal::Invalid);
+    assert_eq!(
+        run(&mut p, 4, &of_one_number(one_vector(1))).refusal(),
+        ImageRefusal::Dimension
+    );
+    assert_eq!(
+        run(&mut p, 5, &of_one_number(one_vector(2))).refusal(),
+        ImageRefusal::Invalid
+    );
     assert_eq!(run(&mut p, 6, &of_one_number(None)).refusal(), ImageRefusal::Invalid);
 }

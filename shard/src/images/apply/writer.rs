@@ -34,7 +34,10 @@ pub(super) struct Writer<'w, 'a> {
 
 impl<'a> Writer<'_, 'a> {
     pub(super) fn images(&self) -> Images<'_, Staged<'a>> {
-        Images { table: self.staged, collection: self.collection }
+        Images {
+            table: self.staged,
+            collection: self.collection,
+        }
     }
 
     /// The image with this id, with all its values.
@@ -46,8 +49,14 @@ impl<'a> Writer<'_, 'a> {
     pub(super) fn insert(&mut self, doc: DocId, record: StoredRecord, values: Values) {
         write_record(&mut self.staged.batch, self.collection, doc, &record);
         let attributes = values::filterable(schema_of(self.collection), &values);
-        self.index_changes.push(IndexChange::Insert { doc, record, attributes });
-        values.into_iter().for_each(|(field, bytes)| self.add_value(field, doc, StoredValue { version: doc, bytes }));
+        self.index_changes.push(IndexChange::Insert {
+            doc,
+            record,
+            attributes,
+        });
+        values
+            .into_iter()
+            .for_each(|(field, bytes)| self.add_value(field, doc, StoredValue { version: doc, bytes }));
     }
 
     /// Removes a document that was read with all its values.
@@ -55,7 +64,8 @@ impl<'a> Writer<'_, 'a> {
         remove_record(&mut self.staged.batch, self.collection, old.doc, &old.record);
         *self.removed_bytes += (2 * ENTRY_BYTES + old.record.id.len() + old.record.encoded_len()) as u64;
         self.index_changes.push(IndexChange::Remove(old.doc));
-        old.stored_values().for_each(|(field, value)| self.take_value(field, old.doc, &value));
+        old.stored_values()
+            .for_each(|(field, value)| self.take_value(field, old.doc, &value));
     }
 
     /// Writes those of the `new` values that differ from the `old` ones, and removes those that it lacks. If filters see one of
@@ -68,13 +78,24 @@ impl<'a> Writer<'_, 'a> {
         let schema = schema_of(self.collection);
         if stored::filterable(schema).any(|field| differs(&field)) {
             let [before, after] = [&old.values, &new].map(|all| values::filterable(schema, all));
-            self.index_changes.push(IndexChange::Update { doc: old.doc, old: before, new: after });
+            self.index_changes.push(IndexChange::Update {
+                doc: old.doc,
+                old: before,
+                new: after,
+            });
         }
         for (field, value) in old.stored_values().filter(|(field, _)| differs(field)) {
             self.take_value(field, old.doc, &value);
         }
         for (field, bytes) in new.iter().filter(|(field, _)| differs(field)) {
-            self.add_value(*field, old.doc, StoredValue { version, bytes: bytes.clone() });
+            self.add_value(
+                *field,
+                old.doc,
+                StoredValue {
+                    version,
+                    bytes: bytes.clone(),
+                },
+            );
         }
         self.note_for_move(version, &old.record.id);
     }
@@ -92,7 +113,8 @@ impl<'a> Writer<'_, 'a> {
     fn add_value(&mut self, field: FieldId, doc: DocId, value: StoredValue) {
         write_value(&mut self.staged.batch, self.collection, field, doc, &value);
         if has_vector_index(self.collection, field) {
-            self.index_changes.push(IndexChange::AddEmbeddings { field, doc, value });
+            self.index_changes
+                .push(IndexChange::AddEmbeddings { field, doc, value });
         }
     }
 
@@ -100,7 +122,10 @@ impl<'a> Writer<'_, 'a> {
         remove_value(&mut self.staged.batch, self.collection, field, doc, value);
         *self.removed_bytes += (ENTRY_BYTES + value.bytes.len()) as u64;
         if has_vector_index(self.collection, field) {
-            self.index_changes.push(IndexChange::RemoveEmbeddings { field, version: value.version });
+            self.index_changes.push(IndexChange::RemoveEmbeddings {
+                field,
+                version: value.version,
+            });
         }
     }
 }

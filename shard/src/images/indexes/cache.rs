@@ -47,13 +47,20 @@ pub struct RecordCache(Arc<Cache<CacheKey, Arc<CachedRecord>, ByteWeighter>>);
 impl RecordCache {
     /// A cache of about `bytes` bytes. quick_cache decides which entries stay (S3-FIFO, Yang et al., 2023).
     pub fn new(bytes: usize) -> Self {
-        Self(Arc::new(Cache::with_weighter(bytes / TYPICAL_ENTRY_BYTES, bytes as u64, ByteWeighter)))
+        Self(Arc::new(Cache::with_weighter(
+            bytes / TYPICAL_ENTRY_BYTES,
+            bytes as u64,
+            ByteWeighter,
+        )))
     }
 
     /// The part of the cache for one table. It shares no entries with other parts.
     pub(in crate::images) fn part(&self) -> CachePart {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
-        CachePart { cache: self.clone(), id: NEXT_ID.fetch_add(1, Ordering::Relaxed) }
+        CachePart {
+            cache: self.clone(),
+            id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
+        }
     }
 }
 
@@ -86,7 +93,10 @@ mod tests {
     use super::*;
 
     fn record() -> Arc<CachedRecord> {
-        Arc::new(CachedRecord { id: "a".into(), embeddings: vec![0.0; 256].into() })
+        Arc::new(CachedRecord {
+            id: "a".into(),
+            embeddings: vec![0.0; 256].into(),
+        })
     }
 
     #[test]

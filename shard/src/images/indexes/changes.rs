@@ -57,9 +57,15 @@ pub(in crate::images) struct Deferred {
 impl Indexes {
     /// Queues the changes of the batch that `table` has just got. Returns whether all that are queued can be made quickly.
     pub(in crate::images) fn defer(&self, applied: u64, changes: Vec<IndexChange>, table: &Table) -> bool {
-        let drops = changes.iter().any(|change| matches!(change, IndexChange::DropAttribute(_)));
+        let drops = changes
+            .iter()
+            .any(|change| matches!(change, IndexChange::DropAttribute(_)));
         let (table, mut deferred) = (drops.then(|| table.view().pinned()), self.deferred.lock());
-        deferred.push_back(Deferred { applied, changes, table });
+        deferred.push_back(Deferred {
+            applied,
+            changes,
+            table,
+        });
         deferred.iter().all(|batch| batch.table.is_none())
     }
 
@@ -72,7 +78,9 @@ impl Indexes {
     pub(super) fn deferred_bytes(&self) -> usize {
         const OF_ATTRIBUTE: usize = 128;
         let of = |all: &Attributes| -> usize {
-            all.iter().map(|(name, value)| OF_ATTRIBUTE + name.len() + value.encoded_len()).sum()
+            all.iter()
+                .map(|(name, value)| OF_ATTRIBUTE + name.len() + value.encoded_len())
+                .sum()
         };
         let bytes = |change: &IndexChange| match change {
             IndexChange::Insert { attributes, .. } => of(attributes),
@@ -81,12 +89,18 @@ impl Indexes {
             _ => 0,
         };
         let all = self.deferred.lock();
-        all.iter().flat_map(|batch| &batch.changes).map(|change| size_of::<IndexChange>() + bytes(change)).sum()
+        all.iter()
+            .flat_map(|batch| &batch.changes)
+            .map(|change| size_of::<IndexChange>() + bytes(change))
+            .sum()
     }
 
     /// Whether the attribute index lacks changes of the entries up to `applied`.
     pub(in crate::images) fn is_behind(&self, applied: u64) -> bool {
-        self.deferred.lock().front().is_some_and(|batch| batch.applied <= applied)
+        self.deferred
+            .lock()
+            .front()
+            .is_some_and(|batch| batch.applied <= applied)
     }
 
     /// Makes those changes in the locked attribute index.
@@ -94,7 +108,9 @@ impl Indexes {
         let next = || self.deferred.lock().pop_front_if(|batch| batch.applied <= applied);
         while let Some(batch) = next() {
             match batch.namesakes(self.uid) {
-                Ok(namesakes) => [batch.changes, namesakes].iter().for_each(|own| change_attributes(attributes, own)),
+                Ok(namesakes) => [batch.changes, namesakes]
+                    .iter()
+                    .for_each(|own| change_attributes(attributes, own)),
                 Err(error) => {
                     self.deferred.lock().push_front(batch);
                     return Err(error);
@@ -109,7 +125,9 @@ impl Indexes {
         if !self.is_behind(applied) {
             return Ok(true);
         }
-        self.attributes.try_write().map_or(Ok(false), |mut own| self.catch_up(&mut own, applied).map(|()| true))
+        self.attributes
+            .try_write()
+            .map_or(Ok(false), |mut own| self.catch_up(&mut own, applied).map(|()| true))
     }
 
     /// The attribute index with at least the entries up to `applied`, which are published.
@@ -129,14 +147,26 @@ impl Deferred {
     fn namesakes(&self, uid: u64) -> Result<Vec<IndexChange>, StateError> {
         let mut kept = Vec::new();
         for change in &self.changes {
-            let (IndexChange::DropAttribute(name), Some(table)) = (change, &self.table) else { continue };
+            let (IndexChange::DropAttribute(name), Some(table)) = (change, &self.table) else {
+                continue;
+            };
             for entry in values_from(table, uid, ATTRIBUTES, 0) {
                 let (doc, value) = entry?;
                 let mut own = values::attributes_value(&[(ATTRIBUTES, value.bytes)].into(), ATTRIBUTES).attributes;
-                let Some(namesake) = own.remove_entry(name) else { continue };
+                let Some(namesake) = own.remove_entry(name) else {
+                    continue;
+                };
                 // A later change of the batch may have added it already.
-                kept.push(IndexChange::Update { doc, old: [namesake.clone()].into(), new: Attributes::new() });
-                kept.push(IndexChange::Update { doc, old: Attributes::new(), new: [namesake].into() });
+                kept.push(IndexChange::Update {
+                    doc,
+                    old: [namesake.clone()].into(),
+                    new: Attributes::new(),
+                });
+                kept.push(IndexChange::Update {
+                    doc,
+                    old: Attributes::new(),
+                    new: [namesake].into(),
+                });
             }
         }
         Ok(kept)
@@ -146,9 +176,11 @@ impl Deferred {
 fn change_attributes(index: &mut AttributeIndex, changes: &[IndexChange]) {
     for change in changes {
         match change {
-            IndexChange::Insert { doc, record, attributes } => {
-                index.insert_image(*doc, &record.id, inserted(record), attributes)
-            }
+            IndexChange::Insert {
+                doc,
+                record,
+                attributes,
+            } => index.insert_image(*doc, &record.id, inserted(record), attributes),
             IndexChange::Update { doc, old, new } => index.update(*doc, old, new),
             IndexChange::Remove(doc) => index.remove(*doc),
             IndexChange::DropAttribute(name) => index.remove_attribute(name),

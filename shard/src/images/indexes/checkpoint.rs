@@ -37,7 +37,10 @@ pub(in crate::images) struct CheckpointExtent {
 impl CheckpointExtent {
     fn of(graphs: &[CheckpointGraph]) -> Self {
         let watermark = graphs.iter().map(|graph| graph.watermark).min().unwrap_or(0);
-        Self { watermark, count: graphs.iter().map(|graph| graph.count as usize).sum() }
+        Self {
+            watermark,
+            count: graphs.iter().map(|graph| graph.count as usize).sum(),
+        }
     }
 }
 
@@ -54,7 +57,14 @@ pub(in crate::images) fn numbered_folders(folder: &Path, radix: u32) -> Result<V
     let parse = |(first, second): (&str, &str)| u64::from_str_radix(first, radix).ok().zip(second.parse().ok());
     let mut found = Vec::new();
     for entry in entries {
-        found.extend(entry.map_err(at(folder))?.file_name().to_string_lossy().split_once('.').and_then(parse));
+        found.extend(
+            entry
+                .map_err(at(folder))?
+                .file_name()
+                .to_string_lossy()
+                .split_once('.')
+                .and_then(parse),
+        );
     }
     found.sort_unstable();
     Ok(found)
@@ -62,7 +72,11 @@ pub(in crate::images) fn numbered_folders(folder: &Path, radix: u32) -> Result<V
 
 /// The numbers of a collection's checkpoints on disk, ascending.
 fn numbers(folder: &Path, uid: u64) -> Result<Vec<u64>, StateError> {
-    Ok(numbered_folders(folder, 16)?.into_iter().filter(|(of, _)| *of == uid).map(|(_, number)| number).collect())
+    Ok(numbered_folders(folder, 16)?
+        .into_iter()
+        .filter(|(of, _)| *of == uid)
+        .map(|(_, number)| number)
+        .collect())
 }
 
 pub(in crate::images) fn at(path: &Path) -> impl FnOnce(std::io::Error) -> StateError {
@@ -89,17 +103,30 @@ pub(in crate::images) fn write(
             return attributes(out);
         };
         let Exported { watermark, count } = export(field_id, out)?;
-        graphs.insert(0, CheckpointGraph { field_id, watermark, count: count as u64 });
+        graphs.insert(
+            0,
+            CheckpointGraph {
+                field_id,
+                watermark,
+                count: count as u64,
+            },
+        );
         Ok(())
     });
     let covered = CheckpointExtent::of(&graphs);
-    let manifest = |files| CheckpointManifest { graphs, files: Some(files), collection: Some(collection.clone()) };
+    let manifest = |files| CheckpointManifest {
+        graphs,
+        files: Some(files),
+        collection: Some(collection.clone()),
+    };
     if let Err(error) = files.and_then(|files| write_durably(&path, &message_with_checksum(&manifest(files)))) {
         // Frees the space of the incomplete checkpoint, as the disk may be full.
         drop(remove_folder(&path));
         return Err(StoreError::of(&path, error).into());
     }
-    fs::File::open(folder).and_then(|folder| folder.sync_all()).map_err(at(folder))?;
+    fs::File::open(folder)
+        .and_then(|folder| folder.sync_all())
+        .map_err(at(folder))?;
     for old in numbers(folder, uid)?.into_iter().filter(|g| *g < number) {
         remove_folder(&self::path(folder, uid, old))?;
     }
@@ -141,7 +168,12 @@ pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoi
         let attributes = attributes.ok_or_else(|| damaged(&name, "a graph or its attribute index is missing"))?;
         let graphs = manifest.graphs.iter().map(|graph| graph.field_id).zip(parts).collect();
         let covered = CheckpointExtent::of(&manifest.graphs);
-        return Ok(Some(Checkpoint { covered, collection: manifest.collection, graphs, attributes }));
+        return Ok(Some(Checkpoint {
+            covered,
+            collection: manifest.collection,
+            graphs,
+            attributes,
+        }));
     }
     Ok(None)
 }
@@ -175,8 +207,12 @@ pub(in crate::images) fn remove(folder: &Path, uid: u64) -> Result<(), StateErro
     if numbers.is_empty() {
         return Ok(());
     }
-    numbers.into_iter().try_for_each(|number| remove_folder(&path(folder, uid, number)))?;
-    fs::File::open(folder).and_then(|folder| folder.sync_all()).map_err(at(folder))
+    numbers
+        .into_iter()
+        .try_for_each(|number| remove_folder(&path(folder, uid, number)))?;
+    fs::File::open(folder)
+        .and_then(|folder| folder.sync_all())
+        .map_err(at(folder))
 }
 
 /// A new checkpoint needs at least this many new images. A graph of fewer is rebuilt as quickly as it is read.
@@ -187,7 +223,11 @@ pub(in crate::images) const MIN_NEW_IMAGES: usize = 2_000;
 pub(in crate::images) fn is_due(covered: CheckpointExtent, graph: usize, idle: bool) -> bool {
     /// A restart reads so many images from the store in a few seconds.
     const QUICKLY_READ: usize = 150_000;
-    let new_images = if idle { covered.count / 64 } else { QUICKLY_READ.clamp(covered.count / 32, covered.count / 4) };
+    let new_images = if idle {
+        covered.count / 64
+    } else {
+        QUICKLY_READ.clamp(covered.count / 32, covered.count / 4)
+    };
     graph.saturating_sub(covered.count) >= MIN_NEW_IMAGES.max(new_images)
 }
 
@@ -201,7 +241,10 @@ pub(in crate::images) mod tests {
     pub(in crate::images) fn corrupt(folder: &Path, uid: u64) {
         let newest = *numbers(folder, uid).unwrap().last().unwrap();
         let files = checkpoint_store::files(&path(folder, uid, newest).join(FILES)).unwrap();
-        let largest = files.into_iter().max_by_key(|file| file.metadata().unwrap().len()).unwrap();
+        let largest = files
+            .into_iter()
+            .max_by_key(|file| file.metadata().unwrap().len())
+            .unwrap();
         let mut bytes = fs::read(&largest).unwrap();
         let middle = bytes.len() / 2;
         bytes[middle] ^= 1;
@@ -209,7 +252,13 @@ pub(in crate::images) mod tests {
     }
 
     fn export(len: usize, watermark: u64) -> (Vec<u8>, Exported) {
-        ((0..len).map(|i| (i * i / 7) as u8).collect(), Exported { watermark, count: len / 100 })
+        (
+            (0..len).map(|i| (i * i / 7) as u8).collect(),
+            Exported {
+                watermark,
+                count: len / 100,
+            },
+        )
     }
 
     fn write(
@@ -228,7 +277,10 @@ pub(in crate::images) mod tests {
     }
 
     fn collection() -> StoredCollection {
-        StoredCollection { uid: 1, ..StoredCollection::default() }
+        StoredCollection {
+            uid: 1,
+            ..StoredCollection::default()
+        }
     }
 
     fn whole(folder: &Path) -> Option<(CheckpointExtent, Vec<u8>, Vec<u8>)> {
@@ -251,7 +303,13 @@ pub(in crate::images) mod tests {
         let first = write(&folder, &collection(), &a, b"attributes").unwrap();
         assert_eq!(whole(&folder).unwrap(), (first, a.0.clone(), b"attributes".to_vec()));
         let second = write(&folder, &collection(), &b, &[]).unwrap();
-        assert_eq!(second, CheckpointExtent { watermark: 9, count: 2000 });
+        assert_eq!(
+            second,
+            CheckpointExtent {
+                watermark: 9,
+                count: 2000
+            }
+        );
         assert_eq!(whole(&folder).unwrap(), (second, b.0.clone(), Vec::new()));
         assert_eq!(numbers(&folder, 1).unwrap(), [2]);
         remove(&folder, 1).unwrap();
@@ -268,7 +326,10 @@ pub(in crate::images) mod tests {
         checkpoint_store::write(&path(&folder, 1, 2).join(FILES), 1, |_, out| out.write_all(b"begun")).unwrap();
         assert_eq!(whole(&folder).unwrap(), (first, a.0.clone(), Vec::new()));
         let second = write(&folder, &collection(), &a, &[]).unwrap();
-        assert_eq!((whole(&folder).unwrap().0, numbers(&folder, 1).unwrap()), (second, vec![3]));
+        assert_eq!(
+            (whole(&folder).unwrap().0, numbers(&folder, 1).unwrap()),
+            (second, vec![3])
+        );
     }
 
     /// The process dies at each step of the second checkpoint in turn.
@@ -277,7 +338,13 @@ pub(in crate::images) mod tests {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("checkpoints");
         let first = write(&folder, &collection(), &export(1_000, 5), &[]).unwrap();
-        write(&folder, &StoredCollection { uid: 2, ..collection() }, &export(1_000, 5), &[]).unwrap();
+        write(
+            &folder,
+            &StoredCollection { uid: 2, ..collection() },
+            &export(1_000, 5),
+            &[],
+        )
+        .unwrap();
         let second = path(&folder, 1, 2);
         let steps: [&dyn Fn(); 3] = [
             &|| fs::create_dir(&second).unwrap(),
@@ -334,7 +401,10 @@ pub(in crate::images) mod tests {
 
     #[test]
     fn checkpoints_are_due_in_proportion_to_the_graph() {
-        let covered = CheckpointExtent { watermark: 10, count: 100_000 };
+        let covered = CheckpointExtent {
+            watermark: 10,
+            count: 100_000,
+        };
         assert!(!is_due(covered, 110_000, false) && is_due(covered, 110_000, true));
         assert!(is_due(covered, 125_000, false));
         assert!(!is_due(CheckpointExtent::default(), 1_999, true));

@@ -48,7 +48,13 @@ pub(in crate::images) fn write(
     parts: u8,
     mut fill: impl FnMut(u8, &mut dyn Write) -> Result<()>,
 ) -> Result<CheckpointFiles> {
-    let mut writer = PartWriter { folder, db: Some(open(folder, MIN_FILL)?), part: 0, chunks: 0, all_chunks: 0 };
+    let mut writer = PartWriter {
+        folder,
+        db: Some(open(folder, MIN_FILL)?),
+        part: 0,
+        chunks: 0,
+        all_chunks: 0,
+    };
     let written = (0..parts).rev().try_for_each(|part| {
         (writer.part, writer.chunks) = (part, 0);
         fill(part, &mut writer)
@@ -60,10 +66,21 @@ pub(in crate::images) fn write(
     }
     let small = files(folder)?.into_iter().filter(|file| !is_large(folder, file));
     let small = small.map(|file| {
-        let name = file.strip_prefix(folder).map_err(Error::other)?.to_string_lossy().into_owned();
-        Ok(SmallFile { name, content: fs::read(&file)?.into() })
+        let name = file
+            .strip_prefix(folder)
+            .map_err(Error::other)?
+            .to_string_lossy()
+            .into_owned();
+        Ok(SmallFile {
+            name,
+            content: fs::read(&file)?.into(),
+        })
     });
-    Ok(CheckpointFiles { parts: parts.into(), small: small.collect::<Result<_>>()?, digest: digest(folder)?.into() })
+    Ok(CheckpointFiles {
+        parts: parts.into(),
+        small: small.collect::<Result<_>>()?,
+        digest: digest(folder)?.into(),
+    })
 }
 
 struct PartWriter<'a> {
@@ -135,7 +152,12 @@ impl PartReader {
             }
         };
         let thread = std::thread::Builder::new().name("checkpoint".to_owned()).spawn(read)?;
-        Ok(Self { chunks: Some(chunks), thread: Some(thread), chunk: InlineArray::default(), at: 0 })
+        Ok(Self {
+            chunks: Some(chunks),
+            thread: Some(thread),
+            chunk: InlineArray::default(),
+            at: 0,
+        })
     }
 }
 
@@ -151,7 +173,9 @@ impl Drop for PartReader {
 impl Read for PartReader {
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize> {
         while self.at == self.chunk.len() {
-            let Some(Ok(chunk)) = self.chunks.as_ref().map(Receiver::recv) else { return Ok(0) };
+            let Some(Ok(chunk)) = self.chunks.as_ref().map(Receiver::recv) else {
+                return Ok(0);
+            };
             (self.chunk, self.at) = (chunk?, 0);
         }
         let count = (&self.chunk[self.at..]).read(buffer)?;
@@ -163,7 +187,10 @@ impl Read for PartReader {
 /// Opens the parts that were written into `folder`. Fails with [`ErrorKind::InvalidData`] if the files have changed.
 pub(in crate::images) fn read(folder: &Path, written: &CheckpointFiles) -> Result<Vec<PartReader>> {
     if digest(folder)? != written.digest {
-        return Err(Error::new(ErrorKind::InvalidData, "its files have changed since they were written"));
+        return Err(Error::new(
+            ErrorKind::InvalidData,
+            "its files have changed since they were written",
+        ));
     }
     for file in files(folder)?.into_iter().filter(|file| !is_large(folder, file)) {
         fs::remove_file(file)?;
@@ -173,7 +200,9 @@ pub(in crate::images) fn read(folder: &Path, written: &CheckpointFiles) -> Resul
     }
     // Closing a store flushes it. If that compacted a file, the next start would take the checkpoint for damaged.
     let db = open(folder, 0.0)?;
-    (0..written.parts as u8).map(|part| PartReader::new(&db, part)).collect()
+    (0..written.parts as u8)
+        .map(|part| PartReader::new(&db, part))
+        .collect()
 }
 
 /// Waits a little for the store's lock: a child process that is just starting may still have a copy of one that was closed.
@@ -245,8 +274,17 @@ mod tests {
     #[test]
     fn reading_a_store_never_spoils_it_for_the_next_start() {
         for chunks in [20, 70, 150, 200, 290, 420] {
-            let byte = |i: usize| if i % CHUNK < i / chunks { xxh3_64(&i.to_le_bytes()) as u8 } else { 0 };
-            let (bytes, root) = (Vec::from_iter((0..chunks * CHUNK).map(byte)), tempfile::tempdir().unwrap());
+            let byte = |i: usize| {
+                if i % CHUNK < i / chunks {
+                    xxh3_64(&i.to_le_bytes()) as u8
+                } else {
+                    0
+                }
+            };
+            let (bytes, root) = (
+                Vec::from_iter((0..chunks * CHUNK).map(byte)),
+                tempfile::tempdir().unwrap(),
+            );
             let folder = root.path().join("store");
             let written = write(&folder, 2, |_, out| out.write_all(&bytes)).unwrap();
             for start in 0..2 {

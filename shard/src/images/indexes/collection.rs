@@ -52,7 +52,15 @@ impl Indexes {
         config: &ImagesConfig,
         from: Checkpoint,
     ) -> Result<Self, IndexError> {
-        let (uid, Checkpoint { covered, graphs, mut attributes, collection }) = (stored.uid, from);
+        let (
+            uid,
+            Checkpoint {
+                covered,
+                graphs,
+                mut attributes,
+                collection,
+            },
+        ) = (stored.uid, from);
         let read_attributes = || {
             AttributeIndex::restore(&mut attributes).unwrap_or_else(|error| {
                 tracing::warn!(collection_uid = uid, %error, "building the attribute index again from records");
@@ -66,10 +74,22 @@ impl Indexes {
         let (attributes, vectors) = std::thread::scope(|scope| {
             let attributes = scope.spawn(read_attributes);
             let vectors: Result<BTreeMap<_, _>, _> = graphs.into_iter().filter_map(read_graph).collect();
-            (attributes.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), vectors)
+            (
+                attributes
+                    .join()
+                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+                vectors,
+            )
         });
         let (vectors, attributes, covered) = (vectors?.into(), attributes.into(), covered.into());
-        Ok(Self { uid, vectors, attributes, covered, restored: collection.unwrap_or_default(), ..Self::default() })
+        Ok(Self {
+            uid,
+            vectors,
+            attributes,
+            covered,
+            restored: collection.unwrap_or_default(),
+            ..Self::default()
+        })
     }
 
     /// The index of a field, if it has one.
@@ -98,14 +118,15 @@ impl Indexes {
 
     /// Sizes of all vector indexes together.
     pub(in crate::images) fn stats(&self) -> IndexStats {
-        self.all_vectors().iter().map(|vector| vector.index.stats()).fold(IndexStats::default(), |sum, one| {
-            IndexStats {
+        self.all_vectors()
+            .iter()
+            .map(|vector| vector.index.stats())
+            .fold(IndexStats::default(), |sum, one| IndexStats {
                 graph: sum.graph + one.graph,
                 unindexed: sum.unindexed + one.unindexed,
                 removed: sum.removed + one.removed,
                 ..sum
-            }
-        })
+            })
     }
 
     /// Approximate memory of all indexes, with ids and attributes, in bytes.
@@ -122,7 +143,11 @@ impl Indexes {
     pub(in crate::images) fn checkpoint_bytes(&self) -> usize {
         /// The copy of one attribute, and the new number of the row.
         const PER_RECORD: usize = 40;
-        let graphs = self.all_vectors().iter().map(|vector| vector.index.export_bytes()).max();
+        let graphs = self
+            .all_vectors()
+            .iter()
+            .map(|vector| vector.index.export_bytes())
+            .max();
         let records = self.attributes.read().len();
         graphs.unwrap_or(0).max(records * PER_RECORD) + checkpoint_store::memory_bytes(self.memory_bytes() as usize)
     }
@@ -132,6 +157,12 @@ impl Indexes {
 /// or moves to another group.
 pub(in crate::images) fn inserted(record: &StoredRecord) -> Inserted {
     let hash = blake3::hash(record.id.as_bytes());
-    let tie_break = hash.as_bytes().first_chunk().map_or(0, |bytes| u32::from_le_bytes(*bytes));
-    Inserted { at: record.create_micros, tie_break: tie_break >> 1 }
+    let tie_break = hash
+        .as_bytes()
+        .first_chunk()
+        .map_or(0, |bytes| u32::from_le_bytes(*bytes));
+    Inserted {
+        at: record.create_micros,
+        tie_break: tie_break >> 1,
+    }
 }

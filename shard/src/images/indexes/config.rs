@@ -40,7 +40,12 @@ pub struct ImagesConfig {
 
 impl Default for ImagesConfig {
     fn default() -> Self {
-        let IndexConfig { exact_below, codes_above_bytes, segment_rows, .. } = IndexConfig::new(1);
+        let IndexConfig {
+            exact_below,
+            codes_above_bytes,
+            segment_rows,
+            ..
+        } = IndexConfig::new(1);
         Self {
             precision: None,
             index_threads: crate::runtime::cores() + 1,
@@ -59,13 +64,23 @@ impl ImagesConfig {
     /// The configuration of the index of a collection's `field`; `None` if it has no such field with embeddings.
     pub(in crate::images) fn index(&self, stored: &StoredCollection, field: FieldId) -> Option<IndexConfig> {
         let schema = schema_of(stored);
-        let dimension = schema.fields.get(&field).filter(|field| has_embeddings(field))?.dimension as usize;
+        let dimension = schema
+            .fields
+            .get(&field)
+            .filter(|field| has_embeddings(field))?
+            .dimension as usize;
         let precision = match schema.quantization() {
             Quantization::Unspecified => self.precision.unwrap_or_default(),
             Quantization::I16 => omma_index::Quantization::I16,
             Quantization::I8 => omma_index::Quantization::I8,
         };
-        let Self { index_threads: threads, exact_below, codes_above_bytes, segment_rows, .. } = *self;
+        let Self {
+            index_threads: threads,
+            exact_below,
+            codes_above_bytes,
+            segment_rows,
+            ..
+        } = *self;
         Some(IndexConfig {
             quantization: precision,
             threads,

@@ -29,8 +29,12 @@ impl Goals {
         let collections = metadata.collections.iter().flat_map(|entry| &entry.collection);
         let groups = metadata.groups.iter().filter(|group| !group.slots.is_empty());
         *self.0.write() = Known {
-            recalls: collections.filter_map(|own| Some((own.uid, own.target_recall?))).collect(),
-            shares: groups.map(|group| (group.group_id, slot_set(&group.slots).len() as f32 / SLOTS as f32)).collect(),
+            recalls: collections
+                .filter_map(|own| Some((own.uid, own.target_recall?)))
+                .collect(),
+            shares: groups
+                .map(|group| (group.group_id, slot_set(&group.slots).len() as f32 / SLOTS as f32))
+                .collect(),
         };
     }
 
@@ -38,6 +42,9 @@ impl Goals {
     pub(in crate::images) fn of(&self, uid: u64, group: GroupId) -> Goal {
         let known = self.0.read();
         let recall = known.recalls.get(&uid).copied().unwrap_or(DEFAULT_TARGET_RECALL) as f32;
-        Goal { recall, share: known.shares.get(&group).copied().unwrap_or(1.0) }
+        Goal {
+            recall,
+            share: known.shares.get(&group).copied().unwrap_or(1.0),
+        }
     }
 }

@@ -32,7 +32,11 @@ pub(in crate::images) struct VectorIndex {
 
 impl VectorIndex {
     pub(in crate::images) fn new(index: LiveIndex) -> Self {
-        Self { index, later: RwLock::default(), retired: RwLock::default() }
+        Self {
+            index,
+            later: RwLock::default(),
+            retired: RwLock::default(),
+        }
     }
 
     /// Notes the document of a version.
@@ -47,7 +51,8 @@ impl VectorIndex {
     /// Inserts a value. Versions must ascend.
     pub(in crate::images) fn insert(&self, doc: DocId, version: Version, embeddings: &Embeddings) {
         self.note(doc, version);
-        self.index.insert_all(version, embeddings.iter().map(|(_, numbers)| numbers));
+        self.index
+            .insert_all(version, embeddings.iter().map(|(_, numbers)| numbers));
     }
 
     /// Hides a value from the snapshots at log `index` and later.
@@ -84,7 +89,11 @@ impl VectorIndex {
     /// Calls `each` with the versions that a document may have in some snapshot.
     pub(in crate::images) fn versions_of(&self, doc: DocId, mut each: impl FnMut(Version)) {
         let later = self.later.read();
-        let mut own = later.by_doc.range((doc, 0)..=(doc, Version::MAX)).map(|(_, version)| *version).peekable();
+        let mut own = later
+            .by_doc
+            .range((doc, 0)..=(doc, Version::MAX))
+            .map(|(_, version)| *version)
+            .peekable();
         if own.peek().is_none() || self.retired.read().contains_key(&doc) {
             each(doc);
         }
@@ -100,8 +109,15 @@ impl VectorIndex {
         exact: impl FnMut(&[Version]) -> Result<Vec<Option<f32>>, StateError>,
     ) -> Result<Vec<Hit>, StateError> {
         let has_later = !self.later.read().docs.is_empty();
-        let translated = selected.filter(|_| has_later).map(|docs| Allowed { of: self, docs, keys: OnceLock::new() });
-        let allowed = translated.as_ref().map(|keys| keys as &dyn AllowList).or(selected.map(|s| s as &dyn AllowList));
+        let translated = selected.filter(|_| has_later).map(|docs| Allowed {
+            of: self,
+            docs,
+            keys: OnceLock::new(),
+        });
+        let allowed = translated
+            .as_ref()
+            .map(|keys| keys as &dyn AllowList)
+            .or(selected.map(|s| s as &dyn AllowList));
         self.index.search(query, &SearchOptions { allowed, ..options }, exact)
     }
 
@@ -129,7 +145,9 @@ impl Allowed<'_> {
     fn keys(&self, within: RangeInclusive<Version>) -> &[Version] {
         let keys = self.keys.get_or_init(|| {
             let mut keys = Vec::with_capacity(self.docs.len());
-            self.docs.keys().for_each(|doc| self.of.versions_of(doc, |version| keys.push(version)));
+            self.docs
+                .keys()
+                .for_each(|doc| self.of.versions_of(doc, |version| keys.push(version)));
             keys.sort_unstable();
             keys
         });
@@ -152,6 +170,9 @@ impl AllowList for Allowed<'_> {
     }
 
     fn for_each(&self, within: RangeInclusive<u64>, each: &mut dyn FnMut(usize, u64)) {
-        self.keys(within).iter().enumerate().for_each(|(position, key)| each(position, *key));
+        self.keys(within)
+            .iter()
+            .enumerate()
+            .for_each(|(position, key)| each(position, *key));
     }
 }

@@ -43,7 +43,11 @@ pub(super) fn compact_if_worthwhile(data: &Arc<ReplicaData>, last_applied: &mut 
     let live = || data.collections.live_stored().iter().map(data_bytes).sum::<u64>();
     if last_applied.1.elapsed() < IDLE_TIME
         || !is_due(removed, bytes)
-        || data.config.disk_space.check_for_file(live().max(bytes.saturating_sub(removed))).is_err()
+        || data
+            .config
+            .disk_space
+            .check_for_file(live().max(bytes.saturating_sub(removed)))
+            .is_err()
         || RUNNING.swap(true, Ordering::Relaxed)
     {
         return;
@@ -52,7 +56,10 @@ pub(super) fn compact_if_worthwhile(data: &Arc<ReplicaData>, last_applied: &mut 
     let (table, data) = (data.table.clone(), Arc::downgrade(data));
     let compact = move || {
         let begun = Instant::now();
-        match table.compact().and_then(|()| data.upgrade().map_or(Ok(()), |data| subtract(&data, removed))) {
+        match table
+            .compact()
+            .and_then(|()| data.upgrade().map_or(Ok(()), |data| subtract(&data, removed)))
+        {
             Ok(()) => tracing::info!(took = ?begun.elapsed(), "reclaimed the disk space of removed images"),
             Err(error) => tracing::error!(%error, "cannot reclaim the disk space of removed images"),
         }
@@ -88,14 +95,25 @@ mod tests {
         let state = open(&dir);
         let removed = |state: &ImageState| state.data().removed_bytes.load(Ordering::Relaxed);
         let drop_collection = Command::Drop(DropRecords {});
-        let delete = Command::Delete(DeleteRecords { ids: vec!["i9".to_owned()], ..Default::default() });
-        let commands = [(put(&images(10)), 0), (put(&images(4)), 4), (delete, 1), (drop_collection, 9)];
+        let delete = Command::Delete(DeleteRecords {
+            ids: vec!["i9".to_owned()],
+            ..Default::default()
+        });
+        let commands = [
+            (put(&images(10)), 0),
+            (put(&images(4)), 4),
+            (delete, 1),
+            (drop_collection, 9),
+        ];
         for (index, (command, images)) in (1..).zip(commands) {
             let before = removed(&state);
             apply(&state, index, command);
             // An embedding, a small record and thumbnail, and the keys of these.
             let each = 4 * DIMENSION as u64;
-            assert!((images * each..=images * (each + 240)).contains(&(removed(&state) - before)), "{index}");
+            assert!(
+                (images * each..=images * (each + 240)).contains(&(removed(&state) - before)),
+                "{index}"
+            );
         }
         let before = removed(&state);
         drop(state);

@@ -31,9 +31,18 @@ pub(super) fn stored<'a>(
 ) -> impl Fn(Version) -> Result<Vec<Vec<f32>>, StateError> + 'a {
     let collection = data.collections.stored(uid).unwrap_or_default();
     move |version| {
-        let value = Images { table: &*data.table, collection: &collection }.value(field, vector.doc_of(version))?;
-        let Some(value) = value.filter(|value| value.version == version) else { return Ok(Vec::new()) };
-        Ok(open_embeddings(&value.bytes)?.iter().map(|(_, numbers)| numbers.to_vec()).collect())
+        let value = Images {
+            table: &*data.table,
+            collection: &collection,
+        }
+        .value(field, vector.doc_of(version))?;
+        let Some(value) = value.filter(|value| value.version == version) else {
+            return Ok(Vec::new());
+        };
+        Ok(open_embeddings(&value.bytes)?
+            .iter()
+            .map(|(_, numbers)| numbers.to_vec())
+            .collect())
     }
 }
 
@@ -54,7 +63,12 @@ pub(super) fn amid_work(data: &ReplicaData, is_needed: impl Fn() -> bool) -> imp
 fn link_all(data: &ReplicaData) {
     drop(in_turns(data, |collection| {
         collection.try_catch_up(data.applied())?;
-        Ok(collection.all_vectors().iter().filter(|vector| vector.index.link(BATCH_SIZE) == Ok(true)).count() > 0)
+        Ok(collection
+            .all_vectors()
+            .iter()
+            .filter(|vector| vector.index.link(BATCH_SIZE) == Ok(true))
+            .count()
+            > 0)
     }));
 }
 
@@ -91,17 +105,27 @@ pub(super) fn outdate_checkpoint(data: &ReplicaData, collection: &Indexes) -> Re
 pub(super) fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
     // Found before the export: whatever changes from now on stays recorded, and a restart repeats it.
     let (started, obsolete) = (Instant::now(), Obsolete::find(data, collection)?);
-    let Some(stored) = data.collections.stored(collection.uid) else { return Ok(()) };
-    let indexes: BTreeMap<_, _> =
-        schema_of(&stored).fields.keys().filter_map(|id| Some((*id, collection.vector(*id)?))).collect();
+    let Some(stored) = data.collections.stored(collection.uid) else {
+        return Ok(());
+    };
+    let indexes: BTreeMap<_, _> = schema_of(&stored)
+        .fields
+        .keys()
+        .filter_map(|id| Some((*id, collection.vector(*id)?)))
+        .collect();
     let attributes = |out: &mut dyn Write| {
-        drop(collection.attributes_as_of(data.applied()).map_err(std::io::Error::other)?);
+        drop(
+            collection
+                .attributes_as_of(data.applied())
+                .map_err(std::io::Error::other)?,
+        );
         attributes::export(&collection.attributes, out)?;
         // The indexes must not contain records that a crash can still lose.
         state.store.flush().map_err(std::io::Error::other)
     };
-    let (ids, export) =
-        (Vec::from_iter(indexes.keys().copied()), |id, out: &mut dyn Write| indexes[&id].index.export(out));
+    let (ids, export) = (Vec::from_iter(indexes.keys().copied()), |id, out: &mut dyn Write| {
+        indexes[&id].index.export(out)
+    });
     let covered = checkpoint::write(&data.checkpoints, &stored, &ids, export, attributes)?;
     *collection.covered.lock() = covered;
     *state.checkpointed.lock() = Some(Instant::now());
@@ -124,7 +148,11 @@ pub(super) fn limit_changes(data: &ReplicaData, collection: &Indexes) -> Result<
     const MIN_CHANGES: u64 = 10_000;
     const CHANGES_PER_IMAGE: u64 = 4;
     let most = MIN_CHANGES.max(CHANGES_PER_IMAGE * collection.attributes.read().len() as u64);
-    if collection.changed.load(Ordering::Relaxed) > most { outdate_checkpoint(data, collection) } else { Ok(()) }
+    if collection.changed.load(Ordering::Relaxed) > most {
+        outdate_checkpoint(data, collection)
+    } else {
+        Ok(())
+    }
 }
 
 /// The entries of the table that a checkpoint from now on does not need.
@@ -142,7 +170,9 @@ impl Obsolete {
         drop(apply_lock);
         let (uid, vectors) = (collection.uid, collection.vectors.read().clone());
         let recorded = table.range(keys::changed_documents(uid, 0)..=keys::changed_documents(uid, u64::MAX));
-        let mut table_keys = recorded.map(|entry| Ok(entry?.0)).collect::<Result<Vec<_>, StateError>>()?;
+        let mut table_keys = recorded
+            .map(|entry| Ok(entry?.0))
+            .collect::<Result<Vec<_>, StateError>>()?;
         for (field, vector) in vectors {
             for entry in table.range(keys::tombstone(uid, field, 0)..=keys::tombstone(uid, field, Version::MAX)) {
                 let key = entry?.0;

@@ -54,34 +54,39 @@ pub(in crate::images) struct Maintenance {
 impl Maintenance {
     pub(in crate::images) fn start(state: Arc<Inner>) -> Result<Self, StateError> {
         let (running, stopped) = mpsc::channel::<()>();
-        let thread = std::thread::Builder::new().name(format!("images-{}", state.group)).spawn(move || {
-            let mut schedule = Schedule {
-                stopped,
-                upkeep: Instant::now(),
-                released: Instant::now(),
-                waiting: HashSet::new(),
-                removed_outcomes: 0,
-                codes_pause: codes::Pause::default(),
-                last_applied: (0, Instant::now()),
-            };
-            let mut wait = Duration::ZERO;
-            while let Err(RecvTimeoutError::Timeout) = schedule.stopped.recv_timeout(wait) {
-                // A panic poisons no locks, and its unfinished work is discarded, so trying again is safe.
-                wait = match catch_unwind(AssertUnwindSafe(|| round(&state, &mut schedule))) {
-                    Ok(Ok(true)) => Duration::ZERO,
-                    Ok(Ok(false)) => (2 * wait).clamp(MIN_IDLE_WAIT, MAX_IDLE_WAIT),
-                    Ok(Err(error)) => {
-                        tracing::error!(group = state.group, %error, "maintenance failed; trying again");
-                        RETRY_WAIT
-                    }
-                    Err(_) => {
-                        tracing::error!(group = state.group, "maintenance panicked; trying again");
-                        RETRY_WAIT
-                    }
+        let thread = std::thread::Builder::new()
+            .name(format!("images-{}", state.group))
+            .spawn(move || {
+                let mut schedule = Schedule {
+                    stopped,
+                    upkeep: Instant::now(),
+                    released: Instant::now(),
+                    waiting: HashSet::new(),
+                    removed_outcomes: 0,
+                    codes_pause: codes::Pause::default(),
+                    last_applied: (0, Instant::now()),
                 };
-            }
-        })?;
-        Ok(Self { running: Some(running), thread: Some(thread) })
+                let mut wait = Duration::ZERO;
+                while let Err(RecvTimeoutError::Timeout) = schedule.stopped.recv_timeout(wait) {
+                    // A panic poisons no locks, and its unfinished work is discarded, so trying again is safe.
+                    wait = match catch_unwind(AssertUnwindSafe(|| round(&state, &mut schedule))) {
+                        Ok(Ok(true)) => Duration::ZERO,
+                        Ok(Ok(false)) => (2 * wait).clamp(MIN_IDLE_WAIT, MAX_IDLE_WAIT),
+                        Ok(Err(error)) => {
+                            tracing::error!(group = state.group, %error, "maintenance failed; trying again");
+                            RETRY_WAIT
+                        }
+                        Err(_) => {
+                            tracing::error!(group = state.group, "maintenance panicked; trying again");
+                            RETRY_WAIT
+                        }
+                    };
+                }
+            })?;
+        Ok(Self {
+            running: Some(running),
+            thread: Some(thread),
+        })
     }
 }
 
@@ -226,18 +231,29 @@ fn renew(
     {
         let is_needed = || schedule.is_needed(state, data, uid, vector) && !memory.is_half_full();
         if index.lengthen(&stored, graphs::amid_work(data, is_needed))? {
-            tracing::info!(collection_uid = uid, field, "an index keeps its embeddings in memory again");
+            tracing::info!(
+                collection_uid = uid,
+                field,
+                "an index keeps its embeddings in memory again"
+            );
             graphs::outdate_checkpoint(data, collection)?;
         } else {
             schedule.codes_pause.begin(Instant::now());
         }
     }
     if let Some(bytes) = index.rebuild_bytes()
-        && let Some(_turn) = if bytes > SMALL_WORK_BYTES { LARGE_REBUILD.try_lock().map(Some) } else { Some(None) }
+        && let Some(_turn) = if bytes > SMALL_WORK_BYTES {
+            LARGE_REBUILD.try_lock().map(Some)
+        } else {
+            Some(None)
+        }
         && !schedule.waits("rebuilds", state.group, memory.check_for_work(bytes))
     {
         tracing::info!(collection_uid = uid, "rebuilding the graph without removed images");
-        if !index.rebuild(&stored, graphs::amid_work(data, || schedule.is_needed(state, data, uid, vector)))? {
+        if !index.rebuild(
+            &stored,
+            graphs::amid_work(data, || schedule.is_needed(state, data, uid, vector)),
+        )? {
             return Ok(false);
         }
         REBUILDS.inc();
@@ -245,7 +261,12 @@ fn renew(
     }
     let is_needed = || schedule.is_needed(state, data, uid, vector);
     let is_idle = !is_busy && index.rebuild_bytes().is_none();
-    index.tune(data.config.goals.of(uid, state.group), is_idle, &stored, graphs::amid_work(data, is_needed))?;
+    index.tune(
+        data.config.goals.of(uid, state.group),
+        is_idle,
+        &stored,
+        graphs::amid_work(data, is_needed),
+    )?;
     Ok(is_needed())
 }
 
@@ -270,7 +291,11 @@ fn rebuild_and_checkpoint(
         return Ok(());
     }
     // A graph takes more memory than disk space.
-    let disk_space = data.config.disk_space.check_for_file(collection.memory_bytes()).map_err(|why| why.to_string());
+    let disk_space = data
+        .config
+        .disk_space
+        .check_for_file(collection.memory_bytes())
+        .map_err(|why| why.to_string());
     let bytes = collection.checkpoint_bytes();
     let turn = (bytes > SMALL_WORK_BYTES).then(|| LARGE_CHECKPOINT.try_lock());
     let memory = data.config.memory.check_for_work(bytes).map_err(|why| why.to_string());
@@ -301,9 +326,16 @@ fn clear_dropped_fields(data: &ReplicaData) -> Result<(), StateError> {
 /// Removes the records of changes during slot moves that have ended. Move ids grow.
 fn delete_old_changes(data: &ReplicaData) -> Result<(), StateError> {
     let slots = data.slots();
-    let first_needed = slots.current_move.as_ref().map_or(slots.last_move_id + 1, |m| m.move_id);
+    let first_needed = slots
+        .current_move
+        .as_ref()
+        .map_or(slots.last_move_id + 1, |m| m.move_id);
     let mut batch = Batch::default();
-    for entry in data.table.range(keys::MOVING_CHANGES.to_vec()..keys::moving_changes(first_needed)).take(BATCH_SIZE) {
+    for entry in data
+        .table
+        .range(keys::MOVING_CHANGES.to_vec()..keys::moving_changes(first_needed))
+        .take(BATCH_SIZE)
+    {
         batch.remove(entry?.0);
     }
     Ok(data.table.apply(batch)?)

@@ -18,7 +18,9 @@ const BATCH: usize = 256;
 pub(super) fn remove_forgotten(data: &ReplicaData, removed: &mut u64) -> Result<bool, StateError> {
     let _apply_lock = data.apply_lock.lock();
     let (forgotten, mut batch) = (data.forgotten.load(Ordering::Relaxed), Batch::default());
-    let found: Vec<_> = between(&data.table, *removed, forgotten).take(BATCH).collect::<Result<_, _>>()?;
+    let found: Vec<_> = between(&data.table, *removed, forgotten)
+        .take(BATCH)
+        .collect::<Result<_, _>>()?;
     for outcome @ StoredOutcome { request_id, .. } in &found {
         batch.remove(keys::outcome(outcome.index, outcome.position));
         if of_request(&*data.table, forgotten, scope_of(outcome), request_id)?.is_empty() {

@@ -34,7 +34,11 @@ impl<R, F: Fn(u64) -> R> Reads<F> {
 /// The results of `read` for all `keys`, in their order. The helpers are the runtime's blocking threads: a new thread would cost as much
 /// as a read. It never waits for a helper that has not begun.
 pub(super) fn read_all<R: Send + 'static>(keys: &[u64], read: impl Fn(u64) -> R + Send + Sync + 'static) -> Vec<R> {
-    let reads = Arc::new(Reads { keys: keys.to_vec(), read, next: AtomicUsize::new(0) });
+    let reads = Arc::new(Reads {
+        keys: keys.to_vec(),
+        read,
+        next: AtomicUsize::new(0),
+    });
     let (sender, helped) = mpsc::channel();
     let (mut done, mut slow, mut begun) = (Vec::from_iter(keys.iter().map(|_| None)), 0, Instant::now());
     for (position, result) in reads.take() {
@@ -43,7 +47,9 @@ pub(super) fn read_all<R: Send + 'static>(keys: &[u64], read: impl Fn(u64) -> R 
             continue;
         }
         slow += 1;
-        let Some(runtime) = (slow == SLOW_READS).then(|| Handle::try_current().ok()).flatten() else { continue };
+        let Some(runtime) = (slow == SLOW_READS).then(|| Handle::try_current().ok()).flatten() else {
+            continue;
+        };
         for _ in 1..((keys.len() - position) / READS_PER_THREAD).min(MAX_THREADS) {
             let (reads, sender) = (reads.clone(), sender.clone());
             runtime.spawn_blocking(move || reads.take().try_for_each(|one| sender.send(one)).is_ok());
@@ -51,9 +57,15 @@ pub(super) fn read_all<R: Send + 'static>(keys: &[u64], read: impl Fn(u64) -> R 
     }
     drop(sender);
     let missing = done.iter().filter(|result| result.is_none()).count();
-    helped.iter().take(missing).for_each(|(position, result)| done[position] = Some(result));
+    helped
+        .iter()
+        .take(missing)
+        .for_each(|(position, result)| done[position] = Some(result));
     // A result is only missing now if its helper has panicked.
-    done.into_iter().zip(keys).map(|(result, key)| result.unwrap_or_else(|| (reads.read)(*key))).collect()
+    done.into_iter()
+        .zip(keys)
+        .map(|(result, key)| result.unwrap_or_else(|| (reads.read)(*key)))
+        .collect()
 }
 
 #[cfg(test)]

@@ -48,21 +48,35 @@ impl ImageState {
             let selection = now.select(filter.unwrap_or(&Filter::default()), None);
             (
                 selection.len() as u64,
-                Vec::from_iter(attributes.iter().map(|name| now.index.counts(name, &selection, period, MAX_VALUES))),
+                Vec::from_iter(
+                    attributes
+                        .iter()
+                        .map(|name| now.index.counts(name, &selection, period, MAX_VALUES)),
+                ),
             )
         })?;
-        let mut counts = CountGroupResponse { image_count, attributes: Vec::new() };
+        let mut counts = CountGroupResponse {
+            image_count,
+            attributes: Vec::new(),
+        };
         for (name, (found, truncated)) in attributes.iter().zip(counted) {
             let (mut values, mut bytes, mut found) = (Vec::new(), 0, found.into_iter());
             while bytes < MAX_VALUE_BYTES
                 && let Some((value, image_count)) = found.next()
             {
-                let count = ValueCount { value: snapshot.value_of(name, value)?, image_count };
+                let count = ValueCount {
+                    value: snapshot.value_of(name, value)?,
+                    image_count,
+                };
                 bytes += count.encoded_len();
                 values.push(count);
             }
             let truncated = truncated || found.len() > 0;
-            counts.attributes.push(AttributeCounts { attribute: name.clone(), values, truncated });
+            counts.attributes.push(AttributeCounts {
+                attribute: name.clone(),
+                values,
+                truncated,
+            });
         }
         Ok(counts)
     }
@@ -100,20 +114,35 @@ impl ImageState {
         let (snapshot, selection) = self.snapshot_with(uid, Some(slots), |now| now.select(filter, None))?;
         snapshot.check_owned(slots)?;
         let with_id = |doc| Ok((doc, snapshot.images().known_record(doc)?.id));
-        let found = selection.keys_after(cursor).take(most).map(with_id).collect::<Result<Vec<_>, StateError>>()?;
-        Ok((found, selection.count(cursor.saturating_add(1)..=DocId::MAX, usize::MAX).saturating_sub(most)))
+        let found = selection
+            .keys_after(cursor)
+            .take(most)
+            .map(with_id)
+            .collect::<Result<Vec<_>, StateError>>()?;
+        Ok((
+            found,
+            selection
+                .count(cursor.saturating_add(1)..=DocId::MAX, usize::MAX)
+                .saturating_sub(most),
+        ))
     }
 
     /// The mean size of the attributes of a collection's images, and that of all their values. Fast.
     pub(crate) fn mean_bytes(&self, uid: u64) -> (usize, usize) {
         let mean = |totals: &FieldTotals| totals.bytes.checked_div(totals.image_count).unwrap_or(0) as usize;
-        let Some(stored) = self.collection(uid) else { return (0, 0) };
-        (stored.totals.get(&ATTRIBUTES).map_or(0, mean), stored.totals.values().map(mean).sum())
+        let Some(stored) = self.collection(uid) else {
+            return (0, 0);
+        };
+        (
+            stored.totals.get(&ATTRIBUTES).map_or(0, mean),
+            stored.totals.values().map(mean).sum(),
+        )
     }
 
     /// See `StoredCollection.largest_attribute_bytes`. Fast.
     pub(crate) fn largest_bytes(&self, uid: u64) -> usize {
-        self.collection(uid).map_or(0, |stored| stored.largest_attribute_bytes as usize)
+        self.collection(uid)
+            .map_or(0, |stored| stored.largest_attribute_bytes as usize)
     }
 
     /// Whether a collection has expired images that are not deleted yet. Fast.
@@ -130,7 +159,10 @@ impl ImageState {
     fn ask_index(&self, uid: u64, question: impl FnOnce(&AttributeIndex) -> bool) -> bool {
         let data = self.data();
         let indexes = data.collections.live(uid);
-        indexes.is_some_and(|own| own.attributes_as_of(data.applied()).map_or(true, |index| question(&index)))
+        indexes.is_some_and(|own| {
+            own.attributes_as_of(data.applied())
+                .map_or(true, |index| question(&index))
+        })
     }
 }
 
@@ -139,9 +171,11 @@ impl Snapshot {
     fn value_of(&self, name: &str, value: CountedValue) -> Result<Option<AttributeValue>, StateError> {
         match value {
             CountedValue::Known(known) => Ok(Some(known)),
-            CountedValue::StringOf(doc, _) => {
-                Ok(self.attributes(doc)?.get(name).and_then(|all| value.text_in(all)).map(string))
-            }
+            CountedValue::StringOf(doc, _) => Ok(self
+                .attributes(doc)?
+                .get(name)
+                .and_then(|all| value.text_in(all))
+                .map(string)),
         }
     }
 }

@@ -19,8 +19,15 @@ fn each_log(
     mut each: impl FnMut(StoredEvent) -> Result<bool, StateError>,
 ) -> Result<(), StateError> {
     while let Some(found) = events_between(table, uid, first, last).next().transpose()? {
-        let place = EventPlace { key: 0, ..place_of(&found) };
-        let head = StoredEvent { place: Some(place), forgotten_key: found.forgotten_key, ..StoredEvent::default() };
+        let place = EventPlace {
+            key: 0,
+            ..place_of(&found)
+        };
+        let head = StoredEvent {
+            place: Some(place),
+            forgotten_key: found.forgotten_key,
+            ..StoredEvent::default()
+        };
         // No write has this version.
         first = EventPlace { key: u64::MAX, ..place };
         if !each(head)? {
@@ -45,12 +52,30 @@ impl ImageState {
     /// The head of each log of a subscription, and up to `count` of its events after the cursor.
     pub fn events(&self, after: &EventCursor, count: usize) -> Result<ListGroupEventsResponse, StateError> {
         let (data, uid, subscription_id) = (self.data(), after.collection_uid, after.subscription_id);
-        let (last_key, table) = (keys::version(data.applied(), RECORDS_PER_COMMAND - 1), data.table.view());
-        let (logs, mut events) =
-            ((EventPlace { subscription_id, origin: 0, key: 0 }, EventPlace { subscription_id, ..END }), Vec::new());
+        let (last_key, table) = (
+            keys::version(data.applied(), RECORDS_PER_COMMAND - 1),
+            data.table.view(),
+        );
+        let (logs, mut events) = (
+            (
+                EventPlace {
+                    subscription_id,
+                    origin: 0,
+                    key: 0,
+                },
+                EventPlace { subscription_id, ..END },
+            ),
+            Vec::new(),
+        );
         each_log(&table, uid, logs, |head| {
-            let known = after.keys.get(&place_of(&head).origin).map_or(0, |key| *key).max(head.forgotten_key);
-            let next = events_after(&table, uid, &head, known).take(count).collect::<Result<Vec<_>, _>>()?;
+            let known = after
+                .keys
+                .get(&place_of(&head).origin)
+                .map_or(0, |key| *key)
+                .max(head.forgotten_key);
+            let next = events_after(&table, uid, &head, known)
+                .take(count)
+                .collect::<Result<Vec<_>, _>>()?;
             events.extend(std::iter::once(head).chain(next));
             Ok(true)
         })?;
@@ -68,7 +93,10 @@ impl ImageState {
     pub fn old_events(&self, uid: u64, kept_from: impl Fn(u64) -> Option<i64>) -> Result<ForgetEvents, StateError> {
         let (table, mut old) = (self.data().table.view(), ForgetEvents::default());
         each_log(&table, uid, (EventPlace::default(), END), |head| {
-            let (place, room) = (place_of(&head), RECORDS_PER_COMMAND - 1 - old.expired.len() - old.orphaned.len());
+            let (place, room) = (
+                place_of(&head),
+                RECORDS_PER_COMMAND - 1 - old.expired.len() - old.orphaned.len(),
+            );
             let kept_from = kept_from(place.subscription_id);
             // A head that came with a move may be ahead of events that an earlier move has brought.
             for event in events_after(&table, uid, &head, 0).take(room) {
@@ -91,12 +119,25 @@ impl ImageState {
         collections.retain(|collection| !collection.dropped && collection.uid >= after.0);
         collections.sort_by_key(|collection| collection.uid);
         for collection in collections {
-            let next = EventPlace { key: after.1.key.saturating_add(1), ..after.1 };
-            let first = if collection.uid == after.0 { next } else { EventPlace::default() };
+            let next = EventPlace {
+                key: after.1.key.saturating_add(1),
+                ..after.1
+            };
+            let first = if collection.uid == after.0 {
+                next
+            } else {
+                EventPlace::default()
+            };
             let events = events_between(&data.table.view(), collection.uid, first, END).take(RECORDS_PER_COMMAND);
             let events = events.collect::<Result<Vec<_>, _>>()?;
             if !events.is_empty() {
-                return Ok(Some((collection.uid, AdoptEvents { schema: collection.schema, events })));
+                return Ok(Some((
+                    collection.uid,
+                    AdoptEvents {
+                        schema: collection.schema,
+                        events,
+                    },
+                )));
             }
         }
         Ok(None)

@@ -35,15 +35,31 @@ impl ImageState {
         request_id: &str,
         records: &[PutRecord],
     ) -> Result<FirstTry, StateError> {
-        let (data, scope) = (self.data(), outcomes::scope(header.request_scope, header.collection_uid));
+        let (data, scope) = (
+            self.data(),
+            outcomes::scope(header.request_scope, header.collection_uid),
+        );
         // In this order, because outcomes are removed only after they are forgotten.
-        let (applied, table, forgotten) = (data.applied(), data.table.view(), data.forgotten.load(Ordering::Relaxed));
+        let (applied, table, forgotten) = (
+            data.applied(),
+            data.table.view(),
+            data.forgotten.load(Ordering::Relaxed),
+        );
         let mut stored = outcomes::of_request(&table, forgotten, scope, request_id)?;
         // The first answer must not tell of images that are gone with their collection.
-        let is_dropped = |uid| data.collections.stored(uid).is_some_and(|collection| collection.dropped);
+        let is_dropped = |uid| {
+            data.collections
+                .stored(uid)
+                .is_some_and(|collection| collection.dropped)
+        };
         stored.retain(|outcome| outcome.index <= applied && !is_dropped(outcome.collection_uid));
-        let Some(index) = stored.iter().map(|outcome| outcome.index).max() else { return Ok(FirstTry::default()) };
-        let parts = command::parts(&Command::Put(PutRecords { records: records.to_vec(), ..Default::default() }));
+        let Some(index) = stored.iter().map(|outcome| outcome.index).max() else {
+            return Ok(FirstTry::default());
+        };
+        let parts = command::parts(&Command::Put(PutRecords {
+            records: records.to_vec(),
+            ..Default::default()
+        }));
         Ok(FirstTry {
             effects: retry::known_effects(&stored, &parts),
             outcome: ImageOutcome {

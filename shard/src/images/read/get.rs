@@ -60,13 +60,32 @@ impl Snapshot {
     pub(super) fn image(&self, doc: DocId, fields: &[FieldId]) -> Result<GroupImage, StateError> {
         let (images, schema) = (self.images(), schema_of(self.collection()));
         let record = images.known_record(doc)?;
-        let sent = schema.fields.iter().filter(|(_, field)| is_sent(field, &record.content_digest)).map(|(id, _)| *id);
-        let mut values = images.with_values(doc, StoredRecord::default(), sent.chain(fields.iter().copied()))?.values;
-        let (etag, needs_picture) =
-            (etag::of(schema, &record.content_digest, &values), self.needs_picture(doc, &values)?);
+        let sent = schema
+            .fields
+            .iter()
+            .filter(|(_, field)| is_sent(field, &record.content_digest))
+            .map(|(id, _)| *id);
+        let mut values = images
+            .with_values(doc, StoredRecord::default(), sent.chain(fields.iter().copied()))?
+            .values;
+        let (etag, needs_picture) = (
+            etag::of(schema, &record.content_digest, &values),
+            self.needs_picture(doc, &values)?,
+        );
         values.retain(|field, _| fields.contains(field));
-        let StoredRecord { id, content_digest, create_micros } = record;
-        Ok(GroupImage { id, content_digest, create_micros, etag, needs_picture, values })
+        let StoredRecord {
+            id,
+            content_digest,
+            create_micros,
+        } = record;
+        Ok(GroupImage {
+            id,
+            content_digest,
+            create_micros,
+            etag,
+            needs_picture,
+            values,
+        })
     }
 
     /// Whether a document lacks a field that no job can give it. `read` are some of its values.

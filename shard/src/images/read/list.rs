@@ -63,14 +63,30 @@ impl ImageState {
         self.snapshot_with(uid, options.slots, |now| {
             let is_wanted = &|id: &str| id.starts_with(options.id_prefix) && now.wants(id);
             let selection = select(now);
-            let asked =
-                PageOptions { among: selection.as_ref(), is_wanted, after: options.after, count: options.count + 1 };
-            let Some(order) = options.order else { return now.index.page_by_id(asked) };
+            let asked = PageOptions {
+                among: selection.as_ref(),
+                is_wanted,
+                after: options.after,
+                count: options.count + 1,
+            };
+            let Some(order) = options.order else {
+                return now.index.page_by_id(asked);
+            };
             if order.shuffled {
                 return now.index.page_shuffled(asked);
             }
-            let attribute = if order.by_create_time { INSERTION } else { &order.attribute };
-            now.index.page(Order { attribute, descending: order.descending }, asked)
+            let attribute = if order.by_create_time {
+                INSERTION
+            } else {
+                &order.attribute
+            };
+            now.index.page(
+                Order {
+                    attribute,
+                    descending: order.descending,
+                },
+                asked,
+            )
         })
     }
 }
@@ -89,7 +105,10 @@ pub(super) fn page(
         }
         let image = snapshot.image(doc, options.fields)?;
         bytes += image.encoded_len();
-        page.images.push(ListedImage { image: Some(image), sort_key: sort_key.into() });
+        page.images.push(ListedImage {
+            image: Some(image),
+            sort_key: sort_key.into(),
+        });
     }
     Ok(page)
 }
@@ -106,7 +125,11 @@ fn ids_in_order(
     let after = keys::id(uid, options.after);
     // An image's id may equal the prefix.
     let is_behind = !options.after.is_empty() && after >= prefix;
-    let from = if is_behind { Bound::Excluded(after) } else { Bound::Included(prefix.clone()) };
+    let from = if is_behind {
+        Bound::Excluded(after)
+    } else {
+        Bound::Included(prefix.clone())
+    };
     let (mut ids, mut skipped) = (Vec::new(), 0);
     for entry in snapshot.moment.table.range((from, Bound::Unbounded)) {
         let (id, doc) = entry?;

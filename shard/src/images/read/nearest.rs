@@ -20,9 +20,17 @@ use crate::images::store::keys::Version;
 impl Snapshot {
     /// The nearest images, the best first. Fails if the field is dropped.
     pub(crate) fn nearest(&self, query: Nearest, scope: &Scope) -> Result<Vec<Neighbour>, StateError> {
-        let Nearest { field, embedding, k, least, accuracy } = query;
+        let Nearest {
+            field,
+            embedding,
+            k,
+            least,
+            accuracy,
+        } = query;
         self.check_field(field)?;
-        let Some(vector) = self.moment.vectors.get(&field) else { return Ok(Vec::new()) };
+        let Some(vector) = self.moment.vectors.get(&field) else {
+            return Ok(Vec::new());
+        };
         let (reader, shared) = (self.reader(field), Arc::<[f32]>::from(embedding));
         // Without codes, nearly all candidates are hits, whose records are needed anyway.
         let needs_record = self.only.is_some() || !vector.index.has_codes();
@@ -43,25 +51,45 @@ impl Snapshot {
                 record(&wanted).into_iter().map(|found| found.map(score)).collect()
             } else {
                 let (reader, vector, query) = (reader.clone(), vector.clone(), shared.clone());
-                read_all(&wanted, move |version| reader.score(vector.doc_of(version), version, &query))
-                    .into_iter()
-                    .collect()
+                read_all(&wanted, move |version| {
+                    reader.score(vector.doc_of(version), version, &query)
+                })
+                .into_iter()
+                .collect()
             };
             let mut scores = wanted.iter().zip(scores?).peekable();
-            Ok(versions.iter().map(|own| Some(scores.next_if(|(version, _)| *version == own)?.1?.value)).collect())
+            Ok(versions
+                .iter()
+                .map(|own| Some(scores.next_if(|(version, _)| *version == own)?.1?.value))
+                .collect())
         };
         let usual = SearchOptions::new(k);
-        let max_ties = scope.max_ties.map_or(usual.max_ties, |most| usual.max_ties.min(most as usize));
+        let max_ties = scope
+            .max_ties
+            .map_or(usual.max_ties, |most| usual.max_ties.min(most as usize));
         let left_out = scope.left_out.and_then(|doc| self.version_of(vector, doc));
-        let options = SearchOptions { accuracy, share: self.share, least, max_ties, left_out, ..usual };
+        let options = SearchOptions {
+            accuracy,
+            share: self.share,
+            least,
+            max_ties,
+            left_out,
+            ..usual
+        };
         let hits = vector.search(embedding, options, scope.allowed.as_ref(), exact)?;
-        let (versions, mut top) =
-            (Vec::from_iter(hits.iter().filter(|hit| hit.score >= least).map(|hit| hit.key)), TopK::new(k));
+        let (versions, mut top) = (
+            Vec::from_iter(hits.iter().filter(|hit| hit.score >= least).map(|hit| hit.key)),
+            TopK::new(k),
+        );
         for (version, found) in versions.iter().zip(record(&versions)) {
             if let Some((score, record)) =
                 found?.and_then(|record| Some((best_part(embedding, &record.embeddings)?, record)))
             {
-                top.push(Neighbour { doc: vector.doc_of(*version), score, record });
+                top.push(Neighbour {
+                    doc: vector.doc_of(*version),
+                    score,
+                    record,
+                });
             }
         }
         Ok(top.into_sorted())
@@ -69,14 +97,23 @@ impl Snapshot {
 
     /// The score of a document by a field; `None` if it has no value.
     pub(crate) fn score(&self, field: FieldId, embedding: &[f32], doc: DocId) -> Result<Option<Score>, StateError> {
-        let Some(vector) = self.moment.vectors.get(&field) else { return Ok(None) };
-        let Some(version) = self.version_of(vector, doc) else { return Ok(None) };
-        Ok(self.reader(field).record(doc, version)?.and_then(|record| best_part(embedding, &record.embeddings)))
+        let Some(vector) = self.moment.vectors.get(&field) else {
+            return Ok(None);
+        };
+        let Some(version) = self.version_of(vector, doc) else {
+            return Ok(None);
+        };
+        Ok(self
+            .reader(field)
+            .record(doc, version)?
+            .and_then(|record| best_part(embedding, &record.embeddings)))
     }
 
     fn version_of(&self, vector: &VectorIndex, doc: DocId) -> Option<Version> {
         let mut versions = Vec::new();
         vector.versions_of(doc, |version| versions.push(version));
-        versions.into_iter().rfind(|version| vector.is_visible(*version, self.moment.applied))
+        versions
+            .into_iter()
+            .rfind(|version| vector.is_visible(*version, self.moment.applied))
     }
 }

@@ -68,9 +68,14 @@ impl Ranked for Neighbour {
 /// The highest score among `embeddings`. Of equal ones, the first.
 pub(crate) fn best_part(query: &[f32], embeddings: &Embeddings) -> Option<Score> {
     // Rounding can make an embedding a little longer than 1.
-    let score = |(place, numbers)| Score { value: dot(query, numbers).clamp(-1.0, 1.0), place };
+    let score = |(place, numbers)| Score {
+        value: dot(query, numbers).clamp(-1.0, 1.0),
+        place,
+    };
     let fitting = embeddings.iter().filter(|(_, numbers)| numbers.len() == query.len());
-    fitting.map(score).reduce(|best, next| if next.value > best.value { next } else { best })
+    fitting
+        .map(score)
+        .reduce(|best, next| if next.value > best.value { next } else { best })
 }
 
 /// Reads the embeddings of one field in a snapshot, through the cache. Other threads can help with clones. The caller checks that
@@ -86,17 +91,28 @@ pub(super) struct EmbeddingReader {
 impl Snapshot {
     pub(super) fn reader(&self, field: FieldId) -> EmbeddingReader {
         let (table, collection) = (self.moment.table.clone(), self.moment.collection.clone());
-        EmbeddingReader { table, collection, cache: self.data.cache.clone(), field }
+        EmbeddingReader {
+            table,
+            collection,
+            cache: self.data.cache.clone(),
+            field,
+        }
     }
 }
 
 impl EmbeddingReader {
     fn images(&self) -> Images<'_, TableView> {
-        Images { table: &self.table, collection: &self.collection }
+        Images {
+            table: &self.table,
+            collection: &self.collection,
+        }
     }
 
     fn read(&self, doc: DocId, version: Version) -> Result<Option<Embeddings>, StateError> {
-        let value = self.images().value(self.field, doc)?.filter(|value| value.version == version);
+        let value = self
+            .images()
+            .value(self.field, doc)?
+            .filter(|value| value.version == version);
         value.map(|value| open_embeddings(&value.bytes)).transpose()
     }
 
@@ -106,8 +122,13 @@ impl EmbeddingReader {
         if let Some(cached) = self.cache.get(place) {
             return Ok(Some(cached));
         }
-        let Some(embeddings) = self.read(doc, version)? else { return Ok(None) };
-        let record = Arc::new(CachedRecord { id: self.images().known_record(doc)?.id, embeddings });
+        let Some(embeddings) = self.read(doc, version)? else {
+            return Ok(None);
+        };
+        let record = Arc::new(CachedRecord {
+            id: self.images().known_record(doc)?.id,
+            embeddings,
+        });
         self.cache.insert(place, record.clone());
         Ok(Some(record))
     }
@@ -116,7 +137,9 @@ impl EmbeddingReader {
     pub(super) fn score(&self, doc: DocId, version: Version, query: &[f32]) -> Result<Option<Score>, StateError> {
         match self.cache.get((self.collection.uid, self.field, version)) {
             Some(cached) => Ok(best_part(query, &cached.embeddings)),
-            None => Ok(self.read(doc, version)?.and_then(|embeddings| best_part(query, &embeddings))),
+            None => Ok(self
+                .read(doc, version)?
+                .and_then(|embeddings| best_part(query, &embeddings))),
         }
     }
 }

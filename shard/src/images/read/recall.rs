@@ -51,21 +51,40 @@ impl ImageState {
         mut may_continue: impl FnMut() -> bool,
     ) -> Result<Option<Recall>, StateError> {
         let is_older = |id: &str| {
-            let found = self.snapshot_of(answered.uid)?.document(id, [answered.field])?.unwrap_or_default();
+            let found = self
+                .snapshot_of(answered.uid)?
+                .document(id, [answered.field])?
+                .unwrap_or_default();
             let version = found.versions.get(&answered.field);
             Ok::<_, StateError>(version.is_some_and(|version| keys::index_of(*version) <= answered.applied))
         };
         let older = |hits: Vec<(&str, f32)>| -> Result<Vec<f32>, StateError> {
-            hits.into_iter().filter_map(|(id, score)| is_older(id).map(|is| is.then_some(score)).transpose()).collect()
+            hits.into_iter()
+                .filter_map(|(id, score)| is_older(id).map(|is| is.then_some(score)).transpose())
+                .collect()
         };
         let data = self.data();
-        let vector = data.collections.live(answered.uid).and_then(|collection| collection.vector(answered.field));
+        let vector = data
+            .collections
+            .live(answered.uid)
+            .and_then(|collection| collection.vector(answered.field));
         let exact = if vector.is_some_and(|vector| vector.index.has_codes()) {
             let (field, embedding, k) = (answered.field, &answered.query, answered.k);
-            let query = Nearest { field, embedding, k, least: f32::MIN, accuracy: SearchOptions::EXACT };
+            let query = Nearest {
+                field,
+                embedding,
+                k,
+                least: f32::MIN,
+                accuracy: SearchOptions::EXACT,
+            };
             let found = self.snapshot_of(answered.uid)?.nearest(query, &Scope::default())?;
-            Some(older(found.iter().map(|hit| (hit.record.id.as_str(), hit.score.value)).collect())?)
-                .filter(|_| may_continue())
+            Some(older(
+                found
+                    .iter()
+                    .map(|hit| (hit.record.id.as_str(), hit.score.value))
+                    .collect(),
+            )?)
+            .filter(|_| may_continue())
         } else {
             exact_scores(&data.table, answered, may_continue)?
         };
@@ -105,9 +124,14 @@ fn exact_scores(
 /// Both slices contain scores; `exact` is sorted, best first. Only the best `k` exact hits are expected.
 fn compare(exact: &[f32], answer: &[f32], k: usize) -> Recall {
     let exact = &exact[..exact.len().min(k)];
-    let Some(least) = exact.last() else { return Recall { expected: 0, found: 0 } };
+    let Some(least) = exact.last() else {
+        return Recall { expected: 0, found: 0 };
+    };
     let found = answer.iter().filter(|score| *score >= least).count();
-    Recall { expected: exact.len(), found: found.min(exact.len()) }
+    Recall {
+        expected: exact.len(),
+        found: found.min(exact.len()),
+    }
 }
 
 #[cfg(test)]
@@ -123,7 +147,11 @@ mod tests {
         assert_eq!(of(&[0.9, 0.8, 0.7], &[0.9, 0.8, 0.7], 3), (3, 3));
         assert_eq!(of(&[0.9, 0.8, 0.7], &[0.9, 0.7, 0.6], 3), (3, 2));
         assert_eq!(of(&[0.9, 0.8, 0.8], &[0.9, 0.8, 0.8], 2), (2, 2));
-        assert_eq!(of(&[0.9, 0.8, 0.7], &[0.9, 0.8], 2), (2, 2), "one hit was deleted since");
+        assert_eq!(
+            of(&[0.9, 0.8, 0.7], &[0.9, 0.8], 2),
+            (2, 2),
+            "one hit was deleted since"
+        );
         assert_eq!(of(&[], &[], 3), (0, 0));
     }
 }

@@ -61,7 +61,14 @@ impl Snapshot {
     fn look_through(&self, documents: Documents, scan: &Scan) -> Result<Scanned, StateError> {
         self.check_owned(&scan.slots)?;
         self.check_field(scan.lacking)?;
-        let (images, mut found, mut bytes) = (self.images(), Scanned { cursor: scan.cursor, ..Scanned::default() }, 0);
+        let (images, mut found, mut bytes) = (
+            self.images(),
+            Scanned {
+                cursor: scan.cursor,
+                ..Scanned::default()
+            },
+            0,
+        );
         let all_have_it = self.missing_by_counts(scan.lacking) == 0;
         for (scanned, document) in documents.take_while(|_| !all_have_it).enumerate() {
             let Document { doc, record, .. } = document?;
@@ -69,8 +76,14 @@ impl Snapshot {
                 break;
             }
             if found.documents.len() >= scan.most || bytes > MAX_BYTES || scanned == MAX_SCANNED {
-                let index = self.moment.indexes.as_ref().map(|own| own.attributes_as_of(self.moment.applied));
-                let remaining = index.transpose()?.map_or(0, |index| index.count_between(found.cursor, scan.last_doc));
+                let index = self
+                    .moment
+                    .indexes
+                    .as_ref()
+                    .map(|own| own.attributes_as_of(self.moment.applied));
+                let remaining = index
+                    .transpose()?
+                    .map_or(0, |index| index.count_between(found.cursor, scan.last_doc));
                 return Ok(Scanned { remaining, ..found });
             }
             found.cursor = doc;
@@ -103,12 +116,18 @@ impl Snapshot {
 
     /// An image gets a field together with its input.
     fn input_of(&self, field: FieldId) -> Option<FieldId> {
-        schema_of(self.collection()).fields.get(&field).map(|own| own.input_id).filter(|input| *input != 0)
+        schema_of(self.collection())
+            .fields
+            .get(&field)
+            .map(|own| own.input_id)
+            .filter(|input| *input != 0)
     }
 
     fn missing_by_counts(&self, field: FieldId) -> u64 {
         let collection = self.collection();
-        let all = self.input_of(field).map_or(collection.image_count, |input| image_count_of(collection, input));
+        let all = self
+            .input_of(field)
+            .map_or(collection.image_count, |input| image_count_of(collection, input));
         all.saturating_sub(image_count_of(collection, field))
     }
 

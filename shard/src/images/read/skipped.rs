@@ -30,9 +30,18 @@ impl ImageState {
         cursor: DocId,
         options: &ListOptions<'_>,
     ) -> Result<Page, StateError> {
-        let (snapshot, all) = self.listed(uid, &ListOptions { count: MAX_SCANNED, ..*options })?;
+        let (snapshot, all) = self.listed(
+            uid,
+            &ListOptions {
+                count: MAX_SCANNED,
+                ..*options
+            },
+        )?;
         snapshot.check_field(field)?;
-        let (end, marked) = (all.get(MAX_SCANNED).map(|(key, _)| key.clone()), snapshot.select_now(&exists(SKIPPED))?);
+        let (end, marked) = (
+            all.get(MAX_SCANNED).map(|(key, _)| key.clone()),
+            snapshot.select_now(&exists(SKIPPED))?,
+        );
         let mut skipped = Vec::new();
         for (key, doc) in all {
             let is_skipped = match field {
@@ -48,7 +57,10 @@ impl ImageState {
         }
         let mut page = page(&snapshot, skipped, options)?;
         if let Some(end) = end.filter(|_| !page.more) {
-            page.images.push(ListedImage { image: None, sort_key: end.into() });
+            page.images.push(ListedImage {
+                image: None,
+                sort_key: end.into(),
+            });
             page.more = true;
         }
         Ok(page)
@@ -56,7 +68,10 @@ impl ImageState {
 
     /// Number of the images of `slots` whose duplicates may not all be found. `exact`: also while slots move, which is slow.
     pub(crate) fn count_not_compared(&self, uid: u64, slots: &SlotSet, exact: bool) -> Result<u64, StateError> {
-        let with_thumbnail = all_of([exists(SKIPPED), not(equals(SKIPPED, integer(SkipReason::NoThumbnail as i64)))]);
+        let with_thumbnail = all_of([
+            exists(SKIPPED),
+            not(equals(SKIPPED, integer(SkipReason::NoThumbnail as i64))),
+        ]);
         let (snapshot, marked) = self.snapshot_with(uid, Some(slots), |now| now.select(&with_thumbnail, None).len())?;
         Ok(snapshot.missing(THUMBNAIL, slots, exact)? + marked as u64)
     }
@@ -66,8 +81,14 @@ impl ImageState {
         let (snapshot, marked) =
             self.snapshot_with(uid, Some(&scan.slots), |now| now.select(&exists(SKIPPED), None))?;
         snapshot.check_owned(&scan.slots)?;
-        let (images, mut found, mut bytes) =
-            (snapshot.images(), Scanned { cursor: scan.cursor, ..Scanned::default() }, 0);
+        let (images, mut found, mut bytes) = (
+            snapshot.images(),
+            Scanned {
+                cursor: scan.cursor,
+                ..Scanned::default()
+            },
+            0,
+        );
         for doc in marked.keys().filter(|doc| *doc > scan.cursor && *doc <= scan.last_doc) {
             if found.documents.len() >= scan.most || bytes > MAX_BYTES {
                 found.remaining += 1;
@@ -77,6 +98,9 @@ impl ImageState {
             (found.cursor, bytes) = (doc, bytes + document.values.values().map(Bytes::len).sum::<usize>());
             found.documents.push(document);
         }
-        Ok(Scanned { is_end: found.remaining == 0, ..found })
+        Ok(Scanned {
+            is_end: found.remaining == 0,
+            ..found
+        })
     }
 }

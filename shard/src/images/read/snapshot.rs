@@ -42,21 +42,52 @@ impl ImageState {
         let data = self.data();
         let (moment, selected) = data.moment_with(uid, |moment, index| {
             let only = slots_to_read(&moment.slots, slots)?;
-            let (images, failure) = (Images { table: &moment.table, collection: &moment.collection }, Cell::new(None));
-            let doc_of = |id: &str| images.doc_of(id).map_err(|error| failure.set(Some(error))).ok().flatten();
-            let selected = select(Selecting { index, only: only.as_ref(), doc_of: &doc_of });
+            let (images, failure) = (
+                Images {
+                    table: &moment.table,
+                    collection: &moment.collection,
+                },
+                Cell::new(None),
+            );
+            let doc_of = |id: &str| {
+                images
+                    .doc_of(id)
+                    .map_err(|error| failure.set(Some(error)))
+                    .ok()
+                    .flatten()
+            };
+            let selected = select(Selecting {
+                index,
+                only: only.as_ref(),
+                doc_of: &doc_of,
+            });
             failure.take().map_or(Ok((only, selected)), Err::<_, StateError>)
         })?;
         let (only, selected) = selected?;
         // A hash spreads the images evenly over slots.
-        let share = slots.filter(|_| only.is_none()).map_or(1.0, |slots| slots.len() as f32 / SLOTS as f32);
-        Ok((Snapshot { data, moment, only, share }, selected))
+        let share = slots
+            .filter(|_| only.is_none())
+            .map_or(1.0, |slots| slots.len() as f32 / SLOTS as f32);
+        Ok((
+            Snapshot {
+                data,
+                moment,
+                only,
+                share,
+            },
+            selected,
+        ))
     }
 
     /// A snapshot for reads by id, which check their slots themselves.
     pub(crate) fn snapshot_of(&self, uid: u64) -> Result<Snapshot, StateError> {
         let data = self.data();
-        Ok(Snapshot { moment: data.moment(uid)?, data, only: None, share: 1.0 })
+        Ok(Snapshot {
+            moment: data.moment(uid)?,
+            data,
+            only: None,
+            share: 1.0,
+        })
     }
 }
 
@@ -89,7 +120,9 @@ impl Selecting<'_> {
     /// The images that satisfy a filter and that the read may return.
     pub(crate) fn select(self, filter: &Filter, expiry: Option<&Expiry>) -> Selection {
         let mut selection = self.satisfying(filter);
-        self.expired(expiry).iter().for_each(|expired| selection.remove_all(expired));
+        self.expired(expiry)
+            .iter()
+            .for_each(|expired| selection.remove_all(expired));
         if self.only.is_some() {
             self.index.retain_ids(&mut selection, |id| self.wants(id));
         }
@@ -99,7 +132,10 @@ impl Selecting<'_> {
 
 impl Snapshot {
     pub(super) fn images(&self) -> Images<'_, TableView> {
-        Images { table: &self.moment.table, collection: &self.moment.collection }
+        Images {
+            table: &self.moment.table,
+            collection: &self.moment.collection,
+        }
     }
 
     /// Its schema, counts and digests.
@@ -114,14 +150,22 @@ impl Snapshot {
 
     /// Checks that images of all `slots` can be written. Only then has a job seen all of them.
     pub(super) fn check_owned(&self, slots: &SlotSet) -> Result<(), StateError> {
-        slots.iter().all(|slot| self.moment.slots.is_writable(slot)).then_some(()).ok_or(StateError::SlotsMoved)
+        slots
+            .iter()
+            .all(|slot| self.moment.slots.is_writable(slot))
+            .then_some(())
+            .ok_or(StateError::SlotsMoved)
     }
 
     /// Fails if a field is dropped, which a caller with an old cluster map cannot know.
     pub(in crate::images) fn check_field(&self, field: FieldId) -> Result<(), StateError> {
         let schema = schema_of(self.collection());
         let is_dropped = field <= schema.last_id && !schema.fields.contains_key(&field);
-        if is_dropped { Err(StateError::FieldDropped) } else { Ok(()) }
+        if is_dropped {
+            Err(StateError::FieldDropped)
+        } else {
+            Ok(())
+        }
     }
 
     /// The document of an image id.
@@ -136,7 +180,10 @@ impl Snapshot {
 
     /// A document's values of some fields.
     pub(crate) fn values(&self, doc: DocId, fields: &[FieldId]) -> Result<Values, StateError> {
-        Ok(self.images().with_values(doc, StoredRecord::default(), fields.iter().copied())?.values)
+        Ok(self
+            .images()
+            .with_values(doc, StoredRecord::default(), fields.iter().copied())?
+            .values)
     }
 
     /// What filters see of a document.
@@ -161,7 +208,9 @@ impl Snapshot {
 
     /// The documents that satisfy a filter by now, which may be after the snapshot.
     pub(crate) fn select_now(&self, filter: &Filter) -> Result<Option<Selection>, StateError> {
-        let Some(indexes) = &self.moment.indexes else { return Ok(None) };
+        let Some(indexes) = &self.moment.indexes else {
+            return Ok(None);
+        };
         Ok(indexes.attributes_as_of(self.moment.applied)?.select_any(filter))
     }
 }

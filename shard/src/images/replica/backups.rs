@@ -65,15 +65,25 @@ impl Backups {
             return Err(StateError::TooManyBackups(MAX_SNAPSHOTS));
         }
         let id = rand::random_range(1..u64::MAX);
-        all.insert(id, Open { snapshot: Arc::new(snapshot), tenant, last_used: Instant::now(), finished: false });
+        all.insert(
+            id,
+            Open {
+                snapshot: Arc::new(snapshot),
+                tenant,
+                last_used: Instant::now(),
+                finished: false,
+            },
+        );
         Ok(id)
     }
 
     /// A snapshot of the collection `uid`, for reading a page.
     pub(in crate::images) fn get(&self, id: u64, uid: u64) -> Result<Arc<BackupSnapshot>, StateError> {
         let mut all = self.0.lock();
-        let open =
-            all.get_mut(&id).filter(|open| open.snapshot.collection.uid == uid).ok_or(StateError::BackupExpired)?;
+        let open = all
+            .get_mut(&id)
+            .filter(|open| open.snapshot.collection.uid == uid)
+            .ok_or(StateError::BackupExpired)?;
         open.last_used = Instant::now();
         Ok(open.snapshot.clone())
     }
@@ -93,11 +103,18 @@ impl Backups {
     /// Pretends that no snapshot was read for a long time.
     #[cfg(test)]
     pub(in crate::images) fn let_all_expire(&self) {
-        self.0.lock().values_mut().for_each(|open| open.last_used -= IDLE_TIMEOUT);
+        self.0
+            .lock()
+            .values_mut()
+            .for_each(|open| open.last_used -= IDLE_TIMEOUT);
     }
 
     /// Notes that the last page of a snapshot was read.
     pub(in crate::images) fn finish(&self, id: u64) {
-        self.0.lock().get_mut(&id).into_iter().for_each(|open| open.finished = true);
+        self.0
+            .lock()
+            .get_mut(&id)
+            .into_iter()
+            .for_each(|open| open.finished = true);
     }
 }

@@ -50,7 +50,12 @@ impl Collections {
 
     /// Without dropped ones, in the order of their uids.
     pub(in crate::images) fn live_stored(&self) -> Vec<StoredCollection> {
-        self.0.read().entries.values().map(|e| StoredCollection::clone(&e.stored)).collect()
+        self.0
+            .read()
+            .entries
+            .values()
+            .map(|e| StoredCollection::clone(&e.stored))
+            .collect()
     }
 
     /// Those of [`Collections::live_stored`], then the dropped ones.
@@ -63,17 +68,27 @@ impl Collections {
     /// The digest of all records and events after the collections in `changed` replace the current ones.
     pub(in crate::images) fn digest(&self, changed: &HashMap<u64, StoredCollection>) -> Digest {
         let known = self.0.read();
-        let unchanged = known.entries.values().map(|e| &*e.stored).filter(|stored| !changed.contains_key(&stored.uid));
+        let unchanged = known
+            .entries
+            .values()
+            .map(|e| &*e.stored)
+            .filter(|stored| !changed.contains_key(&stored.uid));
         let live = unchanged.chain(changed.values().filter(|stored| !stored.dropped));
-        live.map(|stored| digest::from_bytes(&stored.digest) + digest::from_bytes(&stored.events_digest)).sum()
+        live.map(|stored| digest::from_bytes(&stored.digest) + digest::from_bytes(&stored.events_digest))
+            .sum()
     }
 
     /// The indexes of a collection that is not dropped, or new ones. Its counts and digest follow once its records are
     /// stored: if that fails, the replica must not seem to have diverged.
     pub(in crate::images) fn live_or_new(&self, uid: u64) -> Arc<Indexes> {
         self.live(uid).unwrap_or_else(|| {
-            let (mut known, stored) =
-                (self.0.write(), Arc::new(StoredCollection { uid, ..StoredCollection::default() }));
+            let (mut known, stored) = (
+                self.0.write(),
+                Arc::new(StoredCollection {
+                    uid,
+                    ..StoredCollection::default()
+                }),
+            );
             let entry = known.entries.entry(uid).or_insert(Entry { stored, live: None });
             entry.live.get_or_insert_with(|| Arc::new(Indexes::new(uid))).clone()
         })
@@ -81,7 +96,13 @@ impl Collections {
 
     /// Adds a collection that is not dropped.
     pub(in crate::images) fn insert(&self, stored: StoredCollection, live: Arc<Indexes>) {
-        self.0.write().entries.insert(stored.uid, Entry { stored: stored.into(), live: Some(live) });
+        self.0.write().entries.insert(
+            stored.uid,
+            Entry {
+                stored: stored.into(),
+                live: Some(live),
+            },
+        );
     }
 
     /// Dropped collections whose records may still be stored.
@@ -99,7 +120,10 @@ impl Collections {
     pub(in crate::images) fn update(&self, changed: impl IntoIterator<Item = StoredCollection>) -> impl Sized {
         let (mut known, mut collections, mut vectors) = (self.0.write(), Vec::new(), Vec::new());
         for stored in changed {
-            let (uid, live) = (stored.uid, known.entries.remove(&stored.uid).and_then(|entry| entry.live));
+            let (uid, live) = (
+                stored.uid,
+                known.entries.remove(&stored.uid).and_then(|entry| entry.live),
+            );
             if stored.dropped {
                 known.dropped.insert(uid);
                 known.awaiting_cleanup.insert(uid);
@@ -107,10 +131,19 @@ impl Collections {
                 continue;
             }
             if let Some(live) = &live {
-                vectors
-                    .extend(live.vectors.write().extract_if(.., |id, _| !schema_of(&stored).fields.contains_key(id)));
+                vectors.extend(
+                    live.vectors
+                        .write()
+                        .extract_if(.., |id, _| !schema_of(&stored).fields.contains_key(id)),
+                );
             }
-            known.entries.insert(uid, Entry { stored: stored.into(), live });
+            known.entries.insert(
+                uid,
+                Entry {
+                    stored: stored.into(),
+                    live,
+                },
+            );
         }
         (collections, vectors)
     }

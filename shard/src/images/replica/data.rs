@@ -77,8 +77,12 @@ impl ReplicaData {
     ) -> Result<Self, StateError> {
         let table = state_table(store, group, generation)?;
         let applied = table.get(keys::APPLIED)?.map_or(Ok(0), |v| open_u64("index", &v))?;
-        let slots = table.get(keys::SLOTS)?.map_or(Ok(StoredSlots::default()), |v| open_message("slots", &v))?;
-        let removed = table.get(keys::REMOVED)?.map_or(Ok(0), |v| open_u64("size of removed data", &v))?;
+        let slots = table
+            .get(keys::SLOTS)?
+            .map_or(Ok(StoredSlots::default()), |v| open_message("slots", &v))?;
+        let removed = table
+            .get(keys::REMOVED)?
+            .map_or(Ok(0), |v| open_u64("size of removed data", &v))?;
         let slots = Arc::new(Slots::from_stored(slots));
         let data = Self {
             generation,
@@ -86,7 +90,12 @@ impl ReplicaData {
             checkpoints: checkpoints_of(store.path(), group, generation),
             collections: Collections::default(),
             apply_lock: Mutex::default(),
-            published: Mutex::new(Published { applied, slots, table: None, lease: Arc::default() }),
+            published: Mutex::new(Published {
+                applied,
+                slots,
+                table: None,
+                lease: Arc::default(),
+            }),
             retired: Mutex::default(),
             digest_history: Mutex::default(),
             recent_events: Mutex::new(RecentEvents::new(applied)),

@@ -30,8 +30,11 @@ impl DigestHistory {
 /// equal. `None` if there is no such index.
 pub fn compare(ours: &[DigestMark], theirs: &[DigestMark]) -> Option<(u64, bool)> {
     let at = |index: u64| theirs.iter().find(|their| their.applied_index == index);
-    let both = ours.iter().filter_map(|our| at(our.applied_index).map(|their| (our, their)));
-    both.max_by_key(|(our, _)| our.applied_index).map(|(our, their)| (our.applied_index, our.digest == their.digest))
+    let both = ours
+        .iter()
+        .filter_map(|our| at(our.applied_index).map(|their| (our, their)));
+    both.max_by_key(|(our, _)| our.applied_index)
+        .map(|(our, their)| (our.applied_index, our.digest == their.digest))
 }
 
 /// The newest index at which this replica has diverged: a majority of the group's `members` have the same digest there,
@@ -53,13 +56,19 @@ mod tests {
     use super::*;
 
     fn indexed(applied_index: u64, digest: u8) -> DigestMark {
-        DigestMark { applied_index, digest: vec![digest].into() }
+        DigestMark {
+            applied_index,
+            digest: vec![digest].into(),
+        }
     }
 
     #[test]
     fn the_newest_common_index_decides() {
         let ours = [indexed(64, 1), indexed(128, 2), indexed(150, 3)];
-        assert_eq!(compare(&ours, &[indexed(64, 1), indexed(128, 2), indexed(149, 9)]), Some((128, true)));
+        assert_eq!(
+            compare(&ours, &[indexed(64, 1), indexed(128, 2), indexed(149, 9)]),
+            Some((128, true))
+        );
         assert_eq!(compare(&ours, &[indexed(64, 1), indexed(128, 9)]), Some((128, false)));
         assert_eq!(compare(&ours, &[indexed(150, 3)]), Some((150, true)));
         assert_eq!(compare(&ours, &[indexed(149, 3)]), None);
@@ -72,11 +81,31 @@ mod tests {
         let same = vec![indexed(64, 1), indexed(128, 2)];
         let other = vec![indexed(64, 1), indexed(128, 9)];
         assert_eq!(diverged_at(&ours, &[other.clone(), other.clone()], 3), Some(128));
-        assert_eq!(diverged_at(&ours, &[other.clone(), same], 3), None, "the other one is wrong");
-        assert_eq!(diverged_at(&ours, std::slice::from_ref(&other), 3), None, "the third is not heard");
-        assert_eq!(diverged_at(&ours, &[other.clone(), vec![indexed(128, 8)]], 3), None, "no two agree");
-        assert_eq!(diverged_at(&ours, std::slice::from_ref(&other), 2), None, "one against one");
-        assert_eq!(diverged_at(&ours, &[other.clone(), vec![indexed(192, 9)]], 3), None, "not at the same index");
+        assert_eq!(
+            diverged_at(&ours, &[other.clone(), same], 3),
+            None,
+            "the other one is wrong"
+        );
+        assert_eq!(
+            diverged_at(&ours, std::slice::from_ref(&other), 3),
+            None,
+            "the third is not heard"
+        );
+        assert_eq!(
+            diverged_at(&ours, &[other.clone(), vec![indexed(128, 8)]], 3),
+            None,
+            "no two agree"
+        );
+        assert_eq!(
+            diverged_at(&ours, std::slice::from_ref(&other), 2),
+            None,
+            "one against one"
+        );
+        assert_eq!(
+            diverged_at(&ours, &[other.clone(), vec![indexed(192, 9)]], 3),
+            None,
+            "not at the same index"
+        );
         assert_eq!(diverged_at(&ours, &[], 1), None);
     }
 
@@ -84,6 +113,9 @@ mod tests {
     fn only_the_newest_are_kept() {
         let mut digests = DigestHistory::default();
         (0..200).for_each(|n| digests.add([indexed(n, 0)]));
-        assert_eq!((digests.0.len(), digests.0[0].applied_index), (HISTORY_LENGTH, 200 - HISTORY_LENGTH as u64));
+        assert_eq!(
+            (digests.0.len(), digests.0[0].applied_index),
+            (HISTORY_LENGTH, 200 - HISTORY_LENGTH as u64)
+        );
     }
 }

@@ -33,7 +33,9 @@ pub(in crate::images) fn current_generation(store: &Store, group: GroupId) -> Re
 /// Makes `generation` the one in use, durably.
 pub(in crate::images) fn switch_generation(store: &Store, group: GroupId, generation: u64) -> Result<(), StateError> {
     store.flush()?;
-    store.table(CATALOG)?.insert(group.to_be_bytes(), with_checksum(&generation.to_be_bytes()))?;
+    store
+        .table(CATALOG)?
+        .insert(group.to_be_bytes(), with_checksum(&generation.to_be_bytes()))?;
     Ok(store.flush()?)
 }
 

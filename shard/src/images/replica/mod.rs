@@ -49,7 +49,9 @@ impl Inner {
     ) -> Result<Self, StateError> {
         let generation = current_generation(&store, group)?;
         remove_other_generations(&store, group, generation)?;
-        let data = RwLock::new(Arc::new(ReplicaData::open(&store, group, generation, config, preloaded)?));
+        let data = RwLock::new(Arc::new(ReplicaData::open(
+            &store, group, generation, config, preloaded,
+        )?));
         Ok(Self {
             group,
             store,
@@ -69,7 +71,13 @@ impl Inner {
         &self,
         fill: impl FnOnce(&Table, &AtomicU64) -> Result<(), StateError>,
     ) -> Result<(), StateError> {
-        let Self { group, store, data, received, .. } = self;
+        let Self {
+            group,
+            store,
+            data,
+            received,
+            ..
+        } = self;
         let (config, generation) = (self.data().config.clone(), self.data().generation + 1);
         remove_generation(store, *group, generation)?;
         received.store(0, Ordering::Relaxed);

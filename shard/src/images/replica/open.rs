@@ -31,7 +31,11 @@ impl ReplicaData {
     ) -> Result<Indexes, StateError> {
         let (uid, config) = (stored.uid, &self.config);
         let fits = |found: &Indexes| {
-            found.vectors.read().iter().all(|(id, v)| Some(v.index.config()) == config.index(stored, *id).as_ref())
+            found
+                .vectors
+                .read()
+                .iter()
+                .all(|(id, v)| Some(v.index.config()) == config.index(stored, *id).as_ref())
         };
         let restore = || match checkpoint::read(&self.checkpoints, uid)? {
             Some(found) => Ok::<_, StateError>(Indexes::restore(stored, config, found)?),
@@ -45,8 +49,16 @@ impl ReplicaData {
                 Indexes::new(uid)
             }
         };
-        let images = Images { table: &*self.table, collection: stored };
-        for (field, config) in images.schema().fields.keys().filter_map(|id| Some((*id, config.index(stored, *id)?))) {
+        let images = Images {
+            table: &*self.table,
+            collection: stored,
+        };
+        for (field, config) in images
+            .schema()
+            .fields
+            .keys()
+            .filter_map(|id| Some((*id, config.index(stored, *id)?)))
+        {
             let vector = indexes.vector_or_new(field, config)?;
             // The checkpoint may end amid the embeddings of an image.
             self.catch_up_vector(&images, field, &vector, vector.index.stats().watermark)?;
@@ -88,7 +100,12 @@ impl ReplicaData {
         };
         let mut insert_later_until = |end: Version| {
             while let Some((_, doc)) = later.pop_front_if(|(version, _)| *version < end) {
-                insert(doc, images.value(field, doc)?.ok_or_else(|| damaged("version", "its value is missing"))?)?;
+                insert(
+                    doc,
+                    images
+                        .value(field, doc)?
+                        .ok_or_else(|| damaged("version", "its value is missing"))?,
+                )?;
             }
             Ok::<_, StateError>(())
         };
@@ -113,7 +130,10 @@ fn catch_up_attributes(images: &Images<TableView>, index: &mut AttributeIndex) -
             Some(*doc)
         })
     };
-    for entry in images.table.range(keys::changed_documents(uid, 0)..=keys::changed_documents(uid, u64::MAX)) {
+    for entry in images
+        .table
+        .range(keys::changed_documents(uid, 0)..=keys::changed_documents(uid, u64::MAX))
+    {
         let changed: ChangedDocuments = open_message("changed documents", &entry?.1)?;
         count += (changed.updated.len() + changed.removed.len()) as u64;
         updated.extend(ascending(changed.updated).filter(|doc| Some(*doc) <= index.last_key()));
@@ -129,10 +149,13 @@ fn catch_up_attributes(images: &Images<TableView>, index: &mut AttributeIndex) -
     for doc in updated {
         index.update(doc, &BTreeMap::new(), &images.attributes(doc)?);
     }
-    for document in
-        images.scan(index.last_key().map_or(0, |last| last + 1), &Vec::from_iter(stored::filterable(schema)))
-    {
-        let Document { doc, record, values, .. } = document?;
+    for document in images.scan(
+        index.last_key().map_or(0, |last| last + 1),
+        &Vec::from_iter(stored::filterable(schema)),
+    ) {
+        let Document {
+            doc, record, values, ..
+        } = document?;
         index.insert_image(doc, &record.id, inserted(&record), &values::filterable(schema, &values));
     }
     Ok(count)

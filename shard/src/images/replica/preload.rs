@@ -25,14 +25,19 @@ impl Preloads {
         groups.dedup_by_key(|(group, _)| *group);
         let preloads = groups.into_iter().take(count).map(|(group, generation)| {
             let (folder, config) = (checkpoints_of(store, group as GroupId, generation), config.clone());
-            (group as GroupId, spawn_blocking(move || read(&folder, generation, &config)))
+            (
+                group as GroupId,
+                spawn_blocking(move || read(&folder, generation, &config)),
+            )
         });
         Self(Mutex::new(preloads.collect()))
     }
 
     /// Waits for the preload of `group`, if there is one. Call this before anything else touches the group's checkpoints.
     pub(crate) async fn take(&self, group: GroupId) -> Preloaded {
-        let Some(preload) = self.0.lock().remove(&group) else { return Preloaded::new() };
+        let Some(preload) = self.0.lock().remove(&group) else {
+            return Preloaded::new();
+        };
         preload.await.unwrap_or_default()
     }
 

@@ -65,8 +65,12 @@ impl ReplicaData {
     /// A collection as it is now. Fails if it is dropped, which a caller with an old cluster map cannot know.
     pub(in crate::images) fn moment(&self, uid: u64) -> Result<Moment, StateError> {
         let published = self.published.lock();
-        let collection =
-            self.collections.stored(uid).unwrap_or_else(|| Arc::new(StoredCollection { uid, ..Default::default() }));
+        let collection = self.collections.stored(uid).unwrap_or_else(|| {
+            Arc::new(StoredCollection {
+                uid,
+                ..Default::default()
+            })
+        });
         if collection.dropped {
             return Err(StateError::Dropped);
         }
@@ -75,7 +79,10 @@ impl ReplicaData {
             applied: published.applied,
             slots: published.slots.clone(),
             table: published.table.clone().unwrap_or_else(|| self.table.view()),
-            vectors: indexes.as_ref().map(|indexes| indexes.vectors.read().clone()).unwrap_or_default(),
+            vectors: indexes
+                .as_ref()
+                .map(|indexes| indexes.vectors.read().clone())
+                .unwrap_or_default(),
             collection,
             indexes,
             _lease: published.lease.clone(),
@@ -114,10 +121,20 @@ impl ReplicaData {
 
     /// Writes a batch, and lets new reads see it. The caller holds the apply lock.
     pub(in crate::images) fn publish(&self, next: NextMoment) -> Result<(), StateError> {
-        let NextMoment { applied, slots, batch, removed_bytes, collections, mut index_changes } = next;
+        let NextMoment {
+            applied,
+            slots,
+            batch,
+            removed_bytes,
+            collections,
+            mut index_changes,
+        } = next;
         // The same batch may have dropped the collection.
         index_changes.retain(|uid, _| collections.get(uid).is_some_and(|stored| !stored.dropped));
-        let indexes: Vec<_> = index_changes.keys().map(|uid| self.collections.live_or_new(*uid)).collect();
+        let indexes: Vec<_> = index_changes
+            .keys()
+            .map(|uid| self.collections.live_or_new(*uid))
+            .collect();
         let mut retired = Vec::new();
         for (indexes, changes) in indexes.iter().zip(index_changes.values()) {
             self.change_vectors(indexes, &collections[&indexes.uid], changes, applied, &mut retired)?;
@@ -138,7 +155,9 @@ impl ReplicaData {
         (published.applied, published.slots, published.table) = (applied, slots, None);
         let lease = (!retired.is_empty()).then(|| Arc::downgrade(&std::mem::take(&mut published.lease)));
         drop((published, locked, dropped));
-        self.retired.lock().extend(lease.map(|lease| Retired { lease, values: retired }));
+        self.retired
+            .lock()
+            .extend(lease.map(|lease| Retired { lease, values: retired }));
         self.remove_retired();
         Ok(())
     }
@@ -157,7 +176,9 @@ impl ReplicaData {
                 IndexChange::AddEmbeddings { field, doc, ref value }
                     if let Some(config) = self.config.index(stored, field) =>
                 {
-                    indexes.vector_or_new(field, config)?.insert(doc, value.version, &open_embeddings(&value.bytes)?);
+                    indexes
+                        .vector_or_new(field, config)?
+                        .insert(doc, value.version, &open_embeddings(&value.bytes)?);
                 }
                 IndexChange::RemoveEmbeddings { field, version } if let Some(vector) = indexes.vector(field) => {
                     vector.retire(version, applied);

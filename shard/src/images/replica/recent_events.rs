@@ -16,7 +16,10 @@ pub(in crate::images) struct RecentEvents {
 
 impl RecentEvents {
     pub(super) fn new(applied: u64) -> Self {
-        Self { since: applied, last: HashMap::new() }
+        Self {
+            since: applied,
+            last: HashMap::new(),
+        }
     }
 
     /// Notes the events of the entries up to log `index`, before reads see them.
@@ -29,7 +32,12 @@ impl RecentEvents {
 
     /// What has happened after log `index`. Reads must have seen `applied_index` before this is called.
     pub(in crate::images) fn after(&self, index: u64, applied_index: u64) -> PollEventsResponse {
-        let subscriptions = self.last.iter().filter(|(_, last)| **last > index).map(|(key, _)| *key).collect();
+        let subscriptions = self
+            .last
+            .iter()
+            .filter(|(_, last)| **last > index)
+            .map(|(key, _)| *key)
+            .collect();
         PollEventsResponse {
             applied_index,
             subscriptions,
@@ -44,7 +52,10 @@ mod tests {
 
     #[test]
     fn a_poll_names_the_subscriptions_with_news_or_says_that_it_cannot() {
-        let key = |subscription_id| SubscriptionKey { collection_uid: 1, subscription_id };
+        let key = |subscription_id| SubscriptionKey {
+            collection_uid: 1,
+            subscription_id,
+        };
         let mut recent = RecentEvents::new(10);
         recent.note(11, [key(1), key(2)]);
         recent.note(12, [key(2)]);

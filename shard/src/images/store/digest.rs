@@ -59,8 +59,15 @@ mod tests {
 
     #[test]
     fn each_part_of_a_value_and_of_its_place_counts() {
-        let value = |version, bytes| StoredValue { version, bytes: Bytes::from_static(bytes) };
-        let record = |id: &str, create_micros| StoredRecord { id: id.into(), create_micros, ..Default::default() };
+        let value = |version, bytes| StoredValue {
+            version,
+            bytes: Bytes::from_static(bytes),
+        };
+        let record = |id: &str, create_micros| StoredRecord {
+            id: id.into(),
+            create_micros,
+            ..Default::default()
+        };
         let all = [
             of_value(1, 1, 1, &value(1, b"a")),
             of_value(2, 1, 1, &value(1, b"a")),

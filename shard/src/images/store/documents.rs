@@ -34,32 +34,65 @@ impl Document {
     }
 
     pub(crate) fn as_predecessor(&self) -> Predecessor<'_> {
-        Predecessor { record: &self.record, values: &self.values }
+        Predecessor {
+            record: &self.record,
+            values: &self.values,
+        }
     }
 
     /// Its values with their versions.
     pub(in crate::images) fn stored_values(&self) -> impl Iterator<Item = (FieldId, StoredValue)> {
         let versions = self.versions.values().zip(&self.values);
-        versions.map(|(&version, (field, bytes))| (*field, StoredValue { version, bytes: bytes.clone() }))
+        versions.map(|(&version, (field, bytes))| {
+            (
+                *field,
+                StoredValue {
+                    version,
+                    bytes: bytes.clone(),
+                },
+            )
+        })
     }
 
     /// Changes with the document id, and with each value that filters see. It must have all of these.
     pub(in crate::images) fn versions_digest(&self, schema: &StoredSchema) -> u64 {
         let versions = stored::filterable(schema).filter_map(|field| Some([field.into(), *self.versions.get(&field)?]));
-        let numbers: Vec<u8> = versions.flatten().chain([self.doc]).flat_map(u64::to_le_bytes).collect();
+        let numbers: Vec<u8> = versions
+            .flatten()
+            .chain([self.doc])
+            .flat_map(u64::to_le_bytes)
+            .collect();
         xxhash_rust::xxh3::xxh3_64(&numbers)
     }
 
     /// The put that stores it again, if it has all its values.
     pub(in crate::images) fn into_put(self) -> PutRecord {
-        let (StoredRecord { id, content_digest, create_micros }, mode) = (self.record, PutMode::Restore.into());
-        PutRecord { id, mode, values: self.values, content_digest, create_micros, ..PutRecord::default() }
+        let (
+            StoredRecord {
+                id,
+                content_digest,
+                create_micros,
+            },
+            mode,
+        ) = (self.record, PutMode::Restore.into());
+        PutRecord {
+            id,
+            mode,
+            values: self.values,
+            content_digest,
+            create_micros,
+            ..PutRecord::default()
+        }
     }
 }
 
 /// The fields of a collection; none if it is dropped.
 pub(crate) fn schema_of(collection: &StoredCollection) -> &StoredSchema {
-    static NONE: StoredSchema = StoredSchema { last_id: 0, fields: BTreeMap::new(), quantization: 0 };
+    static NONE: StoredSchema = StoredSchema {
+        last_id: 0,
+        fields: BTreeMap::new(),
+        quantization: 0,
+    };
     collection.schema.as_ref().unwrap_or(&NONE)
 }
 
@@ -90,7 +123,10 @@ impl<'a, T: Lookup> Images<'a, T> {
         if self.collection.dropped {
             return Ok(None);
         }
-        self.table.look_up(&keys::id(self.collection.uid, id))?.map(|value| open_u64("id entry", &value)).transpose()
+        self.table
+            .look_up(&keys::id(self.collection.uid, id))?
+            .map(|value| open_u64("id entry", &value))
+            .transpose()
     }
 
     pub(in crate::images) fn record(&self, doc: DocId) -> Result<Option<StoredRecord>, StateError> {
@@ -102,7 +138,8 @@ impl<'a, T: Lookup> Images<'a, T> {
 
     /// The record of a document that an id or an index of the same moment names.
     pub(in crate::images) fn known_record(&self, doc: DocId) -> Result<StoredRecord, StateError> {
-        self.record(doc)?.ok_or_else(|| damaged("record", "an id or an index names one that does not exist"))
+        self.record(doc)?
+            .ok_or_else(|| damaged("record", "an id or an index names one that does not exist"))
     }
 
     pub(in crate::images) fn value(&self, field: FieldId, doc: DocId) -> Result<Option<StoredValue>, StateError> {
@@ -122,7 +159,11 @@ impl<'a, T: Lookup> Images<'a, T> {
         record: StoredRecord,
         fields: impl IntoIterator<Item = FieldId>,
     ) -> Result<Document, StateError> {
-        let mut document = Document { doc, record, ..Document::default() };
+        let mut document = Document {
+            doc,
+            record,
+            ..Document::default()
+        };
         for field in fields {
             if !document.values.contains_key(&field)
                 && let Some(value) = self.value(field, doc)?
@@ -139,7 +180,9 @@ impl<'a, T: Lookup> Images<'a, T> {
         id: &str,
         fields: impl IntoIterator<Item = FieldId>,
     ) -> Result<Option<Document>, StateError> {
-        self.doc_of(id)?.map(|doc| self.with_values(doc, self.known_record(doc)?, fields)).transpose()
+        self.doc_of(id)?
+            .map(|doc| self.with_values(doc, self.known_record(doc)?, fields))
+            .transpose()
     }
 
     /// What filters see of a document.
@@ -154,19 +197,28 @@ impl Images<'_, TableView> {
     pub(in crate::images) fn scan(&self, first: DocId, fields: &[FieldId]) -> Documents {
         let (table, uid) = (self.table, self.collection.uid);
         let fields = fields.iter().filter(|field| self.collection.totals.contains_key(field));
-        let mut columns: Vec<_> =
-            fields.map(|&field| (field, values_from(table, uid, field, first).peekable())).collect();
-        Box::new(table.range(keys::record(uid, first)..=keys::record(uid, DocId::MAX)).map(move |entry| {
-            let (key, record) = entry?;
-            let (doc, record) = (keys::trailing_key(&key)?, open_message("record", &record)?);
-            let mut document = Document { doc, record, ..Document::default() };
-            for (field, column) in &mut columns {
-                if let Some(own) = column.next_if(|next| next.as_ref().map_or(true, |(of, _)| *of == doc)) {
-                    document.add(*field, own?.1);
-                }
-            }
-            Ok(document)
-        }))
+        let mut columns: Vec<_> = fields
+            .map(|&field| (field, values_from(table, uid, field, first).peekable()))
+            .collect();
+        Box::new(
+            table
+                .range(keys::record(uid, first)..=keys::record(uid, DocId::MAX))
+                .map(move |entry| {
+                    let (key, record) = entry?;
+                    let (doc, record) = (keys::trailing_key(&key)?, open_message("record", &record)?);
+                    let mut document = Document {
+                        doc,
+                        record,
+                        ..Document::default()
+                    };
+                    for (field, column) in &mut columns {
+                        if let Some(own) = column.next_if(|next| next.as_ref().map_or(true, |(of, _)| *of == doc)) {
+                            document.add(*field, own?.1);
+                        }
+                    }
+                    Ok(document)
+                }),
+        )
     }
 
     /// The documents before `end`, the newest first, without values.
@@ -193,17 +245,21 @@ pub(in crate::images) fn values_from(
     field: FieldId,
     first: DocId,
 ) -> impl Iterator<Item = Result<(DocId, StoredValue), StateError>> + Send + use<> {
-    table.range(keys::value(uid, field, first)..=keys::value(uid, field, DocId::MAX)).map(|entry| {
-        let (key, value) = entry?;
-        let doc = keys::trailing_key(&key)?;
-        Ok((doc, open_value(doc, &value)?))
-    })
+    table
+        .range(keys::value(uid, field, first)..=keys::value(uid, field, DocId::MAX))
+        .map(|entry| {
+            let (key, value) = entry?;
+            let doc = keys::trailing_key(&key)?;
+            Ok((doc, open_value(doc, &value)?))
+        })
 }
 
 /// A value is stored after the distance of its version from its document.
 pub(in crate::images) fn open_value(doc: DocId, stored: &[u8]) -> Result<StoredValue, StateError> {
     let mut rest = open("value", stored)?;
-    let version = decode_varint(&mut rest).ok().and_then(|distance| doc.checked_add(distance));
+    let version = decode_varint(&mut rest)
+        .ok()
+        .and_then(|distance| doc.checked_add(distance));
     Ok(StoredValue {
         version: version.ok_or_else(|| damaged("value", "it has no version"))?,
         bytes: Bytes::copy_from_slice(rest),
@@ -217,5 +273,8 @@ pub(in crate::images) fn open_embeddings(value: &Bytes) -> Result<Embeddings, St
 
 /// The payload of the value at a table key. Errors name it as `what`.
 pub(in crate::images) fn payload(table: &TableView, key: &[u8], what: &str) -> Result<Option<Bytes>, StateError> {
-    table.get(key)?.map(|value| open(what, &value).map(Bytes::copy_from_slice)).transpose()
+    table
+        .get(key)?
+        .map(|value| open(what, &value).map(Bytes::copy_from_slice))
+        .transpose()
 }

@@ -26,8 +26,16 @@ pub(in crate::images) fn add_sent(
     values: &Values,
 ) {
     add(hasher, content_digest);
-    let was_sent = |id| schema.fields.get(id).is_some_and(|field| is_sent(field, content_digest));
-    values.iter().filter(|(id, _)| was_sent(id)).for_each(|(_, value)| add(hasher, value));
+    let was_sent = |id| {
+        schema
+            .fields
+            .get(id)
+            .is_some_and(|field| is_sent(field, content_digest))
+    };
+    values
+        .iter()
+        .filter(|(id, _)| was_sent(id))
+        .for_each(|(_, value)| add(hasher, value));
 }
 
 /// Adds bytes in a way that tells where they end.

@@ -11,7 +11,11 @@ use crate::group::state_machine::StateError;
 use crate::store::{Batch, Lookup, TableView};
 
 /// The last of all places.
-pub(in crate::images) const END: EventPlace = EventPlace { subscription_id: u64::MAX, origin: u32::MAX, key: u64::MAX };
+pub(in crate::images) const END: EventPlace = EventPlace {
+    subscription_id: u64::MAX,
+    origin: u32::MAX,
+    key: u64::MAX,
+};
 
 pub(in crate::images) fn place_of(event: &StoredEvent) -> EventPlace {
     event.place.unwrap_or_default()
@@ -23,7 +27,10 @@ fn bytes_of(event: &StoredEvent) -> u64 {
 
 /// Adds an event or a head to `batch`, and to the digest of its `collection`. Its place must be free.
 pub(in crate::images) fn write_event(batch: &mut Batch, collection: &mut StoredCollection, event: &StoredEvent) {
-    batch.insert(keys::event(collection.uid, place_of(event)), message_with_checksum(event));
+    batch.insert(
+        keys::event(collection.uid, place_of(event)),
+        message_with_checksum(event),
+    );
     collection.event_bytes += bytes_of(event);
     digest::add(&mut collection.events_digest, digest::of_event(collection.uid, event));
 }
@@ -40,7 +47,10 @@ pub(in crate::images) fn event(
     uid: u64,
     place: EventPlace,
 ) -> Result<Option<StoredEvent>, StateError> {
-    table.look_up(&keys::event(uid, place))?.map(|value| open_message("event", &value)).transpose()
+    table
+        .look_up(&keys::event(uid, place))?
+        .map(|value| open_message("event", &value))
+        .transpose()
 }
 
 /// The events and heads from place `first` to place `last`, in order.
@@ -50,5 +60,7 @@ pub(in crate::images) fn events_between(
     first: EventPlace,
     last: EventPlace,
 ) -> impl Iterator<Item = Result<StoredEvent, StateError>> + Send + use<> {
-    table.range(keys::event(uid, first)..=keys::event(uid, last)).map(|entry| open_message("event", &entry?.1))
+    table
+        .range(keys::event(uid, first)..=keys::event(uid, last))
+        .map(|entry| open_message("event", &entry?.1))
 }

@@ -24,20 +24,32 @@ impl Expiry {
     /// The images that a read must omit; `None` if images of the collection do not expire.
     pub fn of(header: &GroupRequestHeader) -> Option<Self> {
         let until = header.now.filter(|_| !header.expiry_attribute.is_empty())?;
-        Some(Self { attribute: header.expiry_attribute.clone(), until })
+        Some(Self {
+            attribute: header.expiry_attribute.clone(),
+            until,
+        })
     }
 
     /// A filter that expired images satisfy.
     pub fn filter(&self) -> Filter {
-        let until = AttributeValue { kind: Some(Kind::TimestampValue(self.until)) };
-        let range =
-            RangeCondition { attribute: self.attribute.clone(), lower: None, upper: Some(Upper::AtMost(until)) };
+        let until = AttributeValue {
+            kind: Some(Kind::TimestampValue(self.until)),
+        };
+        let range = RangeCondition {
+            attribute: self.attribute.clone(),
+            lower: None,
+            upper: Some(Upper::AtMost(until)),
+        };
         Filter::from(Condition::Range(range))
     }
 
     /// Whether an image has expired. `values` must have its attributes.
     pub fn includes(&self, values: &Values) -> bool {
         !self.attribute.is_empty()
-            && matches(&self.filter(), "", &values::attributes_value(values, ATTRIBUTES).attributes)
+            && matches(
+                &self.filter(),
+                "",
+                &values::attributes_value(values, ATTRIBUTES).attributes,
+            )
     }
 }

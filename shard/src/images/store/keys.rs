@@ -84,7 +84,11 @@ pub(in crate::images) fn id(uid: u64, id: impl AsRef<[u8]>) -> Vec<u8> {
 /// Decodes an entry under [`id`]: the image's id and its document id.
 pub(in crate::images) fn open_id(table_key: &[u8], value: &[u8]) -> Result<(String, DocId), StateError> {
     let id = table_key.get(9..).and_then(|id| std::str::from_utf8(id).ok());
-    Ok((id.ok_or_else(|| damaged("id entry", "its key is not an id"))?.to_owned(), open_u64("id entry", value)?))
+    Ok((
+        id.ok_or_else(|| damaged("id entry", "its key is not an id"))?
+            .to_owned(),
+        open_u64("id entry", value)?,
+    ))
 }
 pub(in crate::images) fn record(uid: u64, doc: DocId) -> Vec<u8> {
     join(b'r', uid, &doc.to_be_bytes())
@@ -112,11 +116,17 @@ pub(in crate::images) fn dropped_field(uid: u64, field: FieldId) -> Vec<u8> {
 }
 /// The inverse of [`dropped_field`].
 pub(in crate::images) fn open_dropped_field(table_key: &[u8]) -> Result<(u64, FieldId), StateError> {
-    let (rest, field) = table_key.split_last_chunk().ok_or_else(|| damaged("table", "a key is truncated"))?;
+    let (rest, field) = table_key
+        .split_last_chunk()
+        .ok_or_else(|| damaged("table", "a key is truncated"))?;
     Ok((trailing_key(rest)?, FieldId::from_be_bytes(*field)))
 }
 pub(in crate::images) fn outcome(index: u64, position: u32) -> Vec<u8> {
-    if position == 0 { join(b'q', index, &[]) } else { join(b'q', index, &position.to_be_bytes()) }
+    if position == 0 {
+        join(b'q', index, &[])
+    } else {
+        join(b'q', index, &position.to_be_bytes())
+    }
 }
 pub(in crate::images) fn request(uid: u64, request_id: &str) -> Vec<u8> {
     join(b'u', uid, request_id.as_bytes())
@@ -126,8 +136,21 @@ pub(in crate::images) fn moving_change(move_id: u64, uid: u64, key: Version) -> 
 }
 
 pub(in crate::images) fn event(uid: u64, place: EventPlace) -> Vec<u8> {
-    let EventPlace { subscription_id, origin, key } = place;
-    join(b's', uid, &[&subscription_id.to_be_bytes()[..], &origin.to_be_bytes(), &key.to_be_bytes()].concat())
+    let EventPlace {
+        subscription_id,
+        origin,
+        key,
+    } = place;
+    join(
+        b's',
+        uid,
+        &[
+            &subscription_id.to_be_bytes()[..],
+            &origin.to_be_bytes(),
+            &key.to_be_bytes(),
+        ]
+        .concat(),
+    )
 }
 
 /// Prefix of all changes during one slot move.
@@ -146,7 +169,9 @@ pub(in crate::images) fn field_contents(uid: u64, field: FieldId) -> [Vec<u8>; 3
 
 /// The document id, version or log index at the end of a table key.
 pub(in crate::images) fn trailing_key(table_key: &[u8]) -> Result<DocId, StateError> {
-    let key = table_key.last_chunk().ok_or_else(|| damaged("table", "a key is truncated"))?;
+    let key = table_key
+        .last_chunk()
+        .ok_or_else(|| damaged("table", "a key is truncated"))?;
     Ok(DocId::from_be_bytes(*key))
 }
 

@@ -14,7 +14,11 @@ use crate::store::{Batch, Lookup, Table, TableView};
 
 /// That within which a request id is unique: the command's `request_scope`, or else its collection.
 pub(in crate::images) fn scope(request_scope: u64, collection_uid: u64) -> u64 {
-    if request_scope == 0 { collection_uid } else { request_scope }
+    if request_scope == 0 {
+        collection_uid
+    } else {
+        request_scope
+    }
 }
 
 /// The [`scope`] of an outcome's request id.
@@ -30,10 +34,18 @@ pub(in crate::images) fn of_request(
     scope: u64,
     request_id: &str,
 ) -> Result<Vec<StoredOutcome>, StateError> {
-    let value = table.look_up(&keys::request(scope, request_id))?.filter(|_| !broken::forgets_answer(request_id));
+    let value = table
+        .look_up(&keys::request(scope, request_id))?
+        .filter(|_| !broken::forgets_answer(request_id));
     let Some(value) = value else { return Ok(Vec::new()) };
-    let numbers = open("request", &value)?.as_chunks().0.iter().map(|bytes| u128::from_be_bytes(*bytes));
-    let remembered = numbers.map(|n| ((n >> 64) as u64, n as u32)).filter(|(index, _)| *index > forgotten);
+    let numbers = open("request", &value)?
+        .as_chunks()
+        .0
+        .iter()
+        .map(|bytes| u128::from_be_bytes(*bytes));
+    let remembered = numbers
+        .map(|n| ((n >> 64) as u64, n as u32))
+        .filter(|(index, _)| *index > forgotten);
     let read = |(index, position)| match table.look_up(&keys::outcome(index, position))? {
         Some(value) => open_message("outcome", &value),
         None => Err(damaged("request", "its outcome is missing")),
@@ -44,12 +56,20 @@ pub(in crate::images) fn of_request(
 /// Adds `outcome` to `batch`, beside `known`: the other outcomes of its request.
 pub(in crate::images) fn add(batch: &mut Batch, mut known: Vec<StoredOutcome>, outcome: StoredOutcome) {
     let request = keys::request(scope_of(&outcome), &outcome.request_id);
-    batch.insert(keys::outcome(outcome.index, outcome.position), message_with_checksum(&outcome));
+    batch.insert(
+        keys::outcome(outcome.index, outcome.position),
+        message_with_checksum(&outcome),
+    );
     known.retain(|other| (other.index, other.position) != (outcome.index, outcome.position));
     known.push(outcome);
     // For each outcome its log index and position, 8 bytes each.
-    let numbers = known.iter().flat_map(|outcome| [outcome.index, outcome.position.into()]);
-    batch.insert(request, with_checksum(&numbers.flat_map(u64::to_be_bytes).collect::<Vec<_>>()));
+    let numbers = known
+        .iter()
+        .flat_map(|outcome| [outcome.index, outcome.position.into()]);
+    batch.insert(
+        request,
+        with_checksum(&numbers.flat_map(u64::to_be_bytes).collect::<Vec<_>>()),
+    );
 }
 
 /// The outcomes after log index `after`, up to `until`, oldest first.
@@ -70,7 +90,11 @@ pub(in crate::images) fn open_table(table: &Table) -> Result<u64, StateError> {
     }
     for outcome in between(&table.view(), 0, u64::MAX) {
         let (outcome, mut batch) = (outcome?, Batch::default());
-        add(&mut batch, of_request(&**table, 0, scope_of(&outcome), &outcome.request_id)?, outcome);
+        add(
+            &mut batch,
+            of_request(&**table, 0, scope_of(&outcome), &outcome.request_id)?,
+            outcome,
+        );
         table.apply(batch)?;
     }
     table.insert(keys::FORGOTTEN, with_checksum(&0u64.to_be_bytes()))?;

@@ -25,18 +25,30 @@ pub(in crate::images) struct Slots {
 pub fn slot_set(ranges: &[SlotRange]) -> SlotSet {
     let mut set = SlotSet::default();
     let within = |slot: u32| u16::try_from(slot).unwrap_or(u16::MAX);
-    ranges.iter().for_each(|range| set.insert_all(within(range.first)..=within(range.last)));
+    ranges
+        .iter()
+        .for_each(|range| set.insert_all(within(range.first)..=within(range.last)));
     set
 }
 
 /// The slots as the fewest possible ranges.
 pub(crate) fn slot_ranges(set: &SlotSet) -> Vec<SlotRange> {
-    set.ranges().into_iter().map(|(first, last)| SlotRange { first: first.into(), last: last.into() }).collect()
+    set.ranges()
+        .into_iter()
+        .map(|(first, last)| SlotRange {
+            first: first.into(),
+            last: last.into(),
+        })
+        .collect()
 }
 
 impl Slots {
     pub(in crate::images) fn from_stored(stored: StoredSlots) -> Self {
-        let mut slots = Self { current_move: stored.r#move, last_move_id: stored.last_move_id, ..Self::default() };
+        let mut slots = Self {
+            current_move: stored.r#move,
+            last_move_id: stored.last_move_id,
+            ..Self::default()
+        };
         for hold in &stored.holds {
             slots.set(&slot_set(hold.slots.as_slice()), hold.state());
         }
@@ -48,22 +60,40 @@ impl Slots {
         for (slot, state) in (0u32..).zip(self.states.iter().flat_map(|s| s.iter().copied())) {
             let state = state as i32;
             match holds.last_mut() {
-                Some(SlotHold { slots: Some(range), state: last }) if *last == state => range.last = slot,
-                _ => holds.push(SlotHold { slots: Some(SlotRange { first: slot, last: slot }), state }),
+                Some(SlotHold {
+                    slots: Some(range),
+                    state: last,
+                }) if *last == state => range.last = slot,
+                _ => holds.push(SlotHold {
+                    slots: Some(SlotRange {
+                        first: slot,
+                        last: slot,
+                    }),
+                    state,
+                }),
             }
         }
         holds.retain(|hold| hold.state() != SlotState::Unspecified);
-        StoredSlots { holds, r#move: self.current_move.clone(), last_move_id: self.last_move_id }
+        StoredSlots {
+            holds,
+            r#move: self.current_move.clone(),
+            last_move_id: self.last_move_id,
+        }
     }
 
     pub(in crate::images) fn state(&self, slot: u16) -> SlotState {
         let states = self.states.as_ref();
-        states.and_then(|s| s.get(usize::from(slot)).copied()).unwrap_or(SlotState::Unspecified)
+        states
+            .and_then(|s| s.get(usize::from(slot)).copied())
+            .unwrap_or(SlotState::Unspecified)
     }
 
     /// Whether images of the slot may be written.
     pub(in crate::images) fn is_writable(&self, slot: u16) -> bool {
-        matches!(self.state(slot), SlotState::Unspecified | SlotState::Owned | SlotState::Leaving)
+        matches!(
+            self.state(slot),
+            SlotState::Unspecified | SlotState::Owned | SlotState::Leaving
+        )
     }
 
     /// Whether images of the slot may be read.
@@ -104,7 +134,10 @@ impl Slots {
             SlotAction::Forget => (SlotState::Gone, SlotState::Gone),
             SlotAction::Unspecified => return None,
         };
-        let current_move = self.current_move.as_mut().filter(|m| m.move_id == step.move_id && m.state() == before)?;
+        let current_move = self
+            .current_move
+            .as_mut()
+            .filter(|m| m.move_id == step.move_id && m.state() == before)?;
         if step.action() == SlotAction::Accept {
             let cursor = current_move.cursor.unwrap_or_default();
             if cursor.until != 0 || cursor.index < step.imported_index {
@@ -169,12 +202,18 @@ impl Slots {
     }
 
     fn set(&mut self, slots: &SlotSet, state: SlotState) {
-        let states = self.states.get_or_insert_with(|| vec![SlotState::Unspecified; SLOTS.into()].into());
+        let states = self
+            .states
+            .get_or_insert_with(|| vec![SlotState::Unspecified; SLOTS.into()].into());
         for slot in slots.iter() {
             states[usize::from(slot)] = state;
         }
         // Released slots count until their records are purged.
-        let leaving = self.current_move.as_ref().map(|m| slot_set(&m.slots)).unwrap_or_default();
+        let leaving = self
+            .current_move
+            .as_ref()
+            .map(|m| slot_set(&m.slots))
+            .unwrap_or_default();
         let holds = |slot: &u16| match self.state(*slot) {
             SlotState::Unspecified => false,
             SlotState::Gone => leaving.contains(*slot),
@@ -192,11 +231,25 @@ mod tests {
 
     fn step(slots: &mut Slots, move_id: u64, action: SlotAction) -> bool {
         let ranges = vec![SlotRange { first: 10, last: 19 }];
-        slots.step(7, &StepSlots { move_id, action: action.into(), slots: ranges, imported_index: 5 }).is_some()
+        slots
+            .step(
+                7,
+                &StepSlots {
+                    move_id,
+                    action: action.into(),
+                    slots: ranges,
+                    imported_index: 5,
+                },
+            )
+            .is_some()
     }
 
     fn at(index: u64, until: u64) -> SlotCursor {
-        SlotCursor { index, until, ..SlotCursor::default() }
+        SlotCursor {
+            index,
+            until,
+            ..SlotCursor::default()
+        }
     }
 
     #[test]

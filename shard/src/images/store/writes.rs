@@ -51,10 +51,19 @@ pub(in crate::images) fn write_value(
     batch.insert(keys::value(uid, field, doc), with_checksum(&stored));
     // A vector index takes its rows in the order of their versions, also after a restart.
     if value.version != doc && has_vector_index(collection, field) {
-        batch.insert(keys::later_version(uid, field, value.version), with_checksum(&doc.to_be_bytes()));
+        batch.insert(
+            keys::later_version(uid, field, value.version),
+            with_checksum(&doc.to_be_bytes()),
+        );
     }
-    if schema_of(collection).fields.get(&field).is_some_and(stored::is_filterable) {
-        collection.largest_attribute_bytes = collection.largest_attribute_bytes.max(stored::cost(&value.bytes) as u64);
+    if schema_of(collection)
+        .fields
+        .get(&field)
+        .is_some_and(stored::is_filterable)
+    {
+        collection.largest_attribute_bytes = collection
+            .largest_attribute_bytes
+            .max(stored::cost(&value.bytes) as u64);
     }
     count(collection, field, doc, value, 1);
 }
@@ -78,12 +87,18 @@ pub(in crate::images) fn remove_value(
 }
 
 pub(in crate::images) fn has_vector_index(collection: &StoredCollection, field: FieldId) -> bool {
-    schema_of(collection).fields.get(&field).is_some_and(stored::has_embeddings)
+    schema_of(collection)
+        .fields
+        .get(&field)
+        .is_some_and(stored::has_embeddings)
 }
 
 fn count(collection: &mut StoredCollection, field: FieldId, doc: DocId, value: &StoredValue, images: i64) {
     let own = digest::of_value(collection.uid, field, doc, value);
-    let (change, totals) = (if images > 0 { own } else { -own }, collection.totals.entry(field).or_default());
+    let (change, totals) = (
+        if images > 0 { own } else { -own },
+        collection.totals.entry(field).or_default(),
+    );
     totals.image_count = totals.image_count.saturating_add_signed(images);
     totals.bytes = totals.bytes.saturating_add_signed(images * value.bytes.len() as i64);
     digest::add(&mut totals.digest, change);
@@ -100,5 +115,9 @@ pub(in crate::images) fn data_bytes(collection: &StoredCollection) -> u64 {
 
 /// What is stored of a dropped collection.
 pub(in crate::images) fn dropped(uid: u64) -> StoredCollection {
-    StoredCollection { uid, dropped: true, ..StoredCollection::default() }
+    StoredCollection {
+        uid,
+        dropped: true,
+        ..StoredCollection::default()
+    }
 }

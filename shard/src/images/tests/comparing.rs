@@ -26,7 +26,9 @@ fn apply_in_chunks(state: &ImageState, log: &[(u64, Command)], rng: &mut StdRng)
             index: *index,
             command: Some(encode("", UID, command.clone())),
         };
-        state.apply(chunk.iter().map(entry).collect(), Bytes::from_static(b"raft")).unwrap();
+        state
+            .apply(chunk.iter().map(entry).collect(), Bytes::from_static(b"raft"))
+            .unwrap();
         rest = after;
     }
 }
@@ -41,24 +43,47 @@ fn replicas_are_compared_at_equal_indexes() {
     apply_in_chunks(&states[0], &log, &mut rng);
     // It is behind, and is compared at the newest index that both have reached.
     apply_in_chunks(&states[1], &log[..200], &mut rng);
-    assert_eq!(compare(&states[0].digest_history(), &states[1].digest_history()), Some((192, true)));
+    assert_eq!(
+        compare(&states[0].digest_history(), &states[1].digest_history()),
+        Some((192, true))
+    );
     apply_in_chunks(&states[1], &log[200..], &mut rng);
-    assert_eq!(compare(&states[0].digest_history(), &states[1].digest_history()), Some((300, true)));
+    assert_eq!(
+        compare(&states[0].digest_history(), &states[1].digest_history()),
+        Some((300, true))
+    );
 
     // One image gets another embedding.
     let mut other = log.clone();
-    let changed = other.iter().position(|(index, command)| *index > 130 && matches!(command, Command::Put(_))).unwrap();
+    let changed = other
+        .iter()
+        .position(|(index, command)| *index > 130 && matches!(command, Command::Put(_)))
+        .unwrap();
     other[changed].1 = put(&[("odd".to_owned(), unit(&mut rng))]);
     apply_in_chunks(&states[2], &other[..250], &mut rng);
-    assert_eq!(compare(&states[0].digest_history(), &states[2].digest_history()), Some((192, false)));
+    assert_eq!(
+        compare(&states[0].digest_history(), &states[2].digest_history()),
+        Some((192, false))
+    );
 }
 
 #[test]
 fn measuring_recall_keeps_no_old_versions_of_the_store_while_it_rests() {
     let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let state = open(&dir);
-    apply(&state, 1, put(&Vec::from_iter((0..600).map(|i| (format!("i{i}"), unit(&mut rng))))));
-    let answered = AnsweredQuery { uid: UID, field: FIRST, query: unit(&mut rng), k: 1, hits: Vec::new(), applied: 1 };
+    apply(
+        &state,
+        1,
+        put(&Vec::from_iter((0..600).map(|i| (format!("i{i}"), unit(&mut rng))))),
+    );
+    let answered = AnsweredQuery {
+        uid: UID,
+        field: FIRST,
+        query: unit(&mut rng),
+        k: 1,
+        hits: Vec::new(),
+        applied: 1,
+    };
     let rest = || {
         (0..8).for_each(|_| state.data().table.release_old_versions().unwrap());
         until("old versions are released", || {
@@ -67,7 +92,10 @@ fn measuring_recall_keeps_no_old_versions_of_the_store_while_it_rests() {
         });
         true
     };
-    assert_eq!(state.recall(&answered, rest).unwrap(), Some(Recall { expected: 1, found: 0 }));
+    assert_eq!(
+        state.recall(&answered, rest).unwrap(),
+        Some(Recall { expected: 1, found: 0 })
+    );
 }
 
 #[test]
@@ -78,25 +106,51 @@ fn recall_counts_missed_images_but_not_later_changes() {
 fn measure_recall(has_codes: bool) {
     let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let codes_above_bytes = if has_codes { 0 } else { usize::MAX };
-    let config = ImagesConfig { codes_above_bytes, ..ImagesConfig::default() };
+    let config = ImagesConfig {
+        codes_above_bytes,
+        ..ImagesConfig::default()
+    };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     let items: Vec<_> = (0..600).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     apply(&state, 1, put(&items));
     let index = state.data().collections.live(UID).unwrap().vector(FIRST).unwrap();
     until("the index has its form", || index.index.has_codes() == has_codes);
     let query = unit(&mut rng);
-    let thorough = GroupQuery { accuracy: Some(10.0), ..nearest(FIRST, &query, 10) };
+    let thorough = GroupQuery {
+        accuracy: Some(10.0),
+        ..nearest(FIRST, &query, 10)
+    };
     let hits = state.find(thorough, None).unwrap();
-    let answered = AnsweredQuery { uid: UID, field: FIRST, query, k: 10, hits, applied: 1 };
+    let answered = AnsweredQuery {
+        uid: UID,
+        field: FIRST,
+        query,
+        k: 10,
+        hits,
+        applied: 1,
+    };
     let measured = |answered: &AnsweredQuery| state.recall(answered, || true).unwrap().unwrap();
-    assert_eq!(measured(&answered), Recall { expected: 10, found: 10 });
+    assert_eq!(
+        measured(&answered),
+        Recall {
+            expected: 10,
+            found: 10
+        }
+    );
     let mut worse = answered.clone();
     worse.hits.remove(3);
     assert_eq!(measured(&worse), Recall { expected: 10, found: 9 });
     assert_eq!(state.recall(&answered, || false).unwrap(), None);
 
     let ids = vec![answered.hits[0].id.clone()];
-    apply(&state, 2, Command::Delete(DeleteRecords { ids, ..Default::default() }));
+    apply(
+        &state,
+        2,
+        Command::Delete(DeleteRecords {
+            ids,
+            ..Default::default()
+        }),
+    );
     apply(&state, 3, put(&[("new".to_owned(), answered.query.clone())]));
     assert_eq!(measured(&answered), Recall { expected: 9, found: 9 });
 }

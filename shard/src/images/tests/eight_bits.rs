@@ -21,18 +21,27 @@ pub(super) fn near(rng: &mut StdRng, centres: &[Vec<f32>], spread: f32, change: 
 }
 
 pub(super) fn put_in_eight_bits(state: &ImageState, index: u64, items: &[(String, Vec<f32>)]) {
-    let schema =
-        one_vector(WIDE_DIMENSION).map(|schema| StoredSchema { quantization: Quantization::I8.into(), ..schema });
-    apply(state, index, put_in(schema, items.iter().map(|(id, v)| embedded(id, v)).collect()));
+    let schema = one_vector(WIDE_DIMENSION).map(|schema| StoredSchema {
+        quantization: Quantization::I8.into(),
+        ..schema
+    });
+    apply(
+        state,
+        index,
+        put_in(schema, items.iter().map(|(id, v)| embedded(id, v)).collect()),
+    );
 }
 
 /// Recall@10 with most images in the graph, and more unindexed ones than candidates from the graph.
 fn recall(spread: f32, change: fn(f32, usize) -> f32) -> f64 {
     let dir = tempfile::tempdir().unwrap();
     let mut rng = StdRng::seed_from_u64(seed());
-    let centres: Vec<Vec<f32>> =
-        (0..40).map(|_| (0..WIDE_DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect()).collect();
-    let items: Vec<_> = (0..3_300).map(|i| (format!("i{i}"), near(&mut rng, &centres, spread, change))).collect();
+    let centres: Vec<Vec<f32>> = (0..40)
+        .map(|_| (0..WIDE_DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect())
+        .collect();
+    let items: Vec<_> = (0..3_300)
+        .map(|i| (format!("i{i}"), near(&mut rng, &centres, spread, change)))
+        .collect();
     let state = open(&dir);
     let (first, rest) = items.split_at(3_000);
     for (index, chunk) in (1..).zip(first.chunks(100)) {
@@ -46,7 +55,10 @@ fn recall(spread: f32, change: fn(f32, usize) -> f32) -> f64 {
         let mut exact: Vec<(f32, &String)> = items.iter().map(|(id, v)| (dot(&query, v), id)).collect();
         exact.sort_by(|a, b| b.0.total_cmp(&a.0));
         let hits = state.search(&query, 10).unwrap();
-        found += hits.iter().filter(|hit| exact[..10].iter().any(|(_, id)| **id == hit.id)).count();
+        found += hits
+            .iter()
+            .filter(|hit| exact[..10].iter().any(|(_, id)| **id == hit.id))
+            .count();
     }
     found as f64 / (10 * queries) as f64
 }

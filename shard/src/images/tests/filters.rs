@@ -30,7 +30,12 @@ fn put(items: &[(String, Vec<f32>, Attributes)], put_micros: i64) -> Command {
     let record =
         |(id, v, attributes): &(String, Vec<f32>, Attributes)| with_attributes(embedded(id, v), attributes.clone());
     let records = items.iter().map(record).collect();
-    Command::Put(PutRecords { schema: one_vector(DIMENSION), records, put_micros, ..PutRecords::default() })
+    Command::Put(PutRecords {
+        schema: one_vector(DIMENSION),
+        records,
+        put_micros,
+        ..PutRecords::default()
+    })
 }
 
 /// A random history and the expected state.
@@ -44,11 +49,18 @@ pub(super) struct History {
 
 impl History {
     pub(super) fn new() -> Self {
-        Self { rng: StdRng::seed_from_u64(seed()), index: 0, model: BTreeMap::new(), created: BTreeMap::new() }
+        Self {
+            rng: StdRng::seed_from_u64(seed()),
+            index: 0,
+            model: BTreeMap::new(),
+            created: BTreeMap::new(),
+        }
     }
 
     pub(super) fn run(&mut self, state: &ImageState, steps: usize) {
-        self.log(steps).into_iter().for_each(|(index, command)| drop(apply(state, index, command)));
+        self.log(steps)
+            .into_iter()
+            .for_each(|(index, command)| drop(apply(state, index, command)));
     }
 
     fn log(&mut self, steps: usize) -> Vec<(u64, Command)> {
@@ -57,15 +69,27 @@ impl History {
 
     fn next(&mut self) -> (u64, Command) {
         self.index += 1;
-        let ids: Vec<String> =
-            (0..self.rng.random_range(1..8)).map(|_| format!("i{}", self.rng.random_range(0..300))).collect();
+        let ids: Vec<String> = (0..self.rng.random_range(1..8))
+            .map(|_| format!("i{}", self.rng.random_range(0..300)))
+            .collect();
         if self.rng.random_bool(0.2) {
-            ids.iter().for_each(|id| drop((self.model.remove(id), self.created.remove(id))));
-            return (self.index, Command::Delete(DeleteRecords { ids, ..Default::default() }));
+            ids.iter()
+                .for_each(|id| drop((self.model.remove(id), self.created.remove(id))));
+            return (
+                self.index,
+                Command::Delete(DeleteRecords {
+                    ids,
+                    ..Default::default()
+                }),
+            );
         }
         let mut item = |id: String| {
             // An image that keeps its embedding keeps its document, whose attributes are updated.
-            let kept = self.model.get(&id).filter(|_| self.rng.random_bool(0.5)).map(|(v, _)| v.clone());
+            let kept = self
+                .model
+                .get(&id)
+                .filter(|_| self.rng.random_bool(0.5))
+                .map(|(v, _)| v.clone());
             let new = (kept.unwrap_or_else(|| unit(&mut self.rng)), attributes(&mut self.rng));
             self.model.insert(id.clone(), new.clone());
             (id, new.0, new.1)
@@ -82,14 +106,20 @@ impl History {
     fn check(&mut self, state: &ImageState) {
         for i in 0..30 {
             let (query, filter) = (unit(&mut self.rng), filter(&mut self.rng, i % 3));
-            let satisfying = self.model.iter().filter(|(id, (_, attributes))| matches(&filter, id, attributes));
+            let satisfying = self
+                .model
+                .iter()
+                .filter(|(id, (_, attributes))| matches(&filter, id, attributes));
             let mut want: Vec<(f32, &String)> = satisfying.map(|(id, (v, _))| (dot(&query, v), id)).collect();
             want.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
             want.truncate(K);
             let hits = state.search_where(&query, K, Some(&filter));
             let got: Vec<_> = hits.iter().map(|hit| (hit.score, &hit.id)).collect();
             assert_eq!(got, want, "{filter:?}");
-            assert!(hits.iter().all(|hit| values::own_and_file(&hit.values).0 == self.model[&hit.id].1));
+            assert!(
+                hits.iter()
+                    .all(|hit| values::own_and_file(&hit.values).0 == self.model[&hit.id].1)
+            );
         }
     }
 }
@@ -115,9 +145,13 @@ fn a_snapshot_includes_the_attributes() {
     history.run(&leader, 300);
     let (raft, chunks) = leader.snapshot().unwrap();
     let later = history.log(150);
-    later.iter().for_each(|(index, command)| drop(apply(&leader, *index, command.clone())));
+    later
+        .iter()
+        .for_each(|(index, command)| drop(apply(&leader, *index, command.clone())));
     follower.install(raft, chunks).unwrap();
-    later.into_iter().for_each(|(index, command)| drop(apply(&follower, index, command)));
+    later
+        .into_iter()
+        .for_each(|(index, command)| drop(apply(&follower, index, command)));
     history.check(&follower);
     follower.flush().unwrap();
     drop(follower);
@@ -125,7 +159,9 @@ fn a_snapshot_includes_the_attributes() {
 }
 
 fn integer(n: i64) -> AttributeValue {
-    AttributeValue { kind: Some(Kind::IntegerValue(n)) }
+    AttributeValue {
+        kind: Some(Kind::IntegerValue(n)),
+    }
 }
 
 pub(super) fn numbered(n: i64) -> Attributes {
@@ -133,7 +169,10 @@ pub(super) fn numbered(n: i64) -> Attributes {
 }
 
 fn n_is(n: i64) -> Filter {
-    let condition = EqualsCondition { attribute: "n".into(), value: Some(integer(n)) };
+    let condition = EqualsCondition {
+        attribute: "n".into(),
+        value: Some(integer(n)),
+    };
     Filter::from(Condition::Equals(condition))
 }
 
@@ -142,18 +181,33 @@ fn n_is(n: i64) -> Filter {
 fn restarts_from_a_checkpoint_of_any_kind() {
     let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let state = open(&dir);
-    let items: Vec<_> = (0..4_000).map(|i| (format!("i{i}"), unit(&mut rng), numbered(i % 40))).collect();
+    let items: Vec<_> = (0..4_000)
+        .map(|i| (format!("i{i}"), unit(&mut rng), numbered(i % 40)))
+        .collect();
     for (index, chunk) in (1..).zip(items.chunks(100)) {
         apply(&state, index, put(chunk, 0));
     }
     until("a checkpoint is written", || state.stats().checkpoint > 0);
     until("the graph has all images", || state.stats().unindexed == 0);
     // After the checkpoint, one image is deleted, one changes and one is new.
-    apply(&state, 41, Command::Delete(DeleteRecords { ids: vec!["i3".into()], ..Default::default() }));
+    apply(
+        &state,
+        41,
+        Command::Delete(DeleteRecords {
+            ids: vec!["i3".into()],
+            ..Default::default()
+        }),
+    );
     apply(
         &state,
         42,
-        put(&[("i43".into(), items[43].1.clone(), numbered(4)), ("new".into(), items[0].1.clone(), numbered(3))], 0),
+        put(
+            &[
+                ("i43".into(), items[43].1.clone(), numbered(4)),
+                ("new".into(), items[0].1.clone(), numbered(3)),
+            ],
+            0,
+        ),
     );
     state.flush().unwrap();
     drop(state);
@@ -167,9 +221,14 @@ fn restarts_from_a_checkpoint_of_any_kind() {
             ids
         };
         let of = |n: usize| (n..4_000).step_by(40).map(|i| format!("i{i}"));
-        let sorted =
-            |ids: Vec<String>| BTreeMap::from_iter(ids.into_iter().map(|id| (id, ()))).into_keys().collect::<Vec<_>>();
-        let threes = of(3).filter(|id| !["i3", "i43"].contains(&id.as_str())).chain(["new".to_owned()]);
+        let sorted = |ids: Vec<String>| {
+            BTreeMap::from_iter(ids.into_iter().map(|id| (id, ())))
+                .into_keys()
+                .collect::<Vec<_>>()
+        };
+        let threes = of(3)
+            .filter(|id| !["i3", "i43"].contains(&id.as_str()))
+            .chain(["new".to_owned()]);
         assert_eq!(found(3), sorted(threes.collect()), "{what}");
         assert_eq!(found(4), sorted(of(4).chain(["i43".to_owned()]).collect()), "{what}");
         assert_eq!(found(5), sorted(of(5).collect()), "{what}");
@@ -200,7 +259,11 @@ fn searches_never_miss_an_image_that_is_being_replaced() {
             });
         }
         for index in 2..1200 {
-            apply(&state, index, put(&[("target".into(), target.clone(), colours(index as i64))], 0));
+            apply(
+                &state,
+                index,
+                put(&[("target".into(), target.clone(), colours(index as i64))], 0),
+            );
         }
         stop.store(true, Ordering::Relaxed);
     });

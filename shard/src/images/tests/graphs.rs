@@ -54,7 +54,14 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     }
     until("a checkpoint is written", || state.stats().checkpoint > 0);
     until("the graph has all images", || state.stats().unindexed == 0);
-    apply(&state, 41, Command::Delete(DeleteRecords { ids: vec!["i0".into()], ..Default::default() }));
+    apply(
+        &state,
+        41,
+        Command::Delete(DeleteRecords {
+            ids: vec!["i0".into()],
+            ..Default::default()
+        }),
+    );
     state.flush().unwrap();
     let (covered, digest) = (state.stats().checkpoint, state.stats().digest);
     drop(state);
@@ -74,7 +81,9 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
 
     checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
     let state = open(&dir);
-    until("the graph is built again", || (state.stats().unindexed, state.stats().graph) == (0, 3_999));
+    until("the graph is built again", || {
+        (state.stats().unindexed, state.stats().graph) == (0, 3_999)
+    });
     expect_all(&state);
     until("it is checkpointed again", || state.stats().checkpoint > 0);
     drop(state);
@@ -86,7 +95,9 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     drop(store);
     let state = open(&dir);
     expect_all(&state);
-    until("the graph is built from nothing", || (state.stats().unindexed, state.stats().graph) == (0, 3_999));
+    until("the graph is built from nothing", || {
+        (state.stats().unindexed, state.stats().graph) == (0, 3_999)
+    });
 }
 
 #[tokio::test]
@@ -99,12 +110,21 @@ async fn a_preloaded_checkpoint_is_used_if_it_fits() {
         apply(&state, index, put(chunk));
     }
     until("a checkpoint is written", || state.stats().checkpoint > 0);
-    apply(&state, 30, Command::Delete(DeleteRecords { ids: vec!["i0".into()], ..Default::default() }));
+    apply(
+        &state,
+        30,
+        Command::Delete(DeleteRecords {
+            ids: vec!["i0".into()],
+            ..Default::default()
+        }),
+    );
     state.flush().unwrap();
     drop(state);
 
-    let [i16, i8] = [omma_index::Quantization::I16, omma_index::Quantization::I8]
-        .map(|p| ImagesConfig { precision: Some(p), ..Default::default() });
+    let [i16, i8] = [omma_index::Quantization::I16, omma_index::Quantization::I8].map(|p| ImagesConfig {
+        precision: Some(p),
+        ..Default::default()
+    });
     let preload = async || Preloads::begin(dir.path(), &i16, 1).take(1).await;
     let (fitting, other) = (preload().await, preload().await);
     std::fs::remove_dir_all(dir.path().join("checkpoints")).unwrap();
@@ -114,7 +134,13 @@ async fn a_preloaded_checkpoint_is_used_if_it_fits() {
         let collection = data.collections.live(UID).unwrap();
         let stats = collection.stats();
         assert_eq!((stats.graph >= 2_000, stats.removed), (is_used, usize::from(is_used)));
-        assert_eq!((stats.graph + stats.unindexed - stats.removed, collection.attributes.read().len()), (2_099, 2_099));
+        assert_eq!(
+            (
+                stats.graph + stats.unindexed - stats.removed,
+                collection.attributes.read().len()
+            ),
+            (2_099, 2_099)
+        );
     }
 }
 
@@ -122,7 +148,11 @@ async fn a_preloaded_checkpoint_is_used_if_it_fits() {
 const FEW_TOMBSTONES: usize = 64;
 
 fn tombstones(state: &ImageState) -> usize {
-    state.data().table.range(keys::tombstone(UID, FIRST, 0)..=keys::tombstone(UID, FIRST, u64::MAX)).count()
+    state
+        .data()
+        .table
+        .range(keys::tombstone(UID, FIRST, 0)..=keys::tombstone(UID, FIRST, u64::MAX))
+        .count()
 }
 
 /// Opens the state again. The first `left` of `items` must be all that it has.
@@ -131,7 +161,10 @@ fn reopen(state: ImageState, dir: &TempDir, items: &[(String, Vec<f32>)], left: 
     drop(state);
     let state = open(dir);
     let stats = state.stats();
-    assert_eq!([stats.images, stats.graph + stats.unindexed - stats.tombstones], [left as u64; 2]);
+    assert_eq!(
+        [stats.images, stats.graph + stats.unindexed - stats.tombstones],
+        [left as u64; 2]
+    );
     for (i, (id, embedding)) in items.iter().enumerate().step_by(37) {
         let hits = state.search(embedding, 1).unwrap();
         assert_eq!(hits.first().is_some_and(|hit| hit.id == *id), i < left, "{id}");
@@ -146,7 +179,10 @@ fn deleted_images_leave_the_checkpoint() {
     let items: Vec<_> = (0..3_900).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     let delete = |range: Range<usize>| {
         let ids = items[range].iter().map(|(id, _)| id.clone()).collect();
-        Command::Delete(DeleteRecords { ids, ..Default::default() })
+        Command::Delete(DeleteRecords {
+            ids,
+            ..Default::default()
+        })
     };
     let state = open(&dir);
     for (index, chunk) in (1..).zip(items.chunks(100)) {
@@ -157,12 +193,16 @@ fn deleted_images_leave_the_checkpoint() {
     // The checkpoint has at least the first 2,000 images, so nothing that is left is newer.
     apply(&state, 40, delete(2_000..3_900));
     let first = dir.path().join(format!("checkpoints/1.0/{UID:016x}.1"));
-    until("a smaller checkpoint replaces it", || !first.exists() && state.stats().checkpoint > 0);
+    until("a smaller checkpoint replaces it", || {
+        !first.exists() && state.stats().checkpoint > 0
+    });
     let state = reopen(state, &dir, &items, 2_000);
 
     apply(&state, 41, delete(0..2_000));
     let checkpoints = || std::fs::read_dir(dir.path().join("checkpoints/1.0")).unwrap().count();
-    until("nothing is left of them", || checkpoints() == 0 && tombstones(&state) < FEW_TOMBSTONES);
+    until("nothing is left of them", || {
+        checkpoints() == 0 && tombstones(&state) < FEW_TOMBSTONES
+    });
     reopen(state, &dir, &items, 0);
 }
 
@@ -187,13 +227,20 @@ fn graphs_use_the_quantization_of_the_collection() {
     let items: Vec<_> = (0..2_500).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     let quantized = |items: &[(String, Vec<f32>)], quantization: Quantization| match put(items) {
         Command::Put(put) => {
-            let schema = put.schema.map(|schema| StoredSchema { quantization: quantization.into(), ..schema });
+            let schema = put.schema.map(|schema| StoredSchema {
+                quantization: quantization.into(),
+                ..schema
+            });
             Command::Put(PutRecords { schema, ..put })
         }
         other => other,
     };
-    let precision =
-        |state: &ImageState| state.data().collections.live(UID).unwrap().all_vectors()[0].index.config().quantization;
+    let precision = |state: &ImageState| {
+        state.data().collections.live(UID).unwrap().all_vectors()[0]
+            .index
+            .config()
+            .quantization
+    };
     let state = open(&dir);
     for (index, chunk) in (1..).zip(items[..2_400].chunks(100)) {
         apply(&state, index, quantized(chunk, Quantization::I8));
@@ -211,7 +258,10 @@ fn graphs_use_the_quantization_of_the_collection() {
     assert_eq!(precision(&state), omma_index::Quantization::I8);
     for (id, v) in items.iter().step_by(83) {
         let hit = &state.search(v, 1).unwrap()[0];
-        assert!(hit.id == *id && (hit.score - 1.0).abs() < 1e-5, "{hit:?} for {id}: ranked by the stored embedding");
+        assert!(
+            hit.id == *id && (hit.score - 1.0).abs() < 1e-5,
+            "{hit:?} for {id}: ranked by the stored embedding"
+        );
     }
 
     let other = tempfile::tempdir().unwrap();

@@ -27,9 +27,21 @@ use crate::random_attributes::filter;
 fn listed(state: &ImageState, options: &ListOptions<'_>) -> Vec<String> {
     let (mut after, mut ids) = (Vec::new(), Vec::new());
     loop {
-        let page = state.list(UID, &ListOptions { after: &after, ..*options }).unwrap();
+        let page = state
+            .list(
+                UID,
+                &ListOptions {
+                    after: &after,
+                    ..*options
+                },
+            )
+            .unwrap();
         assert!(page.images.len() <= options.count && (!page.more || !page.images.is_empty()));
-        ids.extend(page.images.iter().map(|listed| listed.image.as_ref().unwrap().id.clone()));
+        ids.extend(
+            page.images
+                .iter()
+                .map(|listed| listed.image.as_ref().unwrap().id.clone()),
+        );
         if !page.more {
             return ids;
         }
@@ -52,16 +64,37 @@ fn sortable(value: Option<&AttributeValue>) -> Option<(u8, f64)> {
 fn check(history: &mut History, state: &ImageState) {
     for i in 0..30 {
         let filter = filter(&mut history.rng, i % 3);
-        let satisfying = || history.model.iter().filter(|(id, (_, attributes))| matches(&filter, id, attributes));
+        let satisfying = || {
+            history
+                .model
+                .iter()
+                .filter(|(id, (_, attributes))| matches(&filter, id, attributes))
+        };
         let (count, prefix) = (history.rng.random_range(1..40), ["", "i1", "i25"][i % 3]);
-        let by_id = ListOptions { filter: Some(&filter), id_prefix: prefix, count, ..ListOptions::default() };
-        let want: Vec<_> = satisfying().map(|(id, _)| id.clone()).filter(|id| id.starts_with(prefix)).collect();
+        let by_id = ListOptions {
+            filter: Some(&filter),
+            id_prefix: prefix,
+            count,
+            ..ListOptions::default()
+        };
+        let want: Vec<_> = satisfying()
+            .map(|(id, _)| id.clone())
+            .filter(|id| id.starts_with(prefix))
+            .collect();
         assert_eq!(listed(state, &by_id), want, "{filter:?}");
 
         let name = ["a", "b", "c"][i % 3];
-        let order =
-            ImageOrder { attribute: name.to_owned(), descending: i % 2 == 0, by_create_time: false, shuffled: false };
-        let by_value = ListOptions { order: Some(&order), id_prefix: "", ..by_id };
+        let order = ImageOrder {
+            attribute: name.to_owned(),
+            descending: i % 2 == 0,
+            by_create_time: false,
+            shuffled: false,
+        };
+        let by_value = ListOptions {
+            order: Some(&order),
+            id_prefix: "",
+            ..by_id
+        };
         let value = |id: &String| sortable(history.model[id].1.get(name));
         let mut want: Vec<_> = satisfying().filter_map(|(id, _)| value(id)).collect();
         want.sort_by(|a, b| a.partial_cmp(b).unwrap());
@@ -69,13 +102,31 @@ fn check(history: &mut History, state: &ImageState) {
             want.reverse();
         }
         let ids = listed(state, &by_value);
-        assert_eq!(ids.iter().filter_map(value).collect::<Vec<_>>(), want, "{order:?} {filter:?}");
-        assert_eq!(ids.iter().collect::<std::collections::BTreeSet<_>>().len(), want.len(), "one is there twice");
+        assert_eq!(
+            ids.iter().filter_map(value).collect::<Vec<_>>(),
+            want,
+            "{order:?} {filter:?}"
+        );
+        assert_eq!(
+            ids.iter().collect::<std::collections::BTreeSet<_>>().len(),
+            want.len(),
+            "one is there twice"
+        );
 
-        let order =
-            ImageOrder { attribute: String::new(), descending: i % 2 == 0, by_create_time: true, shuffled: false };
-        let by_age = ListOptions { order: Some(&order), ..by_id };
-        let mut want: Vec<_> = satisfying().map(|(id, _)| id.clone()).filter(|id| id.starts_with(prefix)).collect();
+        let order = ImageOrder {
+            attribute: String::new(),
+            descending: i % 2 == 0,
+            by_create_time: true,
+            shuffled: false,
+        };
+        let by_age = ListOptions {
+            order: Some(&order),
+            ..by_id
+        };
+        let mut want: Vec<_> = satisfying()
+            .map(|(id, _)| id.clone())
+            .filter(|id| id.starts_with(prefix))
+            .collect();
         want.sort_by_key(|id| history.created[id]);
         if order.descending {
             want.reverse();
@@ -93,7 +144,11 @@ fn check(history: &mut History, state: &ImageState) {
                     (stored, wanted) => stored == wanted.as_ref(),
                 }
             };
-            assert_eq!(counted.image_count, satisfying().filter(has).count() as u64, "{counted:?}");
+            assert_eq!(
+                counted.image_count,
+                satisfying().filter(has).count() as u64,
+                "{counted:?}"
+            );
         }
         collapse(history, state, &filter, name, i % 3 + 1);
     }
@@ -102,7 +157,10 @@ fn check(history: &mut History, state: &ImageState) {
 fn collapse(history: &mut History, state: &ImageState, filter: &Filter, name: &str, most: usize) {
     const K: usize = 12;
     let embedding = &unit(&mut history.rng);
-    let satisfying = history.model.iter().filter(|(id, (_, attributes))| matches(filter, id, attributes));
+    let satisfying = history
+        .model
+        .iter()
+        .filter(|(id, (_, attributes))| matches(filter, id, attributes));
     let mut all: Vec<(f32, &String)> = satisfying.map(|(id, (v, _))| (dot(embedding, v), id)).collect();
     all.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
     let without: Vec<String> = all.first().map(|(_, id)| (*id).clone()).into_iter().collect();
@@ -111,9 +169,17 @@ fn collapse(history: &mut History, state: &ImageState, filter: &Filter, name: &s
         !without.contains(id)
             && values.try_admit_partial(&omma_common::plan::value_fingerprints(history.model[*id].1.get(name)))
     });
-    let by = Collapse { attribute: name.to_owned(), max_hits: most as u32 };
+    let by = Collapse {
+        attribute: name.to_owned(),
+        max_hits: most as u32,
+    };
     let (filter, collapse) = (Some(filter.clone()), Some(by.clone()));
-    let query = GroupQuery { filter: filter.clone(), collapse, excluded_ids: without, ..nearest(FIRST, embedding, K) };
+    let query = GroupQuery {
+        filter: filter.clone(),
+        collapse,
+        excluded_ids: without,
+        ..nearest(FIRST, embedding, K)
+    };
     let hits = state.find(query, None).unwrap();
     let got: Vec<_> = hits.iter().map(|hit| (hit.score, &hit.id)).collect();
     assert_eq!(got, all[..K.min(all.len())], "{by:?} {filter:?}");
@@ -144,8 +210,18 @@ fn images_replaced_meanwhile_are_listed_and_counted_once() {
     let state = open(&dir);
     apply(&state, 1, put(0..IMAGES, 0, &mut rng));
     let done = AtomicBool::new(false);
-    let order = ImageOrder { attribute: "n".to_owned(), descending: false, by_create_time: false, shuffled: false };
-    let by_age = ImageOrder { attribute: String::new(), descending: true, by_create_time: true, shuffled: false };
+    let order = ImageOrder {
+        attribute: "n".to_owned(),
+        descending: false,
+        by_create_time: false,
+        shuffled: false,
+    };
+    let by_age = ImageOrder {
+        attribute: String::new(),
+        descending: true,
+        by_create_time: true,
+        shuffled: false,
+    };
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for index in 2..600 {
@@ -157,7 +233,11 @@ fn images_replaced_meanwhile_are_listed_and_counted_once() {
         while !done.load(Ordering::Relaxed) {
             assert_eq!(state.count(UID, None, &[], None).unwrap().image_count, IMAGES);
             let all = Filter::default();
-            let options = ListOptions { count: 1000, filter: Some(&all), ..ListOptions::default() };
+            let options = ListOptions {
+                count: 1000,
+                filter: Some(&all),
+                ..ListOptions::default()
+            };
             for order in [None, Some(&order), Some(&by_age)] {
                 let page = state.list(UID, &ListOptions { order, ..options }).unwrap();
                 assert_eq!(page.images.len() as u64, IMAGES, "by {order:?}");
@@ -181,6 +261,13 @@ fn a_delete_keeps_images_that_were_replaced_since() {
 
     // An update keeps the document, but the image may no longer satisfy the filter.
     let found = state.matching(UID, &Filter::default(), &all).unwrap();
-    apply(&state, 4, put_in(one_vector(DIMENSION), vec![update("i001", ATTRIBUTES, attributes_value(numbered(2)))]));
+    apply(
+        &state,
+        4,
+        put_in(
+            one_vector(DIMENSION),
+            vec![update("i001", ATTRIBUTES, attributes_value(numbered(2)))],
+        ),
+    );
     assert_eq!(apply(&state, 5, Command::Delete(found)).existed, [false]);
 }

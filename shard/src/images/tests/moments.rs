@@ -14,13 +14,28 @@ const K: usize = 10;
 
 /// Each embedding comes with another picture. An update of it keeps the picture, and so the document.
 fn image(id: &str, embedding: &[f32]) -> PutRecord {
-    let record = PutRecord { id: id.to_owned(), content_digest: embedding_value(embedding), ..PutRecord::default() };
+    let record = PutRecord {
+        id: id.to_owned(),
+        content_digest: embedding_value(embedding),
+        ..PutRecord::default()
+    };
     with_attributes(with_value(record, SUPPLIED, embedding_value(embedding)), numbered(0))
 }
 
 fn best(snapshot: &Snapshot, embedding: &[f32], scope: &Scope) -> Vec<(String, f32)> {
-    let query = Nearest { field: SUPPLIED, embedding, k: K, least: f32::MIN, accuracy: 1.0 };
-    snapshot.nearest(query, scope).unwrap().iter().map(|hit| (hit.record.id.clone(), hit.score.value)).collect()
+    let query = Nearest {
+        field: SUPPLIED,
+        embedding,
+        k: K,
+        least: f32::MIN,
+        accuracy: 1.0,
+    };
+    snapshot
+        .nearest(query, scope)
+        .unwrap()
+        .iter()
+        .map(|hit| (hit.record.id.clone(), hit.score.value))
+        .collect()
 }
 
 #[test]
@@ -30,31 +45,57 @@ fn a_search_of_a_snapshot_is_unaffected_by_later_writes() {
     let mut run = |command| assert_eq!(apply(&state, index.next().unwrap(), command).refusal, 0);
     let write = |records| put_in(schema(SUPPLIED, &[SUPPLIED]), records);
     let items = Vec::from_iter((0..IMAGES).map(|n| (format!("i{n}"), unit(rng))));
-    run(write(items.iter().map(|(id, embedding)| image(id, embedding)).collect()));
+    run(write(
+        items.iter().map(|(id, embedding)| image(id, embedding)).collect(),
+    ));
     let mut expected = Vec::from_iter(items.iter().map(|(id, embedding)| (id.clone(), dot(&query, embedding))));
     expected.sort_by(|a, b| b.1.total_cmp(&a.1));
-    let (snapshot, allowed) = state.snapshot_with(UID, None, |now| now.index.select(&parse("n = 0").unwrap())).unwrap();
+    let (snapshot, allowed) = state
+        .snapshot_with(UID, None, |now| now.index.select(&parse("n = 0").unwrap()))
+        .unwrap();
 
     // The best images are deleted, replaced, or get another embedding or attribute. The worst and new ones become the best.
-    let (id, opposite) = (|at: usize| expected[at].0.as_str(), Vec::from_iter(query.iter().map(|x| -x)));
+    let (id, opposite) = (
+        |at: usize| expected[at].0.as_str(),
+        Vec::from_iter(query.iter().map(|x| -x)),
+    );
     run(delete(vec![id(0).to_owned()]));
-    run(write(vec![image(id(1), &opposite), update(id(2), SUPPLIED, embedding_value(&opposite))]));
-    run(write(vec![update(id(3), ATTRIBUTES, attributes_value(numbered(1))), image(id(IMAGES - 1), &query)]));
+    run(write(vec![
+        image(id(1), &opposite),
+        update(id(2), SUPPLIED, embedding_value(&opposite)),
+    ]));
+    run(write(vec![
+        update(id(3), ATTRIBUTES, attributes_value(numbered(1))),
+        image(id(IMAGES - 1), &query),
+    ]));
     run(write((0..IMAGES).map(|n| image(&format!("new{n}"), &query)).collect()));
 
-    for scope in [Scope::default(), Scope { allowed: Some(allowed), ..Scope::default() }] {
+    for scope in [
+        Scope::default(),
+        Scope {
+            allowed: Some(allowed),
+            ..Scope::default()
+        },
+    ] {
         assert_eq!(best(&snapshot, &query, &scope), expected[..K]);
     }
     for (id, score) in &expected {
         let doc = snapshot.doc_of(id).unwrap().unwrap();
-        assert_eq!(snapshot.score(SUPPLIED, &query, doc).unwrap().map(|own| own.value), Some(*score), "{id}");
+        assert_eq!(
+            snapshot.score(SUPPLIED, &query, doc).unwrap().map(|own| own.value),
+            Some(*score),
+            "{id}"
+        );
         assert_eq!(snapshot.attributes(doc).unwrap(), numbered(0), "{id}");
     }
 
     // A new search sees all of it, although the index still has the old embeddings.
     assert_eq!(state.stats().tombstones, 0);
     let now = state.find(nearest(SUPPLIED, &query, IMAGES + 3), None).unwrap();
-    assert_eq!([0, IMAGES + 1, IMAGES + 2].map(|at| now[at].id.as_str()), [id(IMAGES - 1), id(3), id(4)]);
+    assert_eq!(
+        [0, IMAGES + 1, IMAGES + 2].map(|at| now[at].id.as_str()),
+        [id(IMAGES - 1), id(3), id(4)]
+    );
     drop(snapshot);
     until("the old embeddings are removed", || state.stats().tombstones == 4);
 }
@@ -63,9 +104,16 @@ fn a_search_of_a_snapshot_is_unaffected_by_later_writes() {
 fn a_count_of_long_values_is_cut_and_says_so() {
     let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
     let long = |n: usize| [("text".to_owned(), omma_proto::attributes::string(format!("{n:60000}")))].into();
-    let (state, records) = (open(&dir), (0..20).map(|n| with_attributes(image(&n.to_string(), &unit(rng)), long(n))));
+    let (state, records) = (
+        open(&dir),
+        (0..20).map(|n| with_attributes(image(&n.to_string(), &unit(rng)), long(n))),
+    );
     apply(&state, 1, put_in(schema(SUPPLIED, &[SUPPLIED]), records.collect()));
-    let counted = state.count(UID, None, &["text".to_owned()], None).unwrap().attributes.remove(0);
+    let counted = state
+        .count(UID, None, &["text".to_owned()], None)
+        .unwrap()
+        .attributes
+        .remove(0);
     assert_eq!((counted.values.len(), counted.truncated), (9, true));
 }
 
@@ -73,8 +121,13 @@ fn a_count_of_long_values_is_cut_and_says_so() {
 fn entries_are_applied_during_a_slow_filter_and_the_next_read_sees_them() {
     let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
     let (state, filter) = (open(&dir), parse("n = 0").unwrap());
-    let mut write =
-        |index, id| apply(&state, index, put_in(schema(SUPPLIED, &[SUPPLIED]), vec![image(id, &unit(rng))]));
+    let mut write = |index, id| {
+        apply(
+            &state,
+            index,
+            put_in(schema(SUPPLIED, &[SUPPLIED]), vec![image(id, &unit(rng))]),
+        )
+    };
     write(1, "old");
     let during = state.snapshot_with(UID, None, |now| {
         write(2, "new");

@@ -10,7 +10,9 @@ fn apply_all(state: &ImageState, first: u64, requests: &[(&str, Command)]) -> Ve
         index,
         command: Some(encode(id, UID, command.clone())),
     };
-    let outcomes = state.apply((first..).zip(requests).map(entry).collect(), Bytes::new()).unwrap();
+    let outcomes = state
+        .apply((first..).zip(requests).map(entry).collect(), Bytes::new())
+        .unwrap();
     outcomes.iter().map(decode_outcome).collect()
 }
 
@@ -30,7 +32,10 @@ fn a_retry_takes_effect_once_after_any_number_of_other_requests() {
     let first = apply_all(&state, 1, &[("r", set_x(1)), ("s", set_x(2))]);
     // More than the 65,536 that a group once kept.
     let ids: Vec<String> = (0..66_000).map(|i| i.to_string()).collect();
-    let others: Vec<_> = ids.iter().map(|id| (&**id, Command::Delete(DeleteRecords::default()))).collect();
+    let others: Vec<_> = ids
+        .iter()
+        .map(|id| (&**id, Command::Delete(DeleteRecords::default())))
+        .collect();
     apply_all(&state, 3, &others);
     assert_eq!(apply_all(&state, 66_003, &[("r", set_x(1))]), first[..1]);
     assert_eq!(axis_of_x(&state), Some(2));
@@ -42,17 +47,40 @@ fn forget(until_index: u64) -> (&'static str, Command) {
 
 /// Whether the table has anything of outcomes.
 fn stores_outcomes(state: &ImageState) -> bool {
-    [b"q", b"u"].iter().any(|prefix| state.data().table.prefix(*prefix).next().is_some())
+    [b"q", b"u"]
+        .iter()
+        .any(|prefix| state.data().table.prefix(*prefix).next().is_some())
 }
 
 /// Replicas apply entries in chunks of different sizes, restart, and begin with snapshots.
 #[test]
 fn all_replicas_forget_a_request_at_the_same_index() {
     let (r, s) = (("r", set_x(1)), ("s", set_x(2)));
-    let log = [r.clone(), s.clone(), r.clone(), forget(1), s.clone(), r.clone(), s.clone(), forget(5), r, s];
+    let log = [
+        r.clone(),
+        s.clone(),
+        r.clone(),
+        forget(1),
+        s.clone(),
+        r.clone(),
+        s.clone(),
+        forget(5),
+        r,
+        s,
+    ];
     let [created, replaced] = [PutEffect::Created, PutEffect::Replaced].map(|effect| vec![effect as i32]);
-    let effects =
-        [&created, &replaced, &created, &vec![], &replaced, &replaced, &replaced, &vec![], &replaced, &replaced];
+    let effects = [
+        &created,
+        &replaced,
+        &created,
+        &vec![],
+        &replaced,
+        &replaced,
+        &replaced,
+        &vec![],
+        &replaced,
+        &replaced,
+    ];
     let axes = [1, 2, 2, 2, 2, 1, 1, 1, 1, 2];
     for (split, by_snapshot) in (1..log.len()).flat_map(|split| [(split, false), (split, true)]) {
         let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
@@ -61,12 +89,21 @@ fn all_replicas_forget_a_request_at_the_same_index() {
         let snapshot = by_snapshot.then(|| before.snapshot().unwrap());
         drop(before);
         let state = open(&dirs[usize::from(by_snapshot)]);
-        snapshot.into_iter().for_each(|(raft, chunks)| state.install(raft, chunks).unwrap());
+        snapshot
+            .into_iter()
+            .for_each(|(raft, chunks)| state.install(raft, chunks).unwrap());
         for at in split..log.len() {
             outcomes.extend(apply_all(&state, at as u64 + 1, &log[at..=at]));
-            assert_eq!(axis_of_x(&state), Some(axes[at]), "entry {at}, split at {split}, snapshot: {by_snapshot}");
+            assert_eq!(
+                axis_of_x(&state),
+                Some(axes[at]),
+                "entry {at}, split at {split}, snapshot: {by_snapshot}"
+            );
         }
-        assert_eq!(outcomes.iter().map(|outcome| &outcome.effects).collect::<Vec<_>>(), effects);
+        assert_eq!(
+            outcomes.iter().map(|outcome| &outcome.effects).collect::<Vec<_>>(),
+            effects
+        );
     }
 }
 

@@ -40,25 +40,35 @@ pub(super) fn vector(rng: &mut StdRng) -> Vec<f32> {
 impl Log {
     /// Puts and deletes of a few images. One entry in five repeats an earlier request, which must have no effect.
     fn draw(rng: &mut StdRng) -> Self {
-        let mut log = Self { commands: Vec::new(), model: BTreeMap::new() };
+        let mut log = Self {
+            commands: Vec::new(),
+            model: BTreeMap::new(),
+        };
         for request in 0..ENTRIES {
             if request > 0 && rng.random_bool(0.2) {
                 let again = log.commands[rng.random_range(0..log.commands.len())].clone();
                 log.commands.push(again);
                 continue;
             }
-            let mut ids: Vec<String> =
-                (0..rng.random_range(1..4)).map(|_| format!("i{}", rng.random_range(0..IDS))).collect();
+            let mut ids: Vec<String> = (0..rng.random_range(1..4))
+                .map(|_| format!("i{}", rng.random_range(0..IDS)))
+                .collect();
             ids.dedup();
             let command = match rng.random_bool(0.3) {
                 true => {
                     ids.iter().for_each(|id| drop(log.model.remove(id)));
-                    Command::Delete(DeleteRecords { ids, ..Default::default() })
+                    Command::Delete(DeleteRecords {
+                        ids,
+                        ..Default::default()
+                    })
                 }
                 false => {
                     let items: Vec<_> = ids.into_iter().map(|id| (id, vector(rng))).collect();
                     log.model.extend(items.iter().cloned());
-                    put_in(one_vector(DIMENSION), items.iter().map(|(id, v)| embedded(id, v)).collect())
+                    put_in(
+                        one_vector(DIMENSION),
+                        items.iter().map(|(id, v)| embedded(id, v)).collect(),
+                    )
                 }
             };
             log.commands.push(encode(&format!("r{request}"), UID, command));
@@ -70,7 +80,10 @@ impl Log {
         let commands = self.commands.iter().skip(after as usize).take(most);
         (after + 1..)
             .zip(commands)
-            .map(|(index, command)| CommittedEntry { index, command: Some(command.clone()) })
+            .map(|(index, command)| CommittedEntry {
+                index,
+                command: Some(command.clone()),
+            })
             .collect()
     }
 }
@@ -83,8 +96,15 @@ pub(super) struct Replica {
 impl Replica {
     pub(super) fn open(folder: PathBuf) -> Self {
         let store = Store::open(&folder, 16 << 20).unwrap();
-        let config = ImagesConfig { precision: Some(Quantization::I16), index_threads: 1, ..ImagesConfig::default() };
-        Self { state: ImageState::open(store, 1, &config).unwrap(), folder }
+        let config = ImagesConfig {
+            precision: Some(Quantization::I16),
+            index_threads: 1,
+            ..ImagesConfig::default()
+        };
+        Self {
+            state: ImageState::open(store, 1, &config).unwrap(),
+            folder,
+        }
     }
 
     pub(super) fn applied(&self) -> u64 {
@@ -135,8 +155,18 @@ impl World {
         let mut rng = StdRng::seed_from_u64(seed);
         let log = Log::draw(&mut rng);
         let folder = tempfile::tempdir().unwrap();
-        let replicas = (0..3).map(|i| Some(Replica::open(folder.path().join(format!("first-{i}"))))).collect();
-        Self { rng, log, replicas, transfer: None, answers: HashMap::new(), folder, folders: 0 }
+        let replicas = (0..3)
+            .map(|i| Some(Replica::open(folder.path().join(format!("first-{i}")))))
+            .collect();
+        Self {
+            rng,
+            log,
+            replicas,
+            transfer: None,
+            answers: HashMap::new(),
+            folder,
+            folders: 0,
+        }
     }
 
     fn replica(&self, i: usize) -> &Replica {
@@ -146,12 +176,17 @@ impl World {
     fn apply(&mut self, i: usize, most: usize) {
         let state = self.replica(i).state.clone();
         let entries = self.log.entries(self.replica(i).applied(), most);
-        let Some(last) = entries.last().map(|e| e.index) else { return };
+        let Some(last) = entries.last().map(|e| e.index) else {
+            return;
+        };
         let first = entries[0].index;
         let outcomes = state.apply(entries, Bytes::from(last.to_be_bytes().to_vec())).unwrap();
         for (index, outcome) in (first..).zip(outcomes) {
             let known = self.answers.entry(index).or_insert_with(|| outcome.clone());
-            assert_eq!(*known, outcome, "replica {i} answers entry {index} in another way than the first did");
+            assert_eq!(
+                *known, outcome,
+                "replica {i} answers entry {index} in another way than the first did"
+            );
         }
     }
 
@@ -172,13 +207,21 @@ impl World {
             return;
         }
         let (raft, chunks) = self.replica(from).state.snapshot().unwrap();
-        self.transfer = Some(Transfer { to, raft, at, chunks, read: Vec::new() });
+        self.transfer = Some(Transfer {
+            to,
+            raft,
+            at,
+            chunks,
+            read: Vec::new(),
+        });
     }
 
     /// Reads another chunk. After the last one, installs the snapshot, unless the replica has applied as much
     /// meanwhile.
     fn go_on_with_transfer(&mut self) {
-        let Some(mut transfer) = self.transfer.take() else { return self.begin_transfer() };
+        let Some(mut transfer) = self.transfer.take() else {
+            return self.begin_transfer();
+        };
         if let Some(chunk) = transfer.chunks.next() {
             transfer.read.push(chunk.unwrap());
             self.transfer = Some(transfer);
@@ -186,7 +229,10 @@ impl World {
         }
         if transfer.at > self.replica(transfer.to).applied() {
             let chunks = transfer.read.into_iter().map(Ok);
-            self.replica(transfer.to).state.install(transfer.raft, Box::new(chunks)).unwrap();
+            self.replica(transfer.to)
+                .state
+                .install(transfer.raft, Box::new(chunks))
+                .unwrap();
             assert_eq!(self.replica(transfer.to).applied(), transfer.at);
         }
     }
@@ -212,7 +258,8 @@ impl World {
         let again = self.log.commands.clone();
         self.log.commands.extend(again);
         for index in 1..=ENTRIES as u64 {
-            self.answers.insert(index + ENTRIES as u64, self.answers[&index].clone());
+            self.answers
+                .insert(index + ENTRIES as u64, self.answers[&index].clone());
         }
         let digest = self.replica(0).state.stats().digest;
         assert!(!digest.is_empty());
@@ -221,12 +268,24 @@ impl World {
             self.apply(i, usize::MAX);
             let state = &self.replica(i).state;
             let stats = state.stats();
-            assert_eq!((stats.images, &stats.digest), (self.log.model.len() as u64, &digest), "replica {i}");
-            let found: BTreeMap<_, _> =
-                ids.iter().filter_map(|id| Some((id.clone(), state.embedding_of(id)?))).collect();
+            assert_eq!(
+                (stats.images, &stats.digest),
+                (self.log.model.len() as u64, &digest),
+                "replica {i}"
+            );
+            let found: BTreeMap<_, _> = ids
+                .iter()
+                .filter_map(|id| Some((id.clone(), state.embedding_of(id)?)))
+                .collect();
             assert_eq!(found, self.log.model, "replica {i}");
-            let hits = state.search(&[1.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0], 2 * IDS as usize).unwrap();
-            assert_eq!(hits.len(), self.log.model.len(), "replica {i} finds images twice, or not at all: {hits:?}");
+            let hits = state
+                .search(&[1.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0], 2 * IDS as usize)
+                .unwrap();
+            assert_eq!(
+                hits.len(),
+                self.log.model.len(),
+                "replica {i} finds images twice, or not at all: {hits:?}"
+            );
         }
     }
 }

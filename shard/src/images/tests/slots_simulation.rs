@@ -69,14 +69,21 @@ impl World {
         let folder = tempfile::tempdir().unwrap();
         let group = |g: usize| Group {
             log: Vec::new(),
-            replicas: (0..REPLICAS).map(|i| Some(Replica::open(folder.path().join(format!("{g}-{i}"))))).collect(),
+            replicas: (0..REPLICAS)
+                .map(|i| Some(Replica::open(folder.path().join(format!("{g}-{i}")))))
+                .collect(),
             leader: 0,
             transfer: None,
         };
         let first = rng.random_range(0..1500);
         let slots: SlotSet = (first..first + 2000).collect();
-        let moving =
-            SlotMove { move_id: 1, from_group_id: 0, to_group_id: 1, slots: slot_ranges(&slots), ..Default::default() };
+        let moving = SlotMove {
+            move_id: 1,
+            from_group_id: 0,
+            to_group_id: 1,
+            slots: slot_ranges(&slots),
+            ..Default::default()
+        };
         let groups = [group(0), group(1)];
         let (late, ops, model) = (Vec::new(), Vec::new(), BTreeMap::new());
         let (purge, purged, over, folders, refused) = ((0, 0), false, false, 0, 0);
@@ -104,7 +111,9 @@ impl World {
     }
 
     fn fill_other(&mut self) {
-        let records = (0..IDS).map(|i| embedded(&format!("i{i}"), &vector(&mut self.rng))).collect();
+        let records = (0..IDS)
+            .map(|i| embedded(&format!("i{i}"), &vector(&mut self.rng)))
+            .collect();
         self.groups[0].propose(encode("", OTHER, put_in(one_vector(DIMENSION), records)));
     }
 
@@ -126,13 +135,21 @@ impl World {
     }
 
     fn new_op(&mut self) {
-        let mut ids: Vec<_> =
-            (0..self.rng.random_range(1..5)).map(|_| format!("i{}", self.rng.random_range(0..IDS))).collect();
+        let mut ids: Vec<_> = (0..self.rng.random_range(1..5))
+            .map(|_| format!("i{}", self.rng.random_range(0..IDS)))
+            .collect();
         ids.sort();
         ids.dedup();
         let delete = self.rng.random_bool(0.3);
-        let items = ids.into_iter().map(|id| (id, (!delete).then(|| vector(&mut self.rng)))).collect();
-        self.ops.push(Op { request_id: format!("r{}", self.ops.len()), items, answers: BTreeMap::new() });
+        let items = ids
+            .into_iter()
+            .map(|id| (id, (!delete).then(|| vector(&mut self.rng))))
+            .collect();
+        self.ops.push(Op {
+            request_id: format!("r{}", self.ops.len()),
+            items,
+            answers: BTreeMap::new(),
+        });
         self.send(self.ops.len() - 1);
     }
 
@@ -140,8 +157,12 @@ impl World {
     fn send(&mut self, at: usize) {
         let old = self.rng.random_bool(0.2);
         for g in 0..2 {
-            let items: Vec<_> =
-                self.ops[at].items.iter().filter(|(id, _)| self.group_of(id, old) == g).cloned().collect();
+            let items: Vec<_> = self.ops[at]
+                .items
+                .iter()
+                .filter(|(id, _)| self.group_of(id, old) == g)
+                .cloned()
+                .collect();
             if items.is_empty() {
                 continue;
             }
@@ -153,7 +174,11 @@ impl World {
                 Some(_) => {
                     let record = |(id, v): &(String, Option<Vec<f32>>)| PutRecord {
                         // Some images are always the same picture, which is encoded again.
-                        content_digest: if id.len() % 2 == 0 { vec![7].into() } else { Default::default() },
+                        content_digest: if id.len() % 2 == 0 {
+                            vec![7].into()
+                        } else {
+                            Default::default()
+                        },
                         mode: PutMode::Reencode.into(),
                         ..embedded(id, v.as_ref().unwrap())
                     };
@@ -202,21 +227,38 @@ impl World {
         let moved = self.moving.switched && !old;
         let mut found = Vec::new();
         for g in 0..2 {
-            let asked: SlotSet = (0..SLOTS).filter(|s| usize::from(moved && self.slots.contains(*s)) == g).collect();
+            let asked: SlotSet = (0..SLOTS)
+                .filter(|s| usize::from(moved && self.slots.contains(*s)) == g)
+                .collect();
             if asked.is_empty() {
                 continue;
             }
             let state = &self.groups[g].leader().state;
             let embedding = &[1.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0];
             let k = self.rng.random_range(1..IDS as usize);
-            let reading = Reading { uid: UID, slots: Some(&asked), ..Reading::default() };
+            let reading = Reading {
+                uid: UID,
+                slots: Some(&asked),
+                ..Reading::default()
+            };
             let search = |k| answer(state, reading, &nearest(FIRST, embedding, k)).map(|found| found.hits);
             let Ok(hits) = search(IDS as usize) else { return };
             let few = search(k).unwrap();
-            assert_eq!(few[..], hits[..k.min(hits.len())], "the best of few are the best of all");
+            assert_eq!(
+                few[..],
+                hits[..k.min(hits.len())],
+                "the best of few are the best of all"
+            );
             found.extend(hits.into_iter().map(|hit| hit.id));
-            for id in (0..IDS).map(|i| format!("i{i}")).filter(|id| asked.contains(slot_of(id))) {
-                assert_eq!(state.embedding_of(&id).as_ref(), self.model.get(&id), "{id} in group {g}");
+            for id in (0..IDS)
+                .map(|i| format!("i{i}"))
+                .filter(|id| asked.contains(slot_of(id)))
+            {
+                assert_eq!(
+                    state.embedding_of(&id).as_ref(),
+                    self.model.get(&id),
+                    "{id} in group {g}"
+                );
             }
         }
         found.sort();
@@ -225,7 +267,10 @@ impl World {
 
     fn move_status(&self, g: usize) -> StepSlotsResponse {
         let (current_move, last_move_id) = self.groups[g].leader().state.slot_move();
-        StepSlotsResponse { r#move: current_move, last_move_id }
+        StepSlotsResponse {
+            r#move: current_move,
+            last_move_id,
+        }
     }
 
     fn drive(&mut self) {
@@ -239,15 +284,26 @@ impl World {
             MoveAction::Step(side, action) => {
                 let imported_index = source.r#move.as_ref().map_or(0, |m| m.step_index);
                 let slots = self.moving.slots.clone();
-                let step = StepSlots { move_id: 1, action: action.into(), slots, imported_index };
+                let step = StepSlots {
+                    move_id: 1,
+                    action: action.into(),
+                    slots,
+                    imported_index,
+                };
                 (usize::from(side == MoveSide::Target), 0, Command::StepSlots(step))
             }
             MoveAction::Copy(cursor) => {
-                let Ok(read) = self.groups[0].leader().state.export(1, cursor) else { return };
+                let Ok(read) = self.groups[0].leader().state.export(1, cursor) else {
+                    return;
+                };
                 (1, read.collection_uid, Command::Import(read.batch.unwrap()))
             }
             MoveAction::Purge => {
-                let Some(found) = self.groups[0].leader().state.next_purge(1, self.purge.0, self.purge.1).unwrap()
+                let Some(found) = self.groups[0]
+                    .leader()
+                    .state
+                    .next_purge(1, self.purge.0, self.purge.1)
+                    .unwrap()
                 else {
                     return self.purged = true;
                 };
@@ -314,7 +370,12 @@ impl World {
             }
             self.drive();
         }
-        assert!(self.over, "the move does not end: {:?}, {:?}", self.move_status(0), self.move_status(1));
+        assert!(
+            self.over,
+            "the move does not end: {:?}, {:?}",
+            self.move_status(0),
+            self.move_status(1)
+        );
         while !self.deleted {
             self.delete_other();
         }
@@ -322,14 +383,26 @@ impl World {
             self.send(at);
         }
         self.read();
-        let count =
-            |moved: bool| self.model.keys().filter(|id| self.slots.contains(slot_of(id)) == moved).count() as u64;
+        let count = |moved: bool| {
+            self.model
+                .keys()
+                .filter(|id| self.slots.contains(slot_of(id)) == moved)
+                .count() as u64
+        };
         for (g, group) in self.groups.iter().enumerate() {
             group.apply(1 - group.leader, usize::MAX);
             let stats = [0, 1].map(|i| group.replica(i).state.stats());
             assert!(!stats[0].digest.is_empty());
-            assert_eq!((stats[0].images, &stats[0].digest), (stats[1].images, &stats[1].digest), "group {g}");
-            assert_eq!(stats[0].images, count(g == 1), "group {g} has what the map says and nothing else");
+            assert_eq!(
+                (stats[0].images, &stats[0].digest),
+                (stats[1].images, &stats[1].digest),
+                "group {g}"
+            );
+            assert_eq!(
+                stats[0].images,
+                count(g == 1),
+                "group {g} has what the map says and nothing else"
+            );
             assert_eq!(slot_set(&self.moving.slots), self.slots);
         }
     }
@@ -354,5 +427,8 @@ fn slots_move_despite_random_faults() {
     };
     let single = seeds.end - seeds.start == 1;
     let refused: usize = seeds.map(|seed| (println!("OMMA_SEED={seed}"), simulate(seed)).1).sum();
-    assert!(single || refused > 0, "no write met a slot on the move: nothing was tried");
+    assert!(
+        single || refused > 0,
+        "no write met a slot on the move: nothing was tried"
+    );
 }

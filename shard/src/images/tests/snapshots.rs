@@ -62,7 +62,10 @@ fn images_that_change_while_a_snapshot_is_read_are_in_it_once() {
             ids[from..from + 20].iter().map(|id| (id.clone(), unit(rng))).collect()
         };
         later.push(put(&some(0, &mut rng)));
-        later.push(Command::Delete(DeleteRecords { ids: ids[10..30].to_vec(), ..Default::default() }));
+        later.push(Command::Delete(DeleteRecords {
+            ids: ids[10..30].to_vec(),
+            ..Default::default()
+        }));
         later.push(put(&some(10, &mut rng)[10..]));
     }
     for (index, command) in (91..).zip(later.clone()) {
@@ -70,12 +73,17 @@ fn images_that_change_while_a_snapshot_is_read_are_in_it_once() {
     }
     let rest: Vec<_> = chunks.collect();
     assert!(!rest.is_empty(), "the snapshot must be read in several pieces for this");
-    follower.install(raft, Box::new(std::iter::once(first).chain(rest))).unwrap();
+    follower
+        .install(raft, Box::new(std::iter::once(first).chain(rest)))
+        .unwrap();
     for (index, command) in (91..).zip(later) {
         apply(&follower, index, command);
     }
     assert_eq!(leader.stats().images, 9_000 - 20);
-    assert_eq!((follower.stats().images, follower.stats().digest), (leader.stats().images, leader.stats().digest));
+    assert_eq!(
+        (follower.stats().images, follower.stats().digest),
+        (leader.stats().images, leader.stats().digest)
+    );
     for (id, old) in [&items[0], &items[8_900]] {
         let hit = &follower.search(old, 1).unwrap()[0];
         assert!(hit.id != *id || hit.score < 0.999, "{id} is found where it was");
@@ -105,8 +113,13 @@ fn a_damaged_snapshot_changes_nothing() {
     let mut own = History::new(1);
     own.run(&follower, 50);
     let (raft, chunks) = leader.snapshot().unwrap();
-    let cut: Vec<_> = chunks.map(|c| c.map(|b| b.slice(..b.len().saturating_sub(9)))).collect();
-    assert!(matches!(follower.install(raft, Box::new(cut.into_iter())), Err(StateError::Damaged { .. })));
+    let cut: Vec<_> = chunks
+        .map(|c| c.map(|b| b.slice(..b.len().saturating_sub(9))))
+        .collect();
+    assert!(matches!(
+        follower.install(raft, Box::new(cut.into_iter())),
+        Err(StateError::Damaged { .. })
+    ));
     own.check(&follower);
 }
 
@@ -148,7 +161,13 @@ fn a_state_answers_while_it_installs_a_snapshot() {
     let checkpoint = to.path().join(format!("checkpoints/1.1/{UID:016x}.1"));
     std::fs::create_dir_all(&checkpoint).unwrap();
     let pipe = checkpoint.join("manifest");
-    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    assert!(
+        std::process::Command::new("mkfifo")
+            .arg(&pipe)
+            .status()
+            .unwrap()
+            .success()
+    );
     chunks.for_each(|chunk| send.send(chunk).unwrap());
     drop(send);
     let manifest = in_time("it opens the new state", move || File::create(pipe).unwrap());

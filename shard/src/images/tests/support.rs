@@ -39,16 +39,31 @@ fn field(id: FieldId, dimension: usize) -> Field {
         SHARPNESS => ("sharpness", FieldKind::Number, "sharpness", ""),
         _ => panic!("there is no field {id}"),
     };
-    let vector_space =
-        (kind != FieldKind::Number).then(|| VectorSpace { id: name.into(), dimension: dimension as u32 });
+    let vector_space = (kind != FieldKind::Number).then(|| VectorSpace {
+        id: name.into(),
+        dimension: dimension as u32,
+    });
     let [name, source, input] = [name, source, input].map(str::to_owned);
-    Field { id, name, kind: kind.into(), source, input, vector_space, ..Field::default() }
+    Field {
+        id,
+        name,
+        kind: kind.into(),
+        source,
+        input,
+        vector_space,
+        ..Field::default()
+    }
 }
 
 /// A request for a collection that has the added fields `ids`, and has had those up to `last_field_id`.
 pub(crate) fn header(dimension: usize, last_field_id: FieldId, ids: &[FieldId]) -> GroupRequestHeader {
     let fields = ids.iter().map(|id| field(*id, dimension)).collect();
-    GroupRequestHeader { collection_uid: UID, fields, last_field_id, ..GroupRequestHeader::default() }
+    GroupRequestHeader {
+        collection_uid: UID,
+        fields,
+        last_field_id,
+        ..GroupRequestHeader::default()
+    }
 }
 
 /// The schema of a [`header`] with the usual dimension.
@@ -72,7 +87,11 @@ pub(crate) fn attributes_value(attributes: Attributes) -> Bytes {
 
 /// An image without a picture, with an embedding in [`FIRST`].
 pub(crate) fn embedded(id: &str, embedding: &[f32]) -> PutRecord {
-    PutRecord { id: id.to_owned(), values: [(FIRST, embedding_value(embedding))].into(), ..PutRecord::default() }
+    PutRecord {
+        id: id.to_owned(),
+        values: [(FIRST, embedding_value(embedding))].into(),
+        ..PutRecord::default()
+    }
 }
 
 pub(crate) fn with_value(mut record: PutRecord, field: FieldId, value: impl Into<Bytes>) -> PutRecord {
@@ -86,15 +105,27 @@ pub(crate) fn with_attributes(record: PutRecord, attributes: Attributes) -> PutR
 
 /// Changes one value of a stored image.
 pub(crate) fn update(id: &str, field: FieldId, value: Bytes) -> PutRecord {
-    PutRecord { id: id.to_owned(), mode: PutMode::Update.into(), values: [(field, value)].into(), ..Default::default() }
+    PutRecord {
+        id: id.to_owned(),
+        mode: PutMode::Update.into(),
+        values: [(field, value)].into(),
+        ..Default::default()
+    }
 }
 
 pub(crate) fn put_in(schema: Option<StoredSchema>, records: Vec<PutRecord>) -> Command {
-    Command::Put(PutRecords { schema, records, ..PutRecords::default() })
+    Command::Put(PutRecords {
+        schema,
+        records,
+        ..PutRecords::default()
+    })
 }
 
 pub(crate) fn delete(ids: Vec<String>) -> Command {
-    Command::Delete(DeleteRecords { ids, ..DeleteRecords::default() })
+    Command::Delete(DeleteRecords {
+        ids,
+        ..DeleteRecords::default()
+    })
 }
 
 /// The query for the `k` images that are nearest by one field.
@@ -105,8 +136,18 @@ pub(crate) fn nearest(field: FieldId, embedding: &[f32], k: usize) -> GroupQuery
 impl ImageState {
     /// The hits of a query, among the images that satisfy the text of a `filter`.
     pub(crate) fn find(&self, query: GroupQuery, filter: Option<&str>) -> Result<Vec<GroupHit>, StateError> {
-        let filter = filter.map(|text| omma_common::filter::parse(text).unwrap()).or(query.filter);
-        Ok(answer(self, Reading { uid: UID, ..Reading::default() }, &GroupQuery { filter, ..query })?.hits)
+        let filter = filter
+            .map(|text| omma_common::filter::parse(text).unwrap())
+            .or(query.filter);
+        Ok(answer(
+            self,
+            Reading {
+                uid: UID,
+                ..Reading::default()
+            },
+            &GroupQuery { filter, ..query },
+        )?
+        .hits)
     }
 
     /// The `k` images that are nearest by [`FIRST`].
@@ -116,8 +157,21 @@ impl ImageState {
 
     /// As [`ImageState::search`], among the images that satisfy `filter`. The hits bring their attributes.
     pub(crate) fn search_where(&self, embedding: &[f32], k: usize, filter: Option<&Filter>) -> Vec<GroupHit> {
-        let query = GroupQuery { filter: filter.cloned(), ..nearest(FIRST, embedding, k) };
-        answer(self, Reading { uid: UID, fields: &[ATTRIBUTES], ..Reading::default() }, &query).unwrap().hits
+        let query = GroupQuery {
+            filter: filter.cloned(),
+            ..nearest(FIRST, embedding, k)
+        };
+        answer(
+            self,
+            Reading {
+                uid: UID,
+                fields: &[ATTRIBUTES],
+                ..Reading::default()
+            },
+            &query,
+        )
+        .unwrap()
+        .hits
     }
 
     /// What an image has in [`FIRST`]; `None` if there is no such image.

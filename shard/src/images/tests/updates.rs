@@ -32,14 +32,20 @@ impl Photos {
     /// Returns once the graphs have all of them.
     fn new(count: usize) -> Self {
         let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
-        let mut photos = Self { state: open(&dir), dir, index: 0 };
+        let mut photos = Self {
+            state: open(&dir),
+            dir,
+            index: 0,
+        };
         for first in (0..count).step_by(1_000) {
             let record = |n| {
                 let record = with_attributes(embedded(&format!("i{n}"), &unit(rng)), numbered(0));
                 with_value(record, SECOND, embedding_value(&unit(rng)))
             };
-            photos
-                .run(put_in(schema(SECOND, &[FIRST, SECOND]), (first..count.min(first + 1_000)).map(record).collect()));
+            photos.run(put_in(
+                schema(SECOND, &[FIRST, SECOND]),
+                (first..count.min(first + 1_000)).map(record).collect(),
+            ));
             until("the graphs have all images", || photos.state.stats().unindexed == 0);
         }
         photos
@@ -55,7 +61,9 @@ impl Photos {
 
     fn docs(&self, images: Range<usize>) -> Vec<DocId> {
         let snapshot = self.state.snapshot_of(UID).unwrap();
-        images.map(|n| snapshot.doc_of(&format!("i{n}")).unwrap().unwrap()).collect()
+        images
+            .map(|n| snapshot.doc_of(&format!("i{n}")).unwrap().unwrap())
+            .collect()
     }
 
     /// Gives each image its number as its sharpness. Returns the size of the commands.
@@ -66,22 +74,39 @@ impl Photos {
             ..ComputedValue::default()
         };
         let all = Vec::from_iter(images.clone().zip(self.docs(images)).map(computed));
-        let set =
-            |some: &[ComputedValue]| SetFields { schema: all_fields(), field_id: SHARPNESS, values: some.to_vec() };
-        all.chunks(VALUES_PER_COMMAND).map(|some| self.run(Command::SetFields(set(some)))).sum()
+        let set = |some: &[ComputedValue]| SetFields {
+            schema: all_fields(),
+            field_id: SHARPNESS,
+            values: some.to_vec(),
+        };
+        all.chunks(VALUES_PER_COMMAND)
+            .map(|some| self.run(Command::SetFields(set(some))))
+            .sum()
     }
 
     fn set_n(&mut self, images: Range<usize>, n: i64) {
         let all = Vec::from_iter(images.map(|at| update(&format!("i{at}"), ATTRIBUTES, attributes_value(numbered(n)))));
-        all.chunks(1_000).for_each(|some| _ = self.run(put_in(all_fields(), some.to_vec())));
+        all.chunks(1_000)
+            .for_each(|some| _ = self.run(put_in(all_fields(), some.to_vec())));
     }
 
     fn counts<const N: usize>(&self, filters: [&str; N]) -> [usize; N] {
-        filters.map(|text| self.state.count(UID, Some(&parse(text).unwrap()), &[], None).unwrap().image_count as usize)
+        filters.map(|text| {
+            self.state
+                .count(UID, Some(&parse(text).unwrap()), &[], None)
+                .unwrap()
+                .image_count as usize
+        })
     }
 
     fn table(&self) -> BTreeMap<Value, Value> {
-        self.state.data().table.view().range(vec![0u8]..).map(Result::unwrap).collect()
+        self.state
+            .data()
+            .table
+            .view()
+            .range(vec![0u8]..)
+            .map(Result::unwrap)
+            .collect()
     }
 
     /// Of each vector index: its rows in the graph, those that wait, those that are removed, and its newest version.
@@ -97,7 +122,11 @@ impl Photos {
         let Self { state, dir, index } = self;
         state.flush().unwrap();
         drop(state);
-        Self { state: open(&dir), dir, index }
+        Self {
+            state: open(&dir),
+            dir,
+            index,
+        }
     }
 }
 
@@ -110,11 +139,20 @@ fn set_a_field_and_an_attribute(count: usize) {
     let written = after.iter().filter(|(key, value)| before.get(*key) != Some(*value));
     let stored: usize = written.map(|(key, value)| key.len() + value.len()).sum();
     assert!(before.keys().all(|key| after.contains_key(key)), "an entry was removed");
-    assert!((20 * count..200 * count).contains(&(logged + stored)), "{logged} + {stored} bytes for {count} images");
-    assert_eq!(photos.counts(["sharpness >= 0", "sharpness < 10", "n = 0"]), [count, 10, count]);
+    assert!(
+        (20 * count..200 * count).contains(&(logged + stored)),
+        "{logged} + {stored} bytes for {count} images"
+    );
+    assert_eq!(
+        photos.counts(["sharpness >= 0", "sharpness < 10", "n = 0"]),
+        [count, 10, count]
+    );
 
     photos.set_n(10..count, 1);
-    assert_eq!(photos.counts(["sharpness >= 0", "n = 0", "n = 1"]), [count, 10, count - 10]);
+    assert_eq!(
+        photos.counts(["sharpness >= 0", "n = 0", "n = 1"]),
+        [count, 10, count - 10]
+    );
     assert!(photos.docs(0..count) == docs, "an image has another document");
     assert_eq!(photos.vector_indexes(), indexes);
     let stats = photos.state.stats();
@@ -136,7 +174,10 @@ fn setting_a_field_of_100_000_images_writes_under_200_bytes_for_each() {
 fn an_attribute_outlasts_a_field_of_its_name() {
     let mut photos = Photos::new(5);
     let namesake = attributes_value([("sharpness".to_owned(), float(-1.0))].into());
-    photos.run(put_in(schema(SECOND, &[FIRST, SECOND]), vec![update("i3", ATTRIBUTES, namesake)]));
+    photos.run(put_in(
+        schema(SECOND, &[FIRST, SECOND]),
+        vec![update("i3", ATTRIBUTES, namesake)],
+    ));
     photos.set_sharpness(0..5);
     let filters = ["sharpness = -1", "sharpness >= 0"];
     assert_eq!(photos.counts(filters), [1, 4]);
@@ -150,7 +191,9 @@ fn an_attribute_outlasts_a_field_of_its_name() {
 fn a_restart_from_a_checkpoint_sees_later_updates() {
     const IMAGES: usize = 2_000;
     let mut photos = Photos::new(IMAGES);
-    until("a checkpoint is written", || photos.state.stats().checkpoint_age.is_some());
+    until("a checkpoint is written", || {
+        photos.state.stats().checkpoint_age.is_some()
+    });
     photos.set_n(0..30, 1);
     photos.set_n(20..40, 2);
     photos.set_sharpness(35..50);

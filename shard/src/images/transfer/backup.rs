@@ -23,18 +23,39 @@ impl ImageState {
         header: &GroupRequestHeader,
         tenant: u64,
     ) -> Result<BeginGroupBackupResponse, StateError> {
-        let Moment { applied: applied_index, table, collection, .. } = self.data().moment(header.collection_uid)?;
-        let (names, own): (BTreeMap<_, _>, _) =
-            (Schema::from(header).all().map(|field| (field.id, field.name.clone())).collect(), schema_of(&collection));
+        let Moment {
+            applied: applied_index,
+            table,
+            collection,
+            ..
+        } = self.data().moment(header.collection_uid)?;
+        let (names, own): (BTreeMap<_, _>, _) = (
+            Schema::from(header)
+                .all()
+                .map(|field| (field.id, field.name.clone()))
+                .collect(),
+            schema_of(&collection),
+        );
         if own.last_id > header.last_field_id
-            || names.keys().any(|id| *id <= own.last_id && !own.fields.contains_key(id))
+            || names
+                .keys()
+                .any(|id| *id <= own.last_id && !own.fields.contains_key(id))
         {
             return Err(StateError::FieldDropped);
         }
         let image_count = collection.image_count;
-        let snapshot = BackupSnapshot { table: table.pinned(), collection, names };
+        let snapshot = BackupSnapshot {
+            table: table.pinned(),
+            collection,
+            names,
+        };
         let backup_id = self.inner.backups.open(snapshot, tenant, &self.data().config.memory)?;
-        Ok(BeginGroupBackupResponse { node_id: 0, backup_id, applied_index, image_count })
+        Ok(BeginGroupBackupResponse {
+            node_id: 0,
+            backup_id,
+            applied_index,
+            image_count,
+        })
     }
 
     /// Reads the documents after `after`, in order: about `budget` bytes, but at least one if any is left.
@@ -47,14 +68,33 @@ impl ImageState {
     ) -> Result<ReadGroupBackupResponse, StateError> {
         // A deleted collection can no longer be read.
         self.data().moment(uid)?;
-        let BackupSnapshot { table, collection, names } = &*self.inner.backups.get(id, uid)?;
+        let BackupSnapshot {
+            table,
+            collection,
+            names,
+        } = &*self.inner.backups.get(id, uid)?;
         let (mut page, mut bytes) = (ReadGroupBackupResponse::default(), 0);
         for document in
             (Images { table, collection }).scan(after.saturating_add(1), &Vec::from_iter(names.keys().copied()))
         {
-            let Document { doc, record: StoredRecord { id, content_digest, create_micros }, values, .. } = document?;
-            let values =
-                values.into_iter().map(|(field, value)| BackupValue { field: names[&field].clone(), value }).collect();
+            let Document {
+                doc,
+                record:
+                    StoredRecord {
+                        id,
+                        content_digest,
+                        create_micros,
+                    },
+                values,
+                ..
+            } = document?;
+            let values = values
+                .into_iter()
+                .map(|(field, value)| BackupValue {
+                    field: names[&field].clone(),
+                    value,
+                })
+                .collect();
             let image = BackupImage {
                 id,
                 content_digest: content_digest.into(),
@@ -133,8 +173,15 @@ mod tests {
         (1..400).for_each(|i| apply_one(&state, i, put(&mut rng, i % 300)));
         let before = sorted(read_all(&state, &begin(&state).unwrap(), 1 << 20).unwrap());
         let backup_snapshot = begin(&state).unwrap();
-        assert_eq!((backup_snapshot.applied_index, backup_snapshot.image_count, before.len()), (399, 300, 300));
-        assert!(before.iter().all(|image| image.values.iter().map(|value| &value.field).eq(["first"])));
+        assert_eq!(
+            (backup_snapshot.applied_index, backup_snapshot.image_count, before.len()),
+            (399, 300, 300)
+        );
+        assert!(
+            before
+                .iter()
+                .all(|image| image.values.iter().map(|value| &value.field).eq(["first"]))
+        );
         let stop = AtomicBool::new(false);
         std::thread::scope(|threads| {
             threads.spawn(|| {
@@ -147,7 +194,14 @@ mod tests {
                         true => apply_one(&state, i, put(&mut rng, n)),
                         false => {
                             let ids = vec![format!("i{n}")];
-                            apply_one(&state, i, Command::Delete(DeleteRecords { ids, ..Default::default() }));
+                            apply_one(
+                                &state,
+                                i,
+                                Command::Delete(DeleteRecords {
+                                    ids,
+                                    ..Default::default()
+                                }),
+                            );
                         }
                     }
                 }
@@ -177,7 +231,10 @@ mod tests {
         for _ in 0..2 * MAX_SNAPSHOTS {
             let snapshot = begin(&state).unwrap();
             // The second time is a retry.
-            assert_eq!(read_all(&state, &snapshot, 10).unwrap(), read_all(&state, &snapshot, 10).unwrap());
+            assert_eq!(
+                read_all(&state, &snapshot, 10).unwrap(),
+                read_all(&state, &snapshot, 10).unwrap()
+            );
         }
         assert_eq!(read_all(&state, &unread, 10).unwrap().len(), 1);
     }
@@ -191,11 +248,21 @@ mod tests {
         assert!(matches!(begin(&state), Err(StateError::TooManyBackups(MAX_SNAPSHOTS))));
         let of_another = state.read_group_backup(backup_snapshots[0].backup_id, UID + 1, 0, 1);
         assert!(matches!(of_another, Err(StateError::BackupExpired)));
-        apply(&state, 2, Command::Delete(DeleteRecords { ids: vec!["i1".into()], ..Default::default() }));
+        apply(
+            &state,
+            2,
+            Command::Delete(DeleteRecords {
+                ids: vec!["i1".into()],
+                ..Default::default()
+            }),
+        );
         assert_eq!(read_all(&state, &backup_snapshots[1], 10).unwrap().len(), 1);
         state.inner.backups.let_all_expire();
         assert_eq!(begin(&state).unwrap().image_count, 0);
-        assert!(matches!(read_all(&state, &backup_snapshots[0], 10), Err(StateError::BackupExpired)));
+        assert!(matches!(
+            read_all(&state, &backup_snapshots[0], 10),
+            Err(StateError::BackupExpired)
+        ));
         apply(&state, 3, Command::Drop(omma_proto::internal::v1::DropRecords {}));
         assert!(matches!(begin(&state), Err(StateError::Dropped)));
     }
@@ -214,7 +281,10 @@ mod tests {
         write_all(51);
         assert!(state.backup_disk_bytes(UID) > 50 * DIMENSION as u64 && state.backup_disk_bytes(UID + 1) == 0);
         state.end_backups(UID);
-        assert!(matches!(read_all(&state, &snapshot, 10), Err(StateError::BackupExpired)));
+        assert!(matches!(
+            read_all(&state, &snapshot, 10),
+            Err(StateError::BackupExpired)
+        ));
     }
 
     #[test]

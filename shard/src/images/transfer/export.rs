@@ -34,11 +34,28 @@ impl ImageState {
     pub fn export(&self, move_id: u64, cursor: SlotCursor) -> Result<ExportSlotsResponse, StateError> {
         let data = self.data();
         let leaving = moving_slots(&data, move_id, &[SlotState::Leaving, SlotState::Frozen])?;
-        let batch = ImportRecords { move_id, from: Some(cursor), ..ImportRecords::default() };
-        let mut reader = ChangeReader { data: &data, leaving, at: cursor, uid: 0, batch, bytes: 0 };
+        let batch = ImportRecords {
+            move_id,
+            from: Some(cursor),
+            ..ImportRecords::default()
+        };
+        let mut reader = ChangeReader {
+            data: &data,
+            leaving,
+            at: cursor,
+            uid: 0,
+            batch,
+            bytes: 0,
+        };
         reader.read()?;
-        let batch = ImportRecords { to: Some(reader.at), ..reader.batch };
-        Ok(ExportSlotsResponse { collection_uid: reader.uid, batch: Some(batch) })
+        let batch = ImportRecords {
+            to: Some(reader.at),
+            ..reader.batch
+        };
+        Ok(ExportSlotsResponse {
+            collection_uid: reader.uid,
+            batch: Some(batch),
+        })
     }
 
     /// Returns images of the slots that were released in `move_id`: some images of the first collection from `uid` on,
@@ -50,8 +67,18 @@ impl ImageState {
         let Some(collection) = data.collections.live_stored().into_iter().find(|live| live.uid >= uid) else {
             return Ok(None);
         };
-        let (first, images) = (collection.uid, Images { table: &*data.table, collection: &collection });
-        let mut purge = Purge { uid: first, ids: Vec::new(), next: (first + 1, 0) };
+        let (first, images) = (
+            collection.uid,
+            Images {
+                table: &*data.table,
+                collection: &collection,
+            },
+        );
+        let mut purge = Purge {
+            uid: first,
+            ids: Vec::new(),
+            next: (first + 1, 0),
+        };
         let from = if first == uid { key } else { 0 };
         for (scanned, entry) in images.scan(from, &[]).enumerate() {
             let Document { doc: key, record, .. } = entry?;
@@ -70,7 +97,10 @@ impl ImageState {
 /// The slots of a move that is in one of `states`.
 fn moving_slots(data: &ReplicaData, move_id: u64, states: &[SlotState]) -> Result<SlotSet, StateError> {
     let slots = data.slots();
-    let current_move = slots.current_move.as_ref().filter(|m| m.move_id == move_id && states.contains(&m.state()));
+    let current_move = slots
+        .current_move
+        .as_ref()
+        .filter(|m| m.move_id == move_id && states.contains(&m.state()));
     current_move.map(|m| slot_set(&m.slots)).ok_or(StateError::SlotsMoved)
 }
 
@@ -105,7 +135,11 @@ impl ChangeReader<'_> {
             if until <= self.at.index {
                 return Ok(());
             }
-            self.at = SlotCursor { index: self.at.index, until, ..SlotCursor::default() };
+            self.at = SlotCursor {
+                index: self.at.index,
+                until,
+                ..SlotCursor::default()
+            };
             self.batch.dropped_uids = collections.iter().filter(|c| c.dropped).map(|c| c.uid).collect();
         }
         let first = self.at.collection_uid;
@@ -118,13 +152,21 @@ impl ChangeReader<'_> {
             (self.at.collection_uid, self.at.records, self.at.key) = (OUTCOMES_UID, false, self.at.index);
         }
         if self.outcomes()? {
-            self.at = SlotCursor { index: self.at.until, ..SlotCursor::default() };
+            self.at = SlotCursor {
+                index: self.at.until,
+                ..SlotCursor::default()
+            };
         }
         Ok(())
     }
 
     fn is_full(&self) -> bool {
-        let ImportRecords { removed_ids, records, outcomes, .. } = &self.batch;
+        let ImportRecords {
+            removed_ids,
+            records,
+            outcomes,
+            ..
+        } = &self.batch;
         self.bytes >= MAX_BYTES || removed_ids.len() + records.len() + outcomes.len() >= MAX_ENTRIES
     }
 
@@ -144,7 +186,10 @@ impl ChangeReader<'_> {
             Err(StateError::Dropped) => None,
             moment => Some(moment?),
         };
-        let images = moment.as_ref().map(|moment| Images { table: &moment.table, collection: &moment.collection });
+        let images = moment.as_ref().map(|moment| Images {
+            table: &moment.table,
+            collection: &moment.collection,
+        });
         if !self.at.records {
             if !images.as_ref().map_or(Ok(true), |images| self.changes(images))? {
                 return Ok(false);
@@ -153,7 +198,12 @@ impl ChangeReader<'_> {
         }
         let done = images.map_or(Ok(true), |images| self.documents(&images))?;
         if done {
-            self.at = SlotCursor { collection_uid: uid + 1, records: false, key: start, ..self.at };
+            self.at = SlotCursor {
+                collection_uid: uid + 1,
+                records: false,
+                key: start,
+                ..self.at
+            };
         }
         Ok(done)
     }
@@ -162,7 +212,10 @@ impl ChangeReader<'_> {
     fn changes(&mut self, images: &Images<TableView>) -> Result<bool, StateError> {
         let (uid, move_id) = (images.collection.uid, self.batch.move_id);
         let bound = |key| keys::moving_change(move_id, uid, key);
-        for entry in images.table.range(bound(self.at.key + 1)..bound(first_key(self.at.until))) {
+        for entry in images
+            .table
+            .range(bound(self.at.key + 1)..bound(first_key(self.at.until)))
+        {
             if self.is_full() {
                 return Ok(false);
             }
@@ -213,7 +266,11 @@ impl ChangeReader<'_> {
                 return Ok(false);
             }
             self.at.key = stored.index;
-            if stored.parts.iter().any(|part| self.leaving.contains(slot_of_part(*part))) {
+            if stored
+                .parts
+                .iter()
+                .any(|part| self.leaving.contains(slot_of_part(*part)))
+            {
                 self.bytes += stored.encoded_len();
                 self.batch.outcomes.push(stored);
             }

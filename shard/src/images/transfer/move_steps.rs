@@ -48,7 +48,10 @@ pub(crate) fn next_action(
     let source_finished = source.r#move.as_ref().is_none_or(|m| m.move_id != moving.move_id);
     let cursor = target.r#move.as_ref().and_then(|m| m.cursor).unwrap_or_default();
     let index = |report: &StepSlotsResponse| report.r#move.as_ref().map_or(0, |m| m.step_index);
-    match (stage(moving.move_id, source, Gone), stage(moving.move_id, target, Owned)) {
+    match (
+        stage(moving.move_id, source, Gone),
+        stage(moving.move_id, target, Owned),
+    ) {
         (None, _) if paused => MoveAction::Wait,
         (None, _) => MoveAction::Step(MoveSide::Source, SlotAction::Leave),
         (Some(Leaving), _) if paused => MoveAction::Wait,
@@ -77,34 +80,82 @@ mod tests {
     use omma_proto::internal::v1::StoredSlotMove;
 
     fn at(state: SlotState, step_index: u64, index: u64) -> StepSlotsResponse {
-        let cursor = Some(SlotCursor { index, ..SlotCursor::default() });
-        let current =
-            StoredSlotMove { move_id: 7, state: state.into(), step_index, cursor, ..StoredSlotMove::default() };
-        StepSlotsResponse { r#move: Some(current), last_move_id: 7 }
+        let cursor = Some(SlotCursor {
+            index,
+            ..SlotCursor::default()
+        });
+        let current = StoredSlotMove {
+            move_id: 7,
+            state: state.into(),
+            step_index,
+            cursor,
+            ..StoredSlotMove::default()
+        };
+        StepSlotsResponse {
+            r#move: Some(current),
+            last_move_id: 7,
+        }
     }
 
     fn done() -> StepSlotsResponse {
-        StepSlotsResponse { r#move: None, last_move_id: 7 }
+        StepSlotsResponse {
+            r#move: None,
+            last_move_id: 7,
+        }
     }
 
     #[test]
     fn every_state_has_its_next_step() {
         use SlotState::{Accepted, Arriving, Frozen, Gone, Leaving};
-        let new = StepSlotsResponse { r#move: None, last_move_id: 6 };
-        let moving = |switched| SlotMove { move_id: 7, switched, ..SlotMove::default() };
+        let new = StepSlotsResponse {
+            r#move: None,
+            last_move_id: 6,
+        };
+        let moving = |switched| SlotMove {
+            move_id: 7,
+            switched,
+            ..SlotMove::default()
+        };
         let go = |switched, source: &_, target: &_| next_action(&moving(switched), false, false, false, source, target);
         let (source, target) = (MoveSide::Source, MoveSide::Target);
         assert_eq!(go(false, &new, &new), MoveAction::Step(source, SlotAction::Leave));
-        assert_eq!(go(false, &at(Leaving, 9, 0), &new), MoveAction::Step(target, SlotAction::Arrive));
-        let copy = |index| MoveAction::Copy(SlotCursor { index, ..SlotCursor::default() });
+        assert_eq!(
+            go(false, &at(Leaving, 9, 0), &new),
+            MoveAction::Step(target, SlotAction::Arrive)
+        );
+        let copy = |index| {
+            MoveAction::Copy(SlotCursor {
+                index,
+                ..SlotCursor::default()
+            })
+        };
         assert_eq!(go(false, &at(Leaving, 9, 0), &at(Arriving, 3, 8)), copy(8));
-        let caught_up = next_action(&moving(false), false, true, false, &at(Leaving, 9, 0), &at(Arriving, 3, 8));
+        let caught_up = next_action(
+            &moving(false),
+            false,
+            true,
+            false,
+            &at(Leaving, 9, 0),
+            &at(Arriving, 3, 8),
+        );
         assert_eq!(caught_up, MoveAction::Step(source, SlotAction::Freeze));
         assert_eq!(go(false, &at(Frozen, 12, 0), &at(Arriving, 3, 11)), copy(11));
-        assert_eq!(go(false, &at(Frozen, 12, 0), &at(Arriving, 3, 12)), MoveAction::Step(target, SlotAction::Accept));
-        assert_eq!(go(false, &at(Frozen, 12, 0), &at(Accepted, 5, 12)), MoveAction::Switch(5));
-        assert_eq!(go(true, &at(Frozen, 12, 0), &at(Accepted, 5, 12)), MoveAction::Step(source, SlotAction::Release));
-        assert_eq!(go(true, &at(Gone, 14, 0), &at(Accepted, 5, 12)), MoveAction::Step(target, SlotAction::Open));
+        assert_eq!(
+            go(false, &at(Frozen, 12, 0), &at(Arriving, 3, 12)),
+            MoveAction::Step(target, SlotAction::Accept)
+        );
+        assert_eq!(
+            go(false, &at(Frozen, 12, 0), &at(Accepted, 5, 12)),
+            MoveAction::Switch(5)
+        );
+        assert_eq!(
+            go(true, &at(Frozen, 12, 0), &at(Accepted, 5, 12)),
+            MoveAction::Step(source, SlotAction::Release)
+        );
+        assert_eq!(
+            go(true, &at(Gone, 14, 0), &at(Accepted, 5, 12)),
+            MoveAction::Step(target, SlotAction::Open)
+        );
         assert_eq!(go(true, &at(Gone, 14, 0), &done()), MoveAction::Purge);
         let purged = next_action(&moving(true), false, false, true, &at(Gone, 14, 0), &done());
         assert_eq!(purged, MoveAction::Step(source, SlotAction::Forget));
@@ -114,11 +165,19 @@ mod tests {
     #[test]
     fn a_pause_never_holds_writes_back() {
         use SlotState::{Accepted, Arriving, Frozen, Gone, Leaving};
-        let moving = SlotMove { move_id: 7, switched: true, ..SlotMove::default() };
+        let moving = SlotMove {
+            move_id: 7,
+            switched: true,
+            ..SlotMove::default()
+        };
         let paused = |source: &_, target: &_| next_action(&moving, true, true, false, source, target);
         assert_eq!(paused(&at(Leaving, 9, 0), &at(Arriving, 3, 8)), MoveAction::Wait);
         for (source, target) in [(Frozen, Arriving), (Frozen, Accepted), (Gone, Accepted)] {
-            assert_ne!(paused(&at(source, 12, 0), &at(target, 5, 0)), MoveAction::Wait, "{source:?} {target:?}");
+            assert_ne!(
+                paused(&at(source, 12, 0), &at(target, 5, 0)),
+                MoveAction::Wait,
+                "{source:?} {target:?}"
+            );
         }
         assert_eq!(paused(&at(Gone, 14, 0), &done()), MoveAction::Wait);
     }

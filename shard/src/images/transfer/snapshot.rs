@@ -42,21 +42,39 @@ pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
     let live: Vec<_> = collections.iter().filter(|c| !c.dropped).cloned().collect();
     let remembered = outcomes::between(&table, data.forgotten.load(Ordering::Relaxed), u64::MAX);
     let outcomes = remembered.map(|outcome| outcome.map(Item::Outcome));
-    let changes = slots.current_move.as_ref().map(|m| changes(&table, m.move_id)).into_iter().flatten();
+    let changes = slots
+        .current_move
+        .as_ref()
+        .map(|m| changes(&table, m.move_id))
+        .into_iter()
+        .flatten();
     let (applied_index, slots) = (data.applied(), Some(slots.to_stored()));
-    let start = Item::Start(SnapshotStart { format: FORMAT, applied_index, collections, slots });
+    let start = Item::Start(SnapshotStart {
+        format: FORMAT,
+        applied_index,
+        collections,
+        slots,
+    });
     let records = live.into_iter().flat_map(move |collection| {
-        let (collection_uid, images) = (collection.uid, Images { table: &table, collection: &collection });
-        let records = images.scan(0, &Vec::from_iter(images.all_fields())).map(move |document| {
-            let document = document?;
-            let values = document.stored_values().collect();
-            Ok(Item::Record(SnapshotRecord {
-                collection_uid,
-                doc: document.doc,
-                record: Some(document.record),
-                values,
-            }))
-        });
+        let (collection_uid, images) = (
+            collection.uid,
+            Images {
+                table: &table,
+                collection: &collection,
+            },
+        );
+        let records = images
+            .scan(0, &Vec::from_iter(images.all_fields()))
+            .map(move |document| {
+                let document = document?;
+                let values = document.stored_values().collect();
+                Ok(Item::Record(SnapshotRecord {
+                    collection_uid,
+                    doc: document.doc,
+                    record: Some(document.record),
+                    values,
+                }))
+            });
         events(&table, collection_uid).chain(records)
     });
     let mut items = std::iter::once(Ok(start)).chain(outcomes).chain(changes).chain(records);
@@ -81,7 +99,12 @@ pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
 }
 
 fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
-    let item = move |event| Item::Event(SnapshotEvent { collection_uid, event: Some(event) });
+    let item = move |event| {
+        Item::Event(SnapshotEvent {
+            collection_uid,
+            event: Some(event),
+        })
+    };
     events_between(table, collection_uid, EventPlace::default(), END).map(move |event| event.map(item))
 }
 
@@ -94,7 +117,11 @@ fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item,
         };
         let [collection_uid, key] = [uid, key].map(|number| u64::from_be_bytes(*number));
         let id = String::from_utf8_lossy(open("change", &value)?).into_owned();
-        Ok(Item::Change(SnapshotChange { collection_uid, key, id }))
+        Ok(Item::Change(SnapshotChange {
+            collection_uid,
+            key,
+            id,
+        }))
     })
 }
 
@@ -118,7 +145,12 @@ pub(in crate::images) fn write(
         }
         progress.store(receiver.received, Ordering::Relaxed);
     }
-    let Receiver { mut batch, collections, ended, .. } = receiver;
+    let Receiver {
+        mut batch,
+        collections,
+        ended,
+        ..
+    } = receiver;
     if !ended {
         return Err(damaged("it is incomplete"));
     }
@@ -145,15 +177,26 @@ impl Receiver {
         match item {
             Item::Start(start) => return self.start(start),
             Item::Outcome(outcome) => {
-                self.batch.insert(keys::outcome(outcome.index, outcome.position), message_with_checksum(&outcome));
+                self.batch.insert(
+                    keys::outcome(outcome.index, outcome.position),
+                    message_with_checksum(&outcome),
+                );
             }
-            Item::Change(SnapshotChange { collection_uid, key, id }) => {
-                self.batch.insert(keys::moving_change(self.move_id, collection_uid, key), with_checksum(id.as_bytes()));
+            Item::Change(SnapshotChange {
+                collection_uid,
+                key,
+                id,
+            }) => {
+                self.batch.insert(
+                    keys::moving_change(self.move_id, collection_uid, key),
+                    with_checksum(id.as_bytes()),
+                );
             }
             Item::Event(SnapshotEvent { collection_uid, event }) => {
                 let collection = self.collections.get_mut(&collection_uid);
-                let (collection, event) =
-                    collection.zip(event).ok_or_else(|| damaged("an event belongs to no collection"))?;
+                let (collection, event) = collection
+                    .zip(event)
+                    .ok_or_else(|| damaged("an event belongs to no collection"))?;
                 write_event(&mut self.batch, collection, &event);
             }
             Item::Record(record) => return self.record(record),
@@ -165,14 +208,24 @@ impl Receiver {
 
     fn start(&mut self, start: SnapshotStart) -> Result<(), StateError> {
         if start.format != FORMAT {
-            return Err(damaged(format!("it has format {}; this version reads format {FORMAT}", start.format)));
+            return Err(damaged(format!(
+                "it has format {}; this version reads format {FORMAT}",
+                start.format
+            )));
         }
-        self.batch.insert(keys::APPLIED, with_checksum(&start.applied_index.to_be_bytes()));
+        self.batch
+            .insert(keys::APPLIED, with_checksum(&start.applied_index.to_be_bytes()));
         if let Some(slots) = &start.slots {
             self.move_id = slots.r#move.as_ref().map_or(0, |m| m.move_id);
             self.batch.insert(keys::SLOTS, message_with_checksum(slots));
         }
-        let emptied = |StoredCollection { uid, schema, dropped, last_subscription_id, .. }| StoredCollection {
+        let emptied = |StoredCollection {
+                           uid,
+                           schema,
+                           dropped,
+                           last_subscription_id,
+                           ..
+                       }| StoredCollection {
             uid,
             schema,
             dropped,
@@ -184,18 +237,31 @@ impl Receiver {
     }
 
     fn record(&mut self, item: SnapshotRecord) -> Result<(), StateError> {
-        let SnapshotRecord { collection_uid: uid, doc, record, values } = item;
-        let collection = self.collections.get_mut(&uid).ok_or_else(|| damaged("a record belongs to no collection"))?;
+        let SnapshotRecord {
+            collection_uid: uid,
+            doc,
+            record,
+            values,
+        } = item;
+        let collection = self
+            .collections
+            .get_mut(&uid)
+            .ok_or_else(|| damaged("a record belongs to no collection"))?;
         let record = record.ok_or_else(|| damaged("a record is empty"))?;
         let fits = |(id, value): (&FieldId, &StoredValue)| {
             value.version >= doc
-                && schema_of(collection).fields.get(id).is_some_and(|field| values::fits(field, &value.bytes))
+                && schema_of(collection)
+                    .fields
+                    .get(id)
+                    .is_some_and(|field| values::fits(field, &value.bytes))
         };
         if !values.iter().all(fits) {
             return Err(damaged("a value does not fit its field"));
         }
         write_record(&mut self.batch, collection, doc, &record);
-        values.iter().for_each(|(field, value)| write_value(&mut self.batch, collection, *field, doc, value));
+        values
+            .iter()
+            .for_each(|(field, value)| write_value(&mut self.batch, collection, *field, doc, value));
         self.received += 1;
         Ok(())
     }

@@ -7,7 +7,10 @@ fn contents(record_headers: usize, entries: usize, zeros: usize) -> FrameContent
     let mut bytes: Vec<u8> = (0..entries).map(|i| i as u8 | 1).collect();
     let middle = entries.saturating_sub(zeros) / 2;
     bytes[middle..(middle + zeros).min(entries)].fill(0);
-    FrameContents { record_headers: vec![3; record_headers], entries: bytes }
+    FrameContents {
+        record_headers: vec![3; record_headers],
+        entries: bytes,
+    }
 }
 
 fn read(segment: &[u8], until: Option<u64>) -> Vec<Result<Frame<'_>, &'static str>> {
@@ -33,7 +36,10 @@ fn frames_are_read_as_they_were_written() {
         );
     }
     assert!(locations.iter().all(|at| at % ALIGN == 0));
-    assert!(self::read(&bytes, Some(FIRST + 4)).last().unwrap().is_err(), "one more was on disk");
+    assert!(
+        self::read(&bytes, Some(FIRST + 4)).last().unwrap().is_err(),
+        "one more was on disk"
+    );
 }
 
 #[test]
@@ -56,7 +62,10 @@ fn damaged_entries_do_not_affect_other_frames() {
     for (nth, at) in [(0, locations[1] - 100), (2, locations[3] - 100)] {
         bytes[at] ^= 1;
         let read = read(&bytes, None);
-        assert_eq!(read.iter().map(|f| f.as_ref().unwrap().intact).collect::<Vec<_>>(), [nth != 0, true, nth != 2]);
+        assert_eq!(
+            read.iter().map(|f| f.as_ref().unwrap().intact).collect::<Vec<_>>(),
+            [nth != 0, true, nth != 2]
+        );
         bytes[at] ^= 1;
     }
     // One sector was lost, but only the last frame can be torn.
@@ -78,7 +87,11 @@ fn a_write_can_be_torn_at_any_byte() {
         // The file may have grown only this far.
         assert_eq!(read(&bytes[..cut], None).len(), 2, "{cut}");
         assert!(
-            read(&bytes, Some(FIRST + 3)).last().unwrap().as_ref().map_or(true, |f| !f.intact),
+            read(&bytes, Some(FIRST + 3))
+                .last()
+                .unwrap()
+                .as_ref()
+                .map_or(true, |f| !f.intact),
             "{cut}: was on disk"
         );
     }
@@ -96,7 +109,10 @@ fn a_torn_write_can_lack_any_sectors() {
             torn[from..(sector + 1) * SECTOR].fill(0);
         }
         let read = read(&torn, None);
-        assert!(read.iter().all(|found| found.as_ref().is_ok_and(|frame| frame.intact)), "{missing:b}");
+        assert!(
+            read.iter().all(|found| found.as_ref().is_ok_and(|frame| frame.intact)),
+            "{missing:b}"
+        );
         assert_eq!(read.len(), if torn == bytes { 3 } else { 2 }, "{missing:b}");
     }
 }
@@ -106,9 +122,19 @@ fn an_entry_cannot_pass_for_a_frame() {
     // A client stores what a later frame would look like, but in a segment with another salt.
     let later = frame(&contents(17, 0, 0), 0, SALT + 1, FIRST + 2);
     let mut entries = vec![1; 4000];
-    entries.chunks_exact_mut(later.len()).for_each(|location| location.copy_from_slice(&later));
-    let (mut bytes, locations) =
-        segment(&[contents(17, 0, 0), FrameContents { record_headers: vec![3; 17], entries }], 8192);
+    entries
+        .chunks_exact_mut(later.len())
+        .for_each(|location| location.copy_from_slice(&later));
+    let (mut bytes, locations) = segment(
+        &[
+            contents(17, 0, 0),
+            FrameContents {
+                record_headers: vec![3; 17],
+                entries,
+            },
+        ],
+        8192,
+    );
     bytes[locations[1]..locations[1] + 512].fill(0);
     assert_eq!(read(&bytes, None).len(), 1);
 }

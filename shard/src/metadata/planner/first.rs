@@ -7,12 +7,21 @@ use super::spread::{Placement, better_first_replica};
 
 /// Voters of the metadata group among `nodes` nodes: an odd number, five at most.
 pub(super) fn metadata_size(nodes: usize) -> usize {
-    if nodes >= 5 { 5 } else { (nodes.saturating_sub(1) | 1).min(nodes) }
+    if nodes >= 5 {
+        5
+    } else {
+        (nodes.saturating_sub(1) | 1).min(nodes)
+    }
 }
 
 /// The metadata group's first voters, spread over zones.
 pub(crate) fn metadata_members(nodes: &[Node]) -> Vec<&Node> {
-    let rank_in_zone = |node: &Node| nodes.iter().filter(|n| n.zone == node.zone && n.node_id < node.node_id).count();
+    let rank_in_zone = |node: &Node| {
+        nodes
+            .iter()
+            .filter(|n| n.zone == node.zone && n.node_id < node.node_id)
+            .count()
+    };
     let mut members: Vec<&Node> = nodes.iter().collect();
     members.sort_by_key(|n| (rank_in_zone(n), n.node_id));
     members.truncate(metadata_size(nodes.len()));
@@ -36,16 +45,31 @@ pub(crate) fn first_placement(nodes: &[Node], groups: u32, replication: u32) -> 
     for group in 0..groups {
         let replicas = placement.place_new(&placed, replication as usize);
         let replicas = replicas.ok_or_else(|| {
-            format!("replication {replication} needs {replication} nodes, but there are only {}", nodes.len())
+            format!(
+                "replication {replication} needs {replication} nodes, but there are only {}",
+                nodes.len()
+            )
         })?;
         placement.add(group + 1, replicas.iter().copied().collect(), 0);
-        let slots = vec![SlotRange { first: first_slot(group), last: first_slot(group + 1) - 1 }];
-        placed.push(Group { group_id: group + 1, slots, replicas, ..Group::default() });
+        let slots = vec![SlotRange {
+            first: first_slot(group),
+            last: first_slot(group + 1) - 1,
+        }];
+        placed.push(Group {
+            group_id: group + 1,
+            slots,
+            replicas,
+            ..Group::default()
+        });
     }
     // Makes the changes that the planner would otherwise make later.
     while let Some((id, from, to)) = placement.best_move(|_| true) {
         placement.apply(id, from, to, 0);
-        placed[id as usize - 1].replicas.iter_mut().filter(|r| **r == from).for_each(|r| *r = to);
+        placed[id as usize - 1]
+            .replicas
+            .iter_mut()
+            .filter(|r| **r == from)
+            .for_each(|r| *r = to);
     }
     while let Some((id, first)) = better_first_replica(&placed, |_| true) {
         placed[id as usize - 1].replicas.sort_by_key(|r| *r != first);
@@ -61,7 +85,14 @@ mod tests {
     use proptest::prelude::*;
 
     fn nodes(zones: &[u8]) -> Vec<Node> {
-        (1..).zip(zones).map(|(node_id, z)| Node { node_id, zone: z.to_string(), ..Node::default() }).collect()
+        (1..)
+            .zip(zones)
+            .map(|(node_id, z)| Node {
+                node_id,
+                zone: z.to_string(),
+                ..Node::default()
+            })
+            .collect()
     }
 
     proptest! {
@@ -102,7 +133,13 @@ mod tests {
     fn groups_keep_a_majority_without_any_one_zone() {
         let zones = [0u8, 0, 0, 1, 1, 1, 2, 2, 2];
         for group in first_placement(&nodes(&zones), 12, 5).unwrap() {
-            let in_zone = |zone: u8| group.replicas.iter().filter(|id| zones[**id as usize - 1] == zone).count();
+            let in_zone = |zone: u8| {
+                group
+                    .replicas
+                    .iter()
+                    .filter(|id| zones[**id as usize - 1] == zone)
+                    .count()
+            };
             assert!((0..3).all(|zone| in_zone(zone) <= 2), "{:?}", group.replicas);
         }
     }

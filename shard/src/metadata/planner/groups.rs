@@ -25,11 +25,18 @@ pub(super) fn next(view: &ClusterView) -> Vec<Step> {
     }
     if metadata.groups.len() < target_group_count(metadata) {
         let replicas = Placement::of(view).place_new(&metadata.groups, replication(metadata));
-        return replicas.map(|replicas| Step::AddGroup { replicas }).into_iter().collect();
+        return replicas
+            .map(|replicas| Step::AddGroup { replicas })
+            .into_iter()
+            .collect();
     }
     let targets = targets(metadata);
     let idle = |g: &&Group| g.slots.is_empty() && targets.get(&g.group_id) == Some(&0);
-    let done = metadata.groups.iter().filter(idle).find(|g| !moves_slots(metadata, g.group_id));
+    let done = metadata
+        .groups
+        .iter()
+        .filter(idle)
+        .find(|g| !moves_slots(metadata, g.group_id));
     if let Some(group) = done {
         return vec![Step::Retire { group: group.group_id }];
     }
@@ -43,22 +50,31 @@ fn targets(metadata: &Metadata) -> BTreeMap<GroupId, i64> {
     let leaving = staying.split_off(target_group_count(metadata).min(staying.len()));
     staying.sort_by_key(|g| Reverse((slots_after_moves(metadata, g), Reverse(g.group_id))));
     let (slots, groups) = (i64::from(SLOTS), staying.len().max(1) as i64);
-    let stay = (0..).zip(&staying).map(|(at, g)| (g.group_id, slots / groups + i64::from(at < slots % groups)));
+    let stay = (0..)
+        .zip(&staying)
+        .map(|(at, g)| (g.group_id, slots / groups + i64::from(at < slots % groups)));
     stay.chain(leaving.iter().map(|g| (g.group_id, 0))).collect()
 }
 
 /// How many slots the group has once the current moves are done.
 fn slots_after_moves(metadata: &Metadata, group: &Group) -> i64 {
-    let moved = metadata.slot_moves.iter().filter(|m| !m.switched).map(|moving| match group.group_id {
-        id if id == moving.from_group_id => -count(&moving.slots),
-        id if id == moving.to_group_id => count(&moving.slots),
-        _ => 0,
-    });
+    let moved = metadata
+        .slot_moves
+        .iter()
+        .filter(|m| !m.switched)
+        .map(|moving| match group.group_id {
+            id if id == moving.from_group_id => -count(&moving.slots),
+            id if id == moving.to_group_id => count(&moving.slots),
+            _ => 0,
+        });
     count(&group.slots) + moved.sum::<i64>()
 }
 
 fn count(slots: &[SlotRange]) -> i64 {
-    slots.iter().map(|range| i64::from(range.last) - i64::from(range.first) + 1).sum()
+    slots
+        .iter()
+        .map(|range| i64::from(range.last) - i64::from(range.first) + 1)
+        .sum()
 }
 
 /// Moves to begin: from the group with the most surplus slots to the group that lacks most. A group takes part in one move
@@ -79,7 +95,11 @@ fn moves(view: &ClusterView, targets: &BTreeMap<GroupId, i64>) -> Vec<Step> {
         let count = too_many.min(-lacking) as usize;
         // The last slots move, so that ranges stay contiguous.
         let slots: SlotSet = slot_set(&from.slots).iter().rev().take(count).collect();
-        steps.push(Step::MoveSlots { from: from.group_id, to: to.group_id, slots: slot_ranges(&slots) });
+        steps.push(Step::MoveSlots {
+            from: from.group_id,
+            to: to.group_id,
+            slots: slot_ranges(&slots),
+        });
         free = free[1..free.len() - 1].to_vec();
         under_way += 1;
     }

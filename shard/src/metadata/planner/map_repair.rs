@@ -12,11 +12,22 @@ pub(super) fn begin(view: &ClusterView) -> Option<Step> {
     let missing_move = |group: &Group| {
         let members = view.groups.get(&group.group_id).filter(|m| m.committed && !m.joint)?;
         let from = *group.replicas.iter().find(|id| !members.voters.contains(id))?;
-        let to = *members.voters.iter().find(|id| !group.replicas.contains(id) && view.node(**id).is_some())?;
+        let to = *members
+            .voters
+            .iter()
+            .find(|id| !group.replicas.contains(id) && view.node(**id).is_some())?;
         let reason = view.must_leave(from).unwrap_or(MoveReason::Spread);
-        Some(Step::StartMove { group: group.group_id, from, to, reason })
+        Some(Step::StartMove {
+            group: group.group_id,
+            from,
+            to,
+            reason,
+        })
     };
-    others.into_iter().filter(|_| moving.len() < MAX_MOVES).find_map(missing_move)
+    others
+        .into_iter()
+        .filter(|_| moving.len() < MAX_MOVES)
+        .find_map(missing_move)
 }
 
 #[cfg(test)]
@@ -30,9 +41,23 @@ mod tests {
 
     /// The next steps for a group with these voters, if its map lists nodes 1, 2 and 3 of five.
     fn next(voters: &[NodeId], current: Option<ReplicaMove>) -> (Option<Step>, Option<Step>) {
-        let group = Group { group_id: 1, replicas: vec![1, 2, 3], r#move: current, ..Group::default() };
-        let nodes = (1..=5).map(|node_id| Node { node_id, ..Node::default() }).collect();
-        let metadata = Metadata { nodes, groups: vec![group.clone()], ..Metadata::default() };
+        let group = Group {
+            group_id: 1,
+            replicas: vec![1, 2, 3],
+            r#move: current,
+            ..Group::default()
+        };
+        let nodes = (1..=5)
+            .map(|node_id| Node {
+                node_id,
+                ..Node::default()
+            })
+            .collect();
+        let metadata = Metadata {
+            nodes,
+            groups: vec![group.clone()],
+            ..Metadata::default()
+        };
         let members = GroupView {
             leader: 1,
             stable_leader: true,
@@ -46,7 +71,12 @@ mod tests {
             images: 0,
         };
         let groups = BTreeMap::from([(1, members.clone())]);
-        let view = ClusterView { metadata: &metadata, nodes: &BTreeMap::new(), groups: &groups, may_transfer: true };
+        let view = ClusterView {
+            metadata: &metadata,
+            nodes: &BTreeMap::new(),
+            groups: &groups,
+            may_transfer: true,
+        };
         (begin(&view), move_step::next(&view, &group, &members))
     }
 
@@ -54,9 +84,38 @@ mod tests {
     fn a_move_that_the_group_has_made_is_added_to_the_map() {
         assert_eq!(next(&[1, 2, 3], None), (None, None));
         let reason = MoveReason::Spread;
-        assert_eq!(next(&[1, 2, 5], None), (Some(Step::StartMove { group: 1, from: 3, to: 5, reason }), None));
-        let current = ReplicaMove { from_node_id: 3, to_node_id: 5, ..ReplicaMove::default() };
-        assert_eq!(next(&[1, 2, 5], Some(current)), (None, Some(Step::FinishMove { group: 1, to: 5, done: true })));
-        assert_eq!(next(&[1, 2, 9], None), (None, None), "a node that the map does not know");
+        assert_eq!(
+            next(&[1, 2, 5], None),
+            (
+                Some(Step::StartMove {
+                    group: 1,
+                    from: 3,
+                    to: 5,
+                    reason
+                }),
+                None
+            )
+        );
+        let current = ReplicaMove {
+            from_node_id: 3,
+            to_node_id: 5,
+            ..ReplicaMove::default()
+        };
+        assert_eq!(
+            next(&[1, 2, 5], Some(current)),
+            (
+                None,
+                Some(Step::FinishMove {
+                    group: 1,
+                    to: 5,
+                    done: true
+                })
+            )
+        );
+        assert_eq!(
+            next(&[1, 2, 9], None),
+            (None, None),
+            "a node that the map does not know"
+        );
     }
 }

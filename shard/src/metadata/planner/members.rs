@@ -22,9 +22,16 @@ pub(super) fn next(view: &ClusterView, members: &GroupView) -> Option<Step> {
         return change(Change::LeaveJoint(true));
     }
     let is_member = |id: &NodeId| members.voters.contains(id) || members.learners.contains(id);
-    let missing = view.metadata.nodes.iter().find(|n| n.state() != NodeState::Replaced && !is_member(&n.node_id));
+    let missing = view
+        .metadata
+        .nodes
+        .iter()
+        .find(|n| n.state() != NodeState::Replaced && !is_member(&n.node_id));
     if let Some(node) = missing {
-        return change(Change::AddLearner(RaftNode { node_id: node.node_id, address: node.address.clone() }));
+        return change(Change::AddLearner(RaftNode {
+            node_id: node.node_id,
+            address: node.address.clone(),
+        }));
     }
     if let Some(stray) = members.learners.iter().find(|id| view.node(**id).is_none()) {
         return change(Change::RemoveLearner(*stray));
@@ -36,11 +43,15 @@ pub(super) fn next(view: &ClusterView, members: &GroupView) -> Option<Step> {
         return None;
     }
     if !voters.contains(&members.leader)
-        && let Some(next_leader) = voters.iter().find(|id| members.voters.contains(id) && members.ready.contains(id))
+        && let Some(next_leader) = voters
+            .iter()
+            .find(|id| members.voters.contains(id) && members.ready.contains(id))
     {
         return change(Change::TransferTo(*next_leader));
     }
-    change(Change::SetVoters(NodeSet { node_ids: voters.into_iter().collect() }))
+    change(Change::SetVoters(NodeSet {
+        node_ids: voters.into_iter().collect(),
+    }))
 }
 
 /// The nodes that should vote. Voters that may stay do so. Ready nodes fill free places, first those in zones without a voter.
@@ -52,7 +63,13 @@ fn target_voters(view: &ClusterView, members: &GroupView) -> BTreeSet<NodeId> {
     let stays = |n: &&Node| votes(n) && is_active(n) && view.health(n.node_id) != Health::Lost;
     let mut staying: Vec<&Node> = nodes.iter().filter(stays).collect();
     // The leader comes first, so that it need not hand over.
-    staying.sort_by_key(|n| (n.node_id != members.leader, Reverse(view.health(n.node_id) == Health::Up), n.node_id));
+    staying.sort_by_key(|n| {
+        (
+            n.node_id != members.leader,
+            Reverse(view.health(n.node_id) == Health::Up),
+            n.node_id,
+        )
+    });
     let mut chosen: Vec<&Node> = staying.into_iter().take(size).collect();
     let ready = |n: &&Node| !votes(n) && view.usable(n.node_id) && members.ready.contains(&n.node_id);
     let mut spares: Vec<&Node> = nodes.iter().filter(ready).collect();
@@ -61,8 +78,12 @@ fn target_voters(view: &ClusterView, members: &GroupView) -> BTreeSet<NodeId> {
         chosen.push(spares.remove(new_zone.unwrap_or(0)));
     }
     // Voters that should leave fill the remaining places: first those that answer, then silent ones, then replaced ones.
-    let mut leaving: Vec<NodeId> =
-        members.voters.iter().copied().filter(|id| chosen.iter().all(|c| c.node_id != *id)).collect();
+    let mut leaving: Vec<NodeId> = members
+        .voters
+        .iter()
+        .copied()
+        .filter(|id| chosen.iter().all(|c| c.node_id != *id))
+        .collect();
     let replaced = |id| view.must_leave(id) == Some(MoveReason::Replaced);
     leaving.sort_by_key(|id| (replaced(*id), view.health(*id), *id));
     let kept = leaving.into_iter().take(size.saturating_sub(chosen.len()));
@@ -80,8 +101,15 @@ mod tests {
     /// The next step if three nodes vote, two of them are being drained, and the third one has this health.
     fn next_while(third: Health) -> Option<Step> {
         let state = |id| if id < 3 { NodeState::Draining } else { NodeState::Active };
-        let nodes = (1..=3).map(|id| Node { node_id: id, state: state(id).into(), ..Node::default() });
-        let metadata = Metadata { nodes: nodes.collect(), ..Metadata::default() };
+        let nodes = (1..=3).map(|id| Node {
+            node_id: id,
+            state: state(id).into(),
+            ..Node::default()
+        });
+        let metadata = Metadata {
+            nodes: nodes.collect(),
+            ..Metadata::default()
+        };
         let health = |id| if id < 3 { Health::Up } else { third };
         let seen: BTreeMap<_, _> = (1..=3)
             .map(|id| {
@@ -108,7 +136,12 @@ mod tests {
             fit_to_lead: BTreeSet::new(),
             images: 0,
         };
-        let view = ClusterView { metadata: &metadata, nodes: &seen, groups: &BTreeMap::new(), may_transfer: true };
+        let view = ClusterView {
+            metadata: &metadata,
+            nodes: &seen,
+            groups: &BTreeMap::new(),
+            may_transfer: true,
+        };
         next(&view, &members)
     }
 
@@ -116,7 +149,11 @@ mod tests {
     fn a_silent_node_never_becomes_the_only_voter() {
         let transfer = |to| {
             let change = Some(Change::TransferTo(to));
-            Some(Step::ChangeMembers(ChangeMembersRequest { group_id: METADATA_GROUP, members_index: 7, change }))
+            Some(Step::ChangeMembers(ChangeMembersRequest {
+                group_id: METADATA_GROUP,
+                members_index: 7,
+                change,
+            }))
         };
         assert_eq!(next_while(Health::Up), transfer(3));
         assert_eq!(next_while(Health::Away), None, "it may come back");

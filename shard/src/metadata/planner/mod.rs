@@ -94,7 +94,11 @@ impl GroupView {
     /// A change that is planned for the current members of this `group`.
     fn change(&self, group: GroupId, change: Change) -> Step {
         let members_index = self.members_index;
-        Step::ChangeMembers(ChangeMembersRequest { group_id: group, members_index, change: Some(change) })
+        Step::ChangeMembers(ChangeMembersRequest {
+            group_id: group,
+            members_index,
+            change: Some(change),
+        })
     }
 }
 
@@ -116,7 +120,12 @@ pub(crate) struct ClusterView<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Step {
     /// Adds a move to the map.
-    StartMove { group: GroupId, from: NodeId, to: NodeId, reason: MoveReason },
+    StartMove {
+        group: GroupId,
+        from: NodeId,
+        to: NodeId,
+        reason: MoveReason,
+    },
     /// Ends the move to that node: it is done, or cancelled.
     FinishMove { group: GroupId, to: NodeId, done: bool },
     /// Changes a group's members, or moves its leadership.
@@ -130,7 +139,11 @@ pub(crate) enum Step {
     /// Adds a group without slots.
     AddGroup { replicas: Vec<NodeId> },
     /// Begins to move slots.
-    MoveSlots { from: GroupId, to: GroupId, slots: Vec<SlotRange> },
+    MoveSlots {
+        from: GroupId,
+        to: GroupId,
+        slots: Vec<SlotRange>,
+    },
     /// Removes a group without slots.
     Retire { group: GroupId },
     /// Raises the cluster's feature level.
@@ -141,10 +154,23 @@ pub(crate) enum Step {
 pub(crate) fn plan(view: &ClusterView) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     for group in &view.metadata.groups {
-        steps.extend(view.groups.get(&group.group_id).and_then(|members| move_step::next(view, group, members)));
+        steps.extend(
+            view.groups
+                .get(&group.group_id)
+                .and_then(|members| move_step::next(view, group, members)),
+        );
     }
-    steps.extend(view.groups.get(&METADATA_GROUP).and_then(|members| members::next(view, members)));
-    steps.extend(view.metadata.nodes.iter().filter_map(|node| next_for_leaving_node(view, node)));
+    steps.extend(
+        view.groups
+            .get(&METADATA_GROUP)
+            .and_then(|members| members::next(view, members)),
+    );
+    steps.extend(
+        view.metadata
+            .nodes
+            .iter()
+            .filter_map(|node| next_for_leaving_node(view, node)),
+    );
     // This also happens while moves are paused: it copies nothing, and writes wait for it.
     steps.extend(leadership::leave_refusing_node(view));
     match map_repair::begin(view) {
@@ -152,7 +178,10 @@ pub(crate) fn plan(view: &ClusterView) -> Vec<Step> {
         None if view.metadata.moves_paused => {}
         None => steps.extend(spread::begin(view)),
     }
-    if !steps.iter().any(|s| matches!(s, Step::StartMove { .. } | Step::FinishMove { .. })) {
+    if !steps
+        .iter()
+        .any(|s| matches!(s, Step::StartMove { .. } | Step::FinishMove { .. }))
+    {
         steps.extend(groups::next(view));
     }
     if steps.is_empty() && !view.metadata.moves_paused {
@@ -220,7 +249,10 @@ impl Step {
     /// the map for which the step was planned.
     pub(crate) fn command(&self, epoch: u64, now: Option<prost_types::Timestamp>) -> Option<Command> {
         Some(match *self {
-            Self::AddGroup { ref replicas } => Command::AddGroup(AddGroup { replicas: replicas.clone(), epoch }),
+            Self::AddGroup { ref replicas } => Command::AddGroup(AddGroup {
+                replicas: replicas.clone(),
+                epoch,
+            }),
             Self::MoveSlots { from, to, ref slots } => Command::BeginSlotMove(BeginSlotMove {
                 from_group_id: from,
                 to_group_id: to,
@@ -229,19 +261,39 @@ impl Step {
                 epoch,
             }),
             Self::Retire { group } => Command::RetireGroup(RetireGroup { group_id: group, epoch }),
-            Self::StartMove { group, from, to, reason } => {
-                let new = ReplicaMove { from_node_id: from, to_node_id: to, reason: reason.into(), begin_time: now };
-                Command::BeginMove(BeginMove { group_id: group, r#move: Some(new), epoch })
+            Self::StartMove {
+                group,
+                from,
+                to,
+                reason,
+            } => {
+                let new = ReplicaMove {
+                    from_node_id: from,
+                    to_node_id: to,
+                    reason: reason.into(),
+                    begin_time: now,
+                };
+                Command::BeginMove(BeginMove {
+                    group_id: group,
+                    r#move: Some(new),
+                    epoch,
+                })
             }
-            Self::FinishMove { group, to, done } => {
-                Command::EndMove(EndMove { group_id: group, to_node_id: to, done, epoch })
-            }
-            Self::Prefer { group, node } => {
-                Command::PreferLeader(PreferLeader { group_id: group, node_id: node, epoch })
-            }
-            Self::Drained { node } => {
-                Command::SetNodeState(SetNodeState { node_id: node, state: NodeState::Drained.into() })
-            }
+            Self::FinishMove { group, to, done } => Command::EndMove(EndMove {
+                group_id: group,
+                to_node_id: to,
+                done,
+                epoch,
+            }),
+            Self::Prefer { group, node } => Command::PreferLeader(PreferLeader {
+                group_id: group,
+                node_id: node,
+                epoch,
+            }),
+            Self::Drained { node } => Command::SetNodeState(SetNodeState {
+                node_id: node,
+                state: NodeState::Drained.into(),
+            }),
             Self::RaiseFeatureLevel { feature_level } => {
                 Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level })
             }

@@ -26,13 +26,21 @@ pub(super) fn next(view: &ClusterView, group: &Group, members: &GroupView) -> Op
     let (from, to) = (current.from_node_id, current.to_node_id);
     let (is_learner, is_voter) = (members.learners.contains(&to), members.voters.contains(&to));
     if is_voter && !members.voters.contains(&from) {
-        return Some(Step::FinishMove { group: id, to, done: true });
+        return Some(Step::FinishMove {
+            group: id,
+            to,
+            done: true,
+        });
     }
     if !is_voter && !is_wanted(view, current) {
         // The learner leaves the group first, so that no late step can make it a voter.
         return Some(match is_learner {
             true => members.change(id, Change::RemoveLearner(to)),
-            false => Step::FinishMove { group: id, to, done: false },
+            false => Step::FinishMove {
+                group: id,
+                to,
+                done: false,
+            },
         });
     }
     if view.metadata.moves_paused {
@@ -48,7 +56,11 @@ pub(super) fn next(view: &ClusterView, group: &Group, members: &GroupView) -> Op
     // load.
     let leader_is_fit = members.fit_to_lead.contains(&from);
     // A group's only replica leads at once.
-    let needed = if voters.is_empty() && leader_is_fit { &members.fit_to_lead } else { &members.ready };
+    let needed = if voters.is_empty() && leader_is_fit {
+        &members.fit_to_lead
+    } else {
+        &members.ready
+    };
     if !needed.contains(&to) {
         return None;
     }
@@ -61,7 +73,9 @@ pub(super) fn next(view: &ClusterView, group: &Group, members: &GroupView) -> Op
         return Some(members.change(id, Change::TransferTo(*next_leader)));
     }
     voters.insert(to);
-    let voters = NodeSet { node_ids: voters.into_iter().collect() };
+    let voters = NodeSet {
+        node_ids: voters.into_iter().collect(),
+    };
     Some(members.change(id, Change::SetVoters(voters)))
 }
 
@@ -90,10 +104,28 @@ mod tests {
 
     /// The next step while the replica of the leader, node 1, moves to node 4. All members are ready.
     fn next_step(replicas: &[NodeId], fit_to_lead: &[NodeId]) -> Option<Step> {
-        let current = ReplicaMove { from_node_id: 1, to_node_id: 4, ..ReplicaMove::default() };
-        let group = Group { group_id: 1, replicas: replicas.to_vec(), r#move: Some(current), ..Group::default() };
-        let nodes = (1..=4).map(|node_id| Node { node_id, ..Node::default() }).collect();
-        let metadata = Metadata { nodes, groups: vec![group.clone()], ..Metadata::default() };
+        let current = ReplicaMove {
+            from_node_id: 1,
+            to_node_id: 4,
+            ..ReplicaMove::default()
+        };
+        let group = Group {
+            group_id: 1,
+            replicas: replicas.to_vec(),
+            r#move: Some(current),
+            ..Group::default()
+        };
+        let nodes = (1..=4)
+            .map(|node_id| Node {
+                node_id,
+                ..Node::default()
+            })
+            .collect();
+        let metadata = Metadata {
+            nodes,
+            groups: vec![group.clone()],
+            ..Metadata::default()
+        };
         let members = GroupView {
             leader: 1,
             stable_leader: true,
@@ -108,11 +140,28 @@ mod tests {
         };
         let up = |id| {
             let (groups_on_disk, disk_space) = (BTreeSet::new(), DiskSpaceLevel::Ample);
-            (id, NodeView { health: Health::Up, groups_on_disk, disk_space, feature_level: 0 })
+            (
+                id,
+                NodeView {
+                    health: Health::Up,
+                    groups_on_disk,
+                    disk_space,
+                    feature_level: 0,
+                },
+            )
         };
         let nodes: BTreeMap<NodeId, NodeView> = (1..=4).map(up).collect();
         let groups = BTreeMap::from([(1, members.clone())]);
-        next(&ClusterView { metadata: &metadata, nodes: &nodes, groups: &groups, may_transfer: true }, &group, &members)
+        next(
+            &ClusterView {
+                metadata: &metadata,
+                nodes: &nodes,
+                groups: &groups,
+                may_transfer: true,
+            },
+            &group,
+            &members,
+        )
     }
 
     #[test]
@@ -121,9 +170,16 @@ mod tests {
             Step::ChangeMembers(request) => request.change,
             other => panic!("{other:?}"),
         };
-        assert_eq!(changes_to(next_step(&[1, 2, 3], &[1, 3, 4])), Some(Change::TransferTo(3)));
+        assert_eq!(
+            changes_to(next_step(&[1, 2, 3], &[1, 3, 4])),
+            Some(Change::TransferTo(3))
+        );
         assert_eq!(next_step(&[1, 2, 3], &[1, 4]), None, "the others are only ready");
-        assert_eq!(changes_to(next_step(&[1, 2, 3], &[])), Some(Change::TransferTo(2)), "the leader is no better");
+        assert_eq!(
+            changes_to(next_step(&[1, 2, 3], &[])),
+            Some(Change::TransferTo(2)),
+            "the leader is no better"
+        );
         assert_eq!(next_step(&[1], &[1]), None, "it would lead at once");
         let voters = NodeSet { node_ids: vec![4] };
         assert_eq!(changes_to(next_step(&[1], &[1, 4])), Some(Change::SetVoters(voters)));

@@ -37,7 +37,11 @@ impl<'a> Placement<'a> {
         Self {
             zones: nodes.iter().map(|n| (n.node_id, n.zone.as_str())).collect(),
             groups: BTreeMap::new(),
-            load: nodes.iter().filter(|n| usable(n.node_id)).map(|n| (n.node_id, (0, 0))).collect(),
+            load: nodes
+                .iter()
+                .filter(|n| usable(n.node_id))
+                .map(|n| (n.node_id, (0, 0)))
+                .collect(),
         }
     }
 
@@ -52,7 +56,10 @@ impl<'a> Placement<'a> {
     }
 
     fn zones_of(&self, replicas: impl Iterator<Item = NodeId>) -> usize {
-        replicas.map(|r| self.zones.get(&r).copied().unwrap_or_default()).collect::<BTreeSet<_>>().len()
+        replicas
+            .map(|r| self.zones.get(&r).copied().unwrap_or_default())
+            .collect::<BTreeSet<_>>()
+            .len()
     }
 
     /// In how many zones a group is after its replica moves from `from` to `to`.
@@ -64,12 +71,21 @@ impl<'a> Placement<'a> {
     /// Nodes that could take a replica of `group`.
     fn possible_targets(&self, group: GroupId) -> impl Iterator<Item = NodeId> {
         let replicas = self.groups.get(&group);
-        self.load.keys().copied().filter(move |n| replicas.is_none_or(|r| !r.contains(n)))
+        self.load
+            .keys()
+            .copied()
+            .filter(move |n| replicas.is_none_or(|r| !r.contains(n)))
     }
 
     /// The best node for a replica of `group` that must leave `from`: most zones, then fewest replicas, then fewest images.
     fn best_target(&self, group: GroupId, from: NodeId) -> Option<NodeId> {
-        let rank = |to: &NodeId| (Reverse(self.zones_after(group, from, *to)), self.load.get(to).copied(), *to);
+        let rank = |to: &NodeId| {
+            (
+                Reverse(self.zones_after(group, from, *to)),
+                self.load.get(to).copied(),
+                *to,
+            )
+        };
         self.possible_targets(group).min_by_key(rank)
     }
 
@@ -80,7 +96,9 @@ impl<'a> Placement<'a> {
         for (&group, replicas) in self.groups.iter().filter(|(g, _)| movable(**g)) {
             let zones = self.zones_of(replicas.iter().copied());
             for &from in replicas {
-                let Some(&(have, _)) = self.load.get(&from) else { continue };
+                let Some(&(have, _)) = self.load.get(&from) else {
+                    continue;
+                };
                 for to in self.possible_targets(group) {
                     let (get, images) = self.load.get(&to).copied().unwrap_or_default();
                     let gained = self.zones_after(group, from, to) as i64 - zones as i64;
@@ -104,7 +122,12 @@ impl<'a> Placement<'a> {
         let mut chosen: Vec<NodeId> = Vec::new();
         while chosen.len() < replication {
             let left = self.load.keys().copied().filter(|id| !chosen.contains(id));
-            let in_zone = |id: &NodeId| chosen.iter().filter(|c| self.zones.get(*c) == self.zones.get(id)).count();
+            let in_zone = |id: &NodeId| {
+                chosen
+                    .iter()
+                    .filter(|c| self.zones.get(*c) == self.zones.get(id))
+                    .count()
+            };
             let best = left.min_by_key(|id| (in_zone(id), self.load.get(id).copied(), *id))?;
             chosen.push(best);
         }
@@ -142,25 +165,46 @@ pub(super) fn begin(view: &ClusterView) -> Vec<Step> {
         let Some((from, reason)) = leaving else { continue };
         any_must_leave = true;
         // If the best node is receiving another replica, the move waits for it.
-        let Some(to) = placement.best_target(group.group_id, from) else { continue };
+        let Some(to) = placement.best_target(group.group_id, from) else {
+            continue;
+        };
         if moves < MAX_MOVES && receiving.insert(to) {
             placement.apply(group.group_id, from, to, images(view, group.group_id));
-            steps.push(Step::StartMove { group: group.group_id, from, to, reason });
+            steps.push(Step::StartMove {
+                group: group.group_id,
+                from,
+                to,
+                reason,
+            });
             moves += 1;
         }
     }
-    let none_away = view.metadata.nodes.iter().all(|n| view.health(n.node_id) != Health::Away || !is_active(n));
+    let none_away = view
+        .metadata
+        .nodes
+        .iter()
+        .all(|n| view.health(n.node_id) != Health::Away || !is_active(n));
     if any_must_leave || moves > 0 || !none_away {
         return steps;
     }
-    let movable = view.metadata.groups.iter().filter(|g| can_begin(view, g)).map(|g| g.group_id);
+    let movable = view
+        .metadata
+        .groups
+        .iter()
+        .filter(|g| can_begin(view, g))
+        .map(|g| g.group_id);
     let mut movable: BTreeSet<GroupId> = movable.collect();
     while moves < MAX_MOVES
         && let Some((group, from, to)) = placement.best_move(|id| movable.contains(&id))
         && receiving.insert(to)
     {
         placement.apply(group, from, to, images(view, group));
-        steps.push(Step::StartMove { group, from, to, reason: MoveReason::Spread });
+        steps.push(Step::StartMove {
+            group,
+            from,
+            to,
+            reason: MoveReason::Spread,
+        });
         movable.remove(&group);
         moves += 1;
     }

@@ -11,7 +11,11 @@ pub(super) fn next(view: &ClusterView) -> Option<Step> {
         Some(known) if known.health == Health::Up => known.feature_level,
         _ => 0,
     };
-    let present = view.metadata.nodes.iter().filter(|node| node.state() != NodeState::Replaced);
+    let present = view
+        .metadata
+        .nodes
+        .iter()
+        .filter(|node| node.state() != NodeState::Replaced);
     let feature_level = present.map(knows).min()?;
     (feature_level > view.metadata.feature_level).then_some(Step::RaiseFeatureLevel { feature_level })
 }
@@ -27,10 +31,23 @@ mod tests {
 
     #[test]
     fn the_level_is_raised_to_what_every_node_knows() {
-        let node = |node_id, state: NodeState| Node { node_id, state: state.into(), ..Node::default() };
+        let node = |node_id, state: NodeState| Node {
+            node_id,
+            state: state.into(),
+            ..Node::default()
+        };
         let active = NodeState::Active;
-        let nodes = vec![node(1, active), node(2, active), node(3, NodeState::Drained), node(4, NodeState::Replaced)];
-        let metadata = Metadata { nodes, feature_level: 3, ..Metadata::default() };
+        let nodes = vec![
+            node(1, active),
+            node(2, active),
+            node(3, NodeState::Drained),
+            node(4, NodeState::Replaced),
+        ];
+        let metadata = Metadata {
+            nodes,
+            feature_level: 3,
+            ..Metadata::default()
+        };
         let raised = |known: [(Health, u32); 3]| {
             let view = |(health, feature_level)| NodeView {
                 health,
@@ -39,10 +56,18 @@ mod tests {
                 feature_level,
             };
             let nodes: BTreeMap<_, _> = (1..).zip(known.map(view)).collect();
-            next(&ClusterView { metadata: &metadata, nodes: &nodes, groups: &BTreeMap::new(), may_transfer: true })
+            next(&ClusterView {
+                metadata: &metadata,
+                nodes: &nodes,
+                groups: &BTreeMap::new(),
+                may_transfer: true,
+            })
         };
         let up = |feature_level| (Health::Up, feature_level);
-        assert_eq!(raised([up(5), up(4), up(5)]), Some(Step::RaiseFeatureLevel { feature_level: 4 }));
+        assert_eq!(
+            raised([up(5), up(4), up(5)]),
+            Some(Step::RaiseFeatureLevel { feature_level: 4 })
+        );
         assert_eq!(raised([up(5), up(3), up(5)]), None);
         assert_eq!(raised([up(5), up(5), up(0)]), None, "an older version");
         assert_eq!(raised([up(5), up(5), (Health::Away, 5)]), None);

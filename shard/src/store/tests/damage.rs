@@ -10,7 +10,9 @@ use crate::store::*;
 
 pub(super) fn files(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).unwrap().map(|e| e.unwrap().path());
-    let mut files: Vec<_> = entries.flat_map(|p| if p.is_dir() { files(&p) } else { vec![p] }).collect();
+    let mut files: Vec<_> = entries
+        .flat_map(|p| if p.is_dir() { files(&p) } else { vec![p] })
+        .collect();
     files.sort();
     files
 }
@@ -29,7 +31,10 @@ pub(super) type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 pub(super) fn contents(folder: &Path) -> Result<Entries, StoreError> {
     let store = Store::open(folder, 4 << 20)?;
     entries(&store).inspect_err(|error| {
-        assert!(store.fatal_error().is_some_and(|t| t.to_string() == error.to_string()), "{error}");
+        assert!(
+            store.fatal_error().is_some_and(|t| t.to_string() == error.to_string()),
+            "{error}"
+        );
     })
 }
 
@@ -54,7 +59,11 @@ pub(super) fn leave_killed_store(dir: &Path) -> Vec<Entries> {
     for round in 0..12u32 {
         for name in ["a", "b"] {
             let mut batch = Batch::default();
-            let value = |i: u32| (0..700 + i).map(|n| (n * 7 + round * 31 + i) as u8).collect::<Vec<u8>>();
+            let value = |i: u32| {
+                (0..700 + i)
+                    .map(|n| (n * 7 + round * 31 + i) as u8)
+                    .collect::<Vec<u8>>()
+            };
             (0..40u32).for_each(|i| batch.insert((round % 3 * 100 + i).to_be_bytes(), value(i)));
             let table = store.table(name).unwrap();
             table.apply(batch).unwrap();
@@ -73,7 +82,13 @@ pub(super) fn leave_killed_store(dir: &Path) -> Vec<Entries> {
 /// Copies the store in `left` and flips one random bit, but none in the journal's unused end; returns where.
 fn flipped(left: &Path, to: &Path, rng: &mut StdRng) -> String {
     copy(left, to);
-    let used = |f: &PathBuf| std::fs::read(f).unwrap().iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    let used = |f: &PathBuf| {
+        std::fs::read(f)
+            .unwrap()
+            .iter()
+            .rposition(|byte| *byte != 0)
+            .map_or(0, |last| last + 1)
+    };
     let sizes: Vec<_> = files(left).into_iter().map(|f| (used(&f), f)).collect();
     let mut at = rng.random_range(0..sizes.iter().map(|(size, _)| size).sum());
     let hit = |(size, _): &&(usize, PathBuf)| {
@@ -95,7 +110,10 @@ fn flipped(left: &Path, to: &Path, rng: &mut StdRng) -> String {
 #[test]
 fn a_flipped_bit_is_reported_or_restores_an_earlier_state() {
     let number = |name: &str| std::env::var(name).ok().map(|v| v.parse::<u64>().unwrap());
-    let (seed, flips) = (number("OMMA_SEED").unwrap_or_else(rand::random), number("OMMA_FLIPS").unwrap_or(40));
+    let (seed, flips) = (
+        number("OMMA_SEED").unwrap_or_else(rand::random),
+        number("OMMA_FLIPS").unwrap_or(40),
+    );
     println!("OMMA_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
@@ -107,7 +125,10 @@ fn a_flipped_bit_is_reported_or_restores_an_earlier_state() {
         match contents(&tried) {
             Ok(found) if Some(&found) == states.last() => harmless += 1,
             Ok(found) => {
-                assert!(states.contains(&found), "OMMA_SEED={seed}: {flip}: contents that the store never had");
+                assert!(
+                    states.contains(&found),
+                    "OMMA_SEED={seed}: {flip}: contents that the store never had"
+                );
                 earlier += 1;
             }
             Err(error) => {
@@ -147,7 +168,11 @@ fn damage_in_a_small_file_hides_no_entries() {
             copy(&left, &tried);
             std::fs::write(tried.join(name), bytes).unwrap();
             match contents(&tried) {
-                Ok(found) => assert!(Some(&found) == states.last(), "{place} of {}: other entries", name.display()),
+                Ok(found) => assert!(
+                    Some(&found) == states.last(),
+                    "{place} of {}: other entries",
+                    name.display()
+                ),
                 Err(StoreError::Damaged { .. }) => {}
                 Err(error) => panic!("{place} of {}: {error}", name.display()),
             }
@@ -170,7 +195,11 @@ fn a_missing_file_is_reported_or_restores_an_earlier_state() {
         copy(&left, &tried);
         std::fs::remove_file(tried.join(name)).unwrap();
         match contents(&tried) {
-            Ok(found) => assert!(states.contains(&found), "without {}: contents that it never had", name.display()),
+            Ok(found) => assert!(
+                states.contains(&found),
+                "without {}: contents that it never had",
+                name.display()
+            ),
             Err(StoreError::Damaged { .. }) => {}
             Err(error) => panic!("without {}: {error}", name.display()),
         }
@@ -239,6 +268,10 @@ fn damage_ends_a_range() {
     let dir = tempfile::tempdir().unwrap();
     let table = store_with_damaged_entries(dir.path()).table("a").unwrap();
     let read: Vec<_> = table.prefix(b"").take(1000).collect();
-    assert!(matches!(read.last(), Some(Err(StoreError::Damaged { .. }))), "{:?}", read.last());
+    assert!(
+        matches!(read.last(), Some(Err(StoreError::Damaged { .. }))),
+        "{:?}",
+        read.last()
+    );
     assert_eq!(read.iter().filter(|entry| entry.is_err()).count(), 1);
 }

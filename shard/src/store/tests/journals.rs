@@ -30,7 +30,12 @@ impl Journals {
         let ends = (0..bytes.len()).filter(|&at| bytes[..at].ends_with(b"FJL\x03"));
         let starts: Vec<_> = ends.take(BATCHES + 1).collect();
         bytes.truncate(starts[BATCHES]);
-        Self { dir, bytes, starts, states }
+        Self {
+            dir,
+            bytes,
+            starts,
+            states,
+        }
     }
 
     fn contents_after(&self, change: impl FnOnce(&mut [u8])) -> Result<Entries, StoreError> {
@@ -64,7 +69,10 @@ fn any_hole_in_what_was_not_flushed_is_a_torn_write() {
     std::fs::write(journals.dir.path().join("left").join(recovery::FLUSHED), first_sequence).unwrap();
     for (at, length) in unflushed.step_by(3 * 512).zip([512, 200].into_iter().cycle()) {
         let found = journals.contents_after(|bytes| bytes[at..at + length].fill(0)).unwrap();
-        assert!(found == journals.states[journals.starts.partition_point(|start| *start <= at) - 1], "at {at}");
+        assert!(
+            found == journals.states[journals.starts.partition_point(|start| *start <= at) - 1],
+            "at {at}"
+        );
     }
 }
 
@@ -82,7 +90,10 @@ fn a_hole_in_a_value_is_damage_from_the_moment_of_its_flush() {
     let with_hole = || {
         let tried = tempfile::tempdir().unwrap();
         copy(dir.path(), tried.path());
-        let journal = std::fs::File::options().write(true).open(tried.path().join("0.jnl")).unwrap();
+        let journal = std::fs::File::options()
+            .write(true)
+            .open(tried.path().join("0.jnl"))
+            .unwrap();
         journal.write_all_at(&[0; 512], 1024).unwrap();
         contents(tried.path())
     };
@@ -122,7 +133,11 @@ fn dropped_and_emptied_tables_put_nothing_out_of_order() {
     for _ in 0..4 {
         let store = super::open(&dir);
         let (emptied, dropped) = (store.table("emptied").unwrap(), store.table("dropped").unwrap());
-        emptied.insert("key", "value").and_then(|()| emptied.remove("key")).and_then(|()| emptied.compact()).unwrap();
+        emptied
+            .insert("key", "value")
+            .and_then(|()| emptied.remove("key"))
+            .and_then(|()| emptied.compact())
+            .unwrap();
         (0..50u8).for_each(|key| dropped.insert([key], "value").unwrap());
         store.drop_table("dropped").unwrap();
     }

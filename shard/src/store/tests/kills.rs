@@ -24,19 +24,25 @@ const VICTIM_TIMEOUT: Duration = Duration::from_secs(60);
 type Model = BTreeMap<u32, (usize, u8)>;
 
 fn value(&(length, salt): &(usize, u8)) -> Vec<u8> {
-    (0..length).map(|at| ((at as u32).wrapping_mul(0x9E37_79B9) >> 24) as u8 ^ salt).collect()
+    (0..length)
+        .map(|at| ((at as u32).wrapping_mul(0x9E37_79B9) >> 24) as u8 ^ salt)
+        .collect()
 }
 
 /// What step `number` sets and removes. Some steps remove nearly all keys, so that files become shorter.
 fn step(seed: u64, number: u64) -> Vec<(u32, Option<(usize, u8)>)> {
     let mut rng = StdRng::seed_from_u64(seed ^ number.wrapping_mul(0x9E37_79B9_7F4A_7C15));
     if number % 12 == 11 {
-        return (0..KEYS).filter(|_| rng.random_bool(0.97)).map(|key| (key, None)).collect();
+        return (0..KEYS)
+            .filter(|_| rng.random_bool(0.97))
+            .map(|key| (key, None))
+            .collect();
     }
     let (begin, longest) = (rng.random_range(0..KEYS), rng.random_range(1..MAX_VALUE_BYTES));
     let keys = begin..(begin + rng.random_range(1..200)).min(KEYS);
     let removed = rng.random_bool(0.2);
-    keys.map(|key| (key, (!removed).then(|| (rng.random_range(0..longest), rng.random())))).collect()
+    keys.map(|key| (key, (!removed).then(|| (rng.random_range(0..longest), rng.random()))))
+        .collect()
 }
 
 fn after(seed: u64, steps: u64) -> Model {
@@ -52,7 +58,9 @@ fn after(seed: u64, steps: u64) -> Model {
 
 fn contents(table: &Table) -> BTreeMap<u32, Vec<u8>> {
     let entries = table.prefix(b"").map(|entry| entry.unwrap());
-    entries.map(|(key, value)| (u32::from_be_bytes(*key.first_chunk().unwrap()), value.to_vec())).collect()
+    entries
+        .map(|(key, value)| (u32::from_be_bytes(*key.first_chunk().unwrap()), value.to_vec()))
+        .collect()
 }
 
 fn number(name: &str) -> Option<u64> {
@@ -76,10 +84,16 @@ fn victim() {
     let store = Store::open(Path::new(&folder), 1 << 20).unwrap();
     let table = store.table("t").unwrap();
     let found = contents(&table);
-    let expected =
-        |steps| after(seed, steps).iter().map(|(key, entry)| (*key, value(entry))).collect::<BTreeMap<_, _>>();
+    let expected = |steps| {
+        after(seed, steps)
+            .iter()
+            .map(|(key, entry)| (*key, value(entry)))
+            .collect::<BTreeMap<_, _>>()
+    };
     // The kill may have come before or after the last flush.
-    let steps = [reported, reported + 1].into_iter().find(|steps| found == expected(*steps));
+    let steps = [reported, reported + 1]
+        .into_iter()
+        .find(|steps| found == expected(*steps));
     let mut steps = steps.unwrap_or_else(|| panic!("{} entries, not those after {reported} steps", found.len()));
     report(&format!("{steps}"));
     loop {
@@ -103,7 +117,10 @@ fn read_reports(out: impl Read + Send + 'static) -> Receiver<String> {
     std::thread::spawn(move || {
         for line in BufReader::new(out).split(b'\n').map_while(Result::ok) {
             let line = String::from_utf8_lossy(&line).into_owned();
-            if line.strip_prefix('@').is_some_and(|what| sender.send(what.to_owned()).is_err()) {
+            if line
+                .strip_prefix('@')
+                .is_some_and(|what| sender.send(what.to_owned()).is_err())
+            {
                 return;
             }
         }
@@ -127,7 +144,9 @@ fn kill_once(folder: &Path, seed: u64, steps: u64, moment: Moment) -> Result<u64
     let reports = read_reports(victim.stdout.take().unwrap());
     let next_report = || reports.recv_timeout(VICTIM_TIMEOUT);
     let opening = next_report().is_ok_and(|what| what == "opening");
-    let opened = moment.opened.then(|| next_report().ok().and_then(|what| what.parse().ok()));
+    let opened = moment
+        .opened
+        .then(|| next_report().ok().and_then(|what| what.parse().ok()));
     std::thread::sleep(moment.later);
     victim.kill().unwrap();
     let last = reports.iter().filter_map(|what| what.parse().ok()).last();
@@ -149,14 +168,20 @@ struct Moment {
 impl Moment {
     fn draw(rng: &mut StdRng) -> Self {
         let opened = rng.random_bool(0.4);
-        Self { opened, later: Duration::from_micros(rng.random_range(0..if opened { 200_000 } else { 40_000 })) }
+        Self {
+            opened,
+            later: Duration::from_micros(rng.random_range(0..if opened { 200_000 } else { 40_000 })),
+        }
     }
 }
 
 /// `OMMA_SEED` chooses the kills, `OMMA_KILLS` their number.
 #[test]
 fn flushed_data_survive_kills() {
-    let (seed, kills) = (number(SEED).unwrap_or_else(rand::random), number("OMMA_KILLS").unwrap_or(15));
+    let (seed, kills) = (
+        number(SEED).unwrap_or_else(rand::random),
+        number("OMMA_KILLS").unwrap_or(15),
+    );
     println!("OMMA_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
@@ -166,8 +191,14 @@ fn flushed_data_survive_kills() {
     for kill in 0..=kills {
         let before = steps;
         // The last round only checks what the kills left.
-        let moment =
-            if kill == kills { Moment { opened: true, later: Duration::ZERO } } else { Moment::draw(&mut rng) };
+        let moment = if kill == kills {
+            Moment {
+                opened: true,
+                later: Duration::ZERO,
+            }
+        } else {
+            Moment::draw(&mut rng)
+        };
         match kill_once(&folder, seed, steps, moment) {
             Ok(done) => steps = done,
             Err(reason) => {
@@ -178,5 +209,8 @@ fn flushed_data_survive_kills() {
         idle += u64::from(steps == before);
     }
     println!("{kills} kills, {idle} of them before anything was done, {steps} steps");
-    assert!(kills < 50 || (steps > kills && idle > kills / 10), "too few kills before or after the opening");
+    assert!(
+        kills < 50 || (steps > kills && idle > kills / 10),
+        "too few kills before or after the opening"
+    );
 }

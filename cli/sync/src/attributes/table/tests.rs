@@ -4,7 +4,10 @@ use omma_client::proto::AttributeValue;
 use super::*;
 
 fn of(pairs: &[(&str, AttributeValue)]) -> Attributes {
-    pairs.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect()
+    pairs
+        .iter()
+        .map(|(name, value)| ((*name).to_owned(), value.clone()))
+        .collect()
 }
 
 fn parse(text: &str) -> Result<Table, String> {
@@ -14,7 +17,12 @@ fn parse(text: &str) -> Result<Table, String> {
 /// Attributes of one picture, and how the table was understood.
 fn one(text: &str, id: &str) -> (Attributes, String) {
     let table = parse(text).unwrap();
-    let attributes = table.named.into_iter().find(|(name, _)| name == id).unwrap_or_default().1;
+    let attributes = table
+        .named
+        .into_iter()
+        .find(|(name, _)| name == id)
+        .unwrap_or_default()
+        .1;
     (attributes, table.understood.unwrap_or_default())
 }
 
@@ -39,27 +47,45 @@ fn columns_have_the_types_of_their_cells() {
         ("taken", time("2024-05-01T00:00:01Z")),
         ("code", string("8")),
     ];
-    assert_eq!(parse(text).unwrap().named, [("a.jpg".to_owned(), of(&a)), ("b,1.jpg".to_owned(), of(&b))]);
+    assert_eq!(
+        parse(text).unwrap().named,
+        [("a.jpg".to_owned(), of(&a)), ("b,1.jpg".to_owned(), of(&b))]
+    );
 }
 
 #[test]
 fn tables_of_spreadsheets_and_programs() {
-    let (house, understood) = one("id;colour;price\nhouse.png;red;1,5\nboat.png;white;2\n;;\n", "house.png");
+    let (house, understood) = one(
+        "id;colour;price\nhouse.png;red;1,5\nboat.png;white;2\n;;\n",
+        "house.png",
+    );
     assert_eq!(house, of(&[("colour", string("red")), ("price", float(1.5))]));
     let expected = "columns separated by semicolons; colour is string; price is float (with a decimal comma)";
     assert_eq!(understood, expected);
 
     let (house, understood) = one(",id,price\n0,house.png,5\n1,boat.png,n/a\n", "house.png");
     assert_eq!(house, of(&[("price", integer(5))]));
-    assert!(understood.ends_with("a column without a name is left out; empty: 1 cell: \"n/a\""), "{understood}");
+    assert!(
+        understood.ends_with("a column without a name is left out; empty: 1 cell: \"n/a\""),
+        "{understood}"
+    );
 
-    let (house, understood) = one("id,sku,land:string\nhouse.png,00417,NA\nboat.png,00418,FR\n", "house.png");
+    let (house, understood) = one(
+        "id,sku,land:string\nhouse.png,00417,NA\nboat.png,00418,FR\n",
+        "house.png",
+    );
     assert_eq!(house, of(&[("sku", string("00417")), ("land", string("NA"))]));
-    assert!(understood.contains("sku is string (as \"00417\" begins with a zero)"), "{understood}");
+    assert!(
+        understood.contains("sku is string (as \"00417\" begins with a zero)"),
+        "{understood}"
+    );
 
     let (house, understood) = one("Nr;Datei;Preis\n1;house.png;5\n2;BOAT.JPG;6\n", "house.png");
     assert_eq!(house, of(&[("Nr", integer(1)), ("Preis", integer(5))]));
-    assert!(understood.ends_with("Preis is integer; Datei names the pictures"), "{understood}");
+    assert!(
+        understood.ends_with("Preis is integer; Datei names the pictures"),
+        "{understood}"
+    );
 
     let (house, _) = one("id\tFileName\t\"Price\n(EUR)\"\n1\thouse.png\t5\n", "house.png");
     assert_eq!(house, of(&[("id", integer(1)), ("Price (EUR)", integer(5))]));
@@ -74,8 +100,14 @@ fn rows_may_end_early() {
 #[test]
 fn errors_name_their_line() {
     for (text, says) in [
-        ("name,price\na,1\n", "there is no column \"id\" or \"file\", only: name, price"),
-        ("id,price:integer\na,\nb,x\n", "line 3, price: \"x\" is not of type Integer"),
+        (
+            "name,price\na,1\n",
+            "there is no column \"id\" or \"file\", only: name, price",
+        ),
+        (
+            "id,price:integer\na,\nb,x\n",
+            "line 3, price: \"x\" is not of type Integer",
+        ),
         ("a.jpg,5\nb.jpg,6\n", "the first line must name the columns"),
         ("id,price\na,5,99\n", "line 2 has 3 cells for 2 columns"),
         ("id,price,price:float\na,1,2\n", "two columns are called \"price\""),
@@ -94,8 +126,14 @@ fn one_odd_cell_is_left_out() {
         ("id,note,price:integer\na,\"two\nlines\",1\n\nb,,x\n", 5),
     ] {
         let table = parse(text).unwrap();
-        assert_eq!((table.named[0].1["price"].clone(), table.named.len(), table.odd.count), (integer(1), 2, 1));
-        assert_eq!(table.odd.example, format!("line {line}, price: \"x\" is not of type Integer"));
+        assert_eq!(
+            (table.named[0].1["price"].clone(), table.named.len(), table.odd.count),
+            (integer(1), 2, 1)
+        );
+        assert_eq!(
+            table.odd.example,
+            format!("line {line}, price: \"x\" is not of type Integer")
+        );
     }
 }
 
@@ -110,7 +148,11 @@ fn one_odd_row_is_left_out() {
 
 #[test]
 fn a_column_may_be_text_because_it_was() {
-    let table = super::parse("id,sku\na,417\nb,n/a\n", &[("sku".to_owned(), "as it was".to_owned())].into()).unwrap();
+    let table = super::parse(
+        "id,sku\na,417\nb,n/a\n",
+        &[("sku".to_owned(), "as it was".to_owned())].into(),
+    )
+    .unwrap();
     assert_eq!(table.named[0].1, of(&[("sku", string("417"))]));
     assert!(table.named[1].1.is_empty() && table.understood.unwrap().contains("sku is string (as it was)"));
 }

@@ -3,24 +3,42 @@ use crate::sources::failure::Failure;
 use crate::tally::ContainerOutcome;
 
 fn picture_file(id: &str, bytes: u64, modified: u64) -> PictureFile {
-    PictureFile { id: id.into(), stamp: Stamp { bytes, modified }, ..PictureFile::default() }
+    PictureFile {
+        id: id.into(),
+        stamp: Stamp { bytes, modified },
+        ..PictureFile::default()
+    }
 }
 
 fn indexed(id: &str, modified: u64) -> (String, IndexedFile) {
-    (id.to_owned(), IndexedFile::new(Stamp { bytes: 5, modified }, blake3::hash(b"1")))
+    (
+        id.to_owned(),
+        IndexedFile::new(Stamp { bytes: 5, modified }, blake3::hash(b"1")),
+    )
 }
 
 #[test]
 fn only_a_file_with_the_same_size_and_time_is_known() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("sub/record");
-    let mut record =
-        IndexRecord { file: Some(file.clone()), journal: Journal::open(Some(&file)), ..Default::default() };
+    let mut record = IndexRecord {
+        file: Some(file.clone()),
+        journal: Journal::open(Some(&file)),
+        ..Default::default()
+    };
     let (digest, future) = (blake3::hash(b"1"), u64::MAX / 2);
     record.take(&mut Tally {
-        indexed: vec![indexed("a b.jpg", 7), indexed("new", future), indexed("gone", 7), indexed("failed", 7)],
+        indexed: vec![
+            indexed("a b.jpg", 7),
+            indexed("new", future),
+            indexed("gone", 7),
+            indexed("failed", 7),
+        ],
         unanswered: [indexed("sent", 7)].into(),
-        failures: vec![Failure { id: "failed".into(), reason: String::new() }],
+        failures: vec![Failure {
+            id: "failed".into(),
+            reason: String::new(),
+        }],
         ..Tally::default()
     });
     record.forget(&["gone".to_owned()]);
@@ -31,11 +49,20 @@ fn only_a_file_with_the_same_size_and_time_is_known() {
     let record = parse(&text).unwrap();
     assert!(record.is_current(&[1, 255]) && !record.is_current(&[]) && !record.is_current(&[2]));
     assert_eq!(record.digest(&picture_file("a b.jpg", 5, 7)), Some(digest));
-    let others = [("a b.jpg", 6, 7), ("a b.jpg", 5, 8), ("b", 5, 7), ("new", 5, future), ("failed", 5, 7)];
+    let others = [
+        ("a b.jpg", 6, 7),
+        ("a b.jpg", 5, 8),
+        ("b", 5, 7),
+        ("new", 5, future),
+        ("failed", 5, 7),
+    ];
     for (id, bytes, modified) in others {
         assert_eq!(record.digest(&picture_file(id, bytes, modified)), None, "{id}");
     }
-    assert_eq!(["new", "gone", "sent"].map(|id| record.has_digest(id, digest.as_bytes())), [true, false, false]);
+    assert_eq!(
+        ["new", "gone", "sent"].map(|id| record.has_digest(id, digest.as_bytes())),
+        [true, false, false]
+    );
     assert!(!record.has_digest("new", b"2"));
     // Neither a damaged line is believed nor another version.
     assert_eq!(parse(&text.replace("5 7 ", "5 x ")).unwrap().indexed.len(), 2);
@@ -47,8 +74,11 @@ fn runs_that_overlap_keep_the_changes_of_both() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("record");
     let open = || {
-        let mut record =
-            IndexRecord { file: Some(file.clone()), journal: Journal::open(Some(&file)), ..Default::default() };
+        let mut record = IndexRecord {
+            file: Some(file.clone()),
+            journal: Journal::open(Some(&file)),
+            ..Default::default()
+        };
         record.reload();
         record
     };
@@ -61,8 +91,14 @@ fn runs_that_overlap_keep_the_changes_of_both() {
     second.write(vec![2]).unwrap();
     first.set([indexed("ours", 9)]);
     first.write(vec![3]).unwrap();
-    assert_eq!(open().indexed, [indexed("edited", 8), indexed("theirs", 8), indexed("ours", 9)].into());
-    assert!(!first.is_current(&[3]), "it has not looked up the files of the other run");
+    assert_eq!(
+        open().indexed,
+        [indexed("edited", 8), indexed("theirs", 8), indexed("ours", 9)].into()
+    );
+    assert!(
+        !first.is_current(&[3]),
+        "it has not looked up the files of the other run"
+    );
 }
 
 #[test]
@@ -71,17 +107,28 @@ fn a_film_is_known_with_all_its_frames() {
     let films = |frames| {
         [(
             "a.mp4".to_owned(),
-            ContainerOutcome { kind: crate::ContainerKind::Film, parts: frames, decoded: Some(film.stamp) },
+            ContainerOutcome {
+                kind: crate::ContainerKind::Film,
+                parts: frames,
+                decoded: Some(film.stamp),
+            },
         )]
         .into()
     };
     let mut record = IndexRecord::default();
     let frames = vec![indexed("a.mp4#t=0.0", 7), indexed("a.mp4#t=2.0", 7)];
-    record.take(&mut Tally { indexed: frames, containers: films(2), ..Tally::default() });
+    record.take(&mut Tally {
+        indexed: frames,
+        containers: films(2),
+        ..Tally::default()
+    });
     let mut record = parse(&record.print()).unwrap();
     assert!(record.has_container(&film) && record.parts()["a.mp4"].len() == 2);
     assert!(!record.has_container(&picture_file("a.mp4", 6, 7)));
-    record.take(&mut Tally { containers: films(3), ..Tally::default() });
+    record.take(&mut Tally {
+        containers: films(3),
+        ..Tally::default()
+    });
     assert!(record.parts().is_empty(), "one was not sent any more");
     record.forget(["a.mp4#t=2.0".to_owned()].iter());
     assert!(!record.has_container(&film));

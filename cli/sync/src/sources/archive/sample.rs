@@ -40,14 +40,25 @@ pub(super) struct Sample<'a> {
 
 impl<'a> Sample<'a> {
     pub(super) fn new(archive: &'a str, sidecars: HashMap<PathBuf, Attributes>, emit: Emit<'a>) -> Self {
-        Self { archive, emit, key: String::new(), pictures: Vec::new(), descriptions: Vec::new(), sidecars }
+        Self {
+            archive,
+            emit,
+            key: String::new(),
+            pictures: Vec::new(),
+            descriptions: Vec::new(),
+            sidecars,
+        }
     }
 
     /// Reads a member, as far as it is needed. An error means that nobody wants more.
     pub(super) fn add(&mut self, name: &str, content: impl Read) -> io::Result<()> {
         let start = name.rfind('/').map_or(0, |at| at + 1);
         let key = &name[..name[start..].find('.').map_or(name.len(), |at| start + at)];
-        let held: u64 = self.pictures.iter().map(|(_, picture)| picture.bytes.len() as u64).sum();
+        let held: u64 = self
+            .pictures
+            .iter()
+            .map(|(_, picture)| picture.bytes.len() as u64)
+            .sum();
         if key != self.key
             || held > MAX_PICTURE_BYTES
             || self.pictures.len().max(self.descriptions.len()) >= MAX_PICTURES
@@ -59,7 +70,10 @@ impl<'a> Sample<'a> {
         match self.read(name, &id, content) {
             Ok(None) => Ok(()),
             Ok(Some(why)) => self.emit(Item::LeftOut(why, id)),
-            Err(error) => self.emit(Item::Failed(Failure { id, reason: format!("cannot be read: {error}") })),
+            Err(error) => self.emit(Item::Failed(Failure {
+                id,
+                reason: format!("cannot be read: {error}"),
+            })),
         }
     }
 
@@ -72,7 +86,10 @@ impl<'a> Sample<'a> {
         }
         if ["json", "txt", "cls"].contains(&extension.as_str()) {
             content.take(sidecars::MAX_BYTES).read_to_end(&mut bytes)?;
-            self.descriptions.push((path.with_extension(""), describe(&extension, &String::from_utf8_lossy(&bytes))));
+            self.descriptions.push((
+                path.with_extension(""),
+                describe(&extension, &String::from_utf8_lossy(&bytes)),
+            ));
             return Ok(None);
         }
         match kind::of_content(path, || Ok(&mut content), &mut bytes)? {
@@ -82,30 +99,51 @@ impl<'a> Sample<'a> {
             Kind::Other => return Ok(Some(LeftOutReason::NoPicture)),
         }
         if content.take(MAX_PICTURE_BYTES).read_to_end(&mut bytes)? as u64 == MAX_PICTURE_BYTES {
-            return Err(io::Error::other(format!("it has more than {} MiB", MAX_PICTURE_BYTES >> 20)));
+            return Err(io::Error::other(format!(
+                "it has more than {} MiB",
+                MAX_PICTURE_BYTES >> 20
+            )));
         }
-        self.pictures.push((name.to_owned(), Part { id: id.to_owned(), bytes: bytes.into(), ..Part::default() }));
+        self.pictures.push((
+            name.to_owned(),
+            Part {
+                id: id.to_owned(),
+                bytes: bytes.into(),
+                ..Part::default()
+            },
+        ));
         Ok(None)
     }
 
     /// Hands on the pictures so far.
     pub(super) fn finish(&mut self) -> io::Result<()> {
-        let (pictures, descriptions) = (std::mem::take(&mut self.pictures), std::mem::take(&mut self.descriptions));
+        let (pictures, descriptions) = (
+            std::mem::take(&mut self.pictures),
+            std::mem::take(&mut self.descriptions),
+        );
         let is_about = |stem: &Path, name: &str| Path::new(name) == stem || Path::new(name).with_extension("") == stem;
         // One with the whole name of a picture is only about that one.
-        let is_common: Vec<_> =
-            descriptions.iter().map(|(stem, _)| pictures.iter().all(|(name, _)| !is_about(stem, name))).collect();
+        let is_common: Vec<_> = descriptions
+            .iter()
+            .map(|(stem, _)| pictures.iter().all(|(name, _)| !is_about(stem, name)))
+            .collect();
         for (name, picture) in pictures {
             let its = descriptions
                 .iter()
                 .zip(&is_common)
                 .filter(|((stem, _), is_common)| **is_common || is_about(stem, &name));
-            let mut own: Attributes =
-                its.flat_map(|((_, attributes), _)| attributes.clone()).take(MAX_ATTRIBUTES + 2).collect();
+            let mut own: Attributes = its
+                .flat_map(|((_, attributes), _)| attributes.clone())
+                .take(MAX_ATTRIBUTES + 2)
+                .collect();
             own.insert("archive".to_owned(), string(self.archive));
             let candidates = sidecars::candidates(Path::new(&name));
             let of_file = sidecars::merged(candidates.iter().filter_map(|path| self.sidecars.get(path)).cloned());
-            self.emit(Item::Part(Part { own, of_file, ..picture }))?;
+            self.emit(Item::Part(Part {
+                own,
+                of_file,
+                ..picture
+            }))?;
         }
         Ok(())
     }

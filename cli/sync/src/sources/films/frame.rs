@@ -29,7 +29,11 @@ pub(super) struct FrameSignature([[u8; 3]; CELLS * CELLS]);
 impl FrameSignature {
     /// Whether no part differs visibly.
     pub(super) fn is_like(&self, other: &Self) -> bool {
-        self.0.as_flattened().iter().zip(other.0.as_flattened()).all(|(one, other)| one.abs_diff(*other) < DIFFERENCE)
+        self.0
+            .as_flattened()
+            .iter()
+            .zip(other.0.as_flattened())
+            .all(|(one, other)| one.abs_diff(*other) < DIFFERENCE)
     }
 }
 
@@ -39,7 +43,13 @@ impl RawFrame {
         let odd = || "ffmpeg wrote a frame of an unknown format".to_owned();
         let mut header = Vec::new();
         for _ in 0..3 {
-            if (&mut *from).take(64).read_until(b'\n', &mut header).await.map_err(|e| e.to_string())? == 0 {
+            if (&mut *from)
+                .take(64)
+                .read_until(b'\n', &mut header)
+                .await
+                .map_err(|e| e.to_string())?
+                == 0
+            {
                 return Ok(None);
             }
         }
@@ -57,7 +67,12 @@ impl RawFrame {
         }
         let mut pixels = vec![0; bytes];
         match from.read_exact(&mut pixels).await {
-            Ok(_) => Ok(Some(Self { width, height, pixels, transfer: None })),
+            Ok(_) => Ok(Some(Self {
+                width,
+                height,
+                pixels,
+                transfer: None,
+            })),
             // The process has ended, and its exit status says why.
             Err(_) => Ok(None),
         }
@@ -70,7 +85,10 @@ impl RawFrame {
         for (y, row) in self.pixels.chunks_exact(width * 3).enumerate().step_by(2) {
             for (x, pixel) in row.chunks_exact(3).enumerate().step_by(2) {
                 let cell = &mut sums[y * CELLS / height * CELLS + x * CELLS / width];
-                cell.0.iter_mut().zip(pixel).for_each(|(sum, value)| *sum += u32::from(*value));
+                cell.0
+                    .iter_mut()
+                    .zip(pixel)
+                    .for_each(|(sum, value)| *sum += u32::from(*value));
                 cell.1 += 1;
             }
         }
@@ -81,7 +99,11 @@ impl RawFrame {
         if let Some(transfer) = self.transfer {
             ToneMap::new(transfer, true).apply(&mut self.pixels);
         }
-        let pixels = Pixels { width: self.width, height: self.height, bytes: &self.pixels };
+        let pixels = Pixels {
+            width: self.width,
+            height: self.height,
+            bytes: &self.pixels,
+        };
         jpeg(pixels, QUALITY).map(Bytes::from)
     }
 }

@@ -30,7 +30,12 @@ impl Messages {
         let reading = tokio::spawn(async move {
             let (mut log, mut line, mut first_error) = (BufReader::new(log), Vec::new(), None);
             let mut range = None;
-            while (&mut log).take(LINE).read_until(b'\n', &mut line).await.is_ok_and(|read| read > 0) {
+            while (&mut log)
+                .take(LINE)
+                .read_until(b'\n', &mut line)
+                .await
+                .is_ok_and(|read| read > 0)
+            {
                 let text = String::from_utf8_lossy(&line);
                 if let Some(time) = time(&text) {
                     // The receiver is gone if the film is no longer wanted.
@@ -43,7 +48,11 @@ impl Messages {
             }
             first_error
         });
-        Self { times, facts, reading: Some(reading) }
+        Self {
+            times,
+            facts,
+            reading: Some(reading),
+        }
     }
 
     /// The first error, after the process has ended.
@@ -54,7 +63,9 @@ impl Messages {
 
 /// Adds what a line of the film's metadata says, such as `[info]     creation_time   : 2019-07-14T12:00:00.000000Z`.
 fn note(facts: &mut Facts, line: &str) {
-    let Some((name, value)) = line.strip_prefix("[info]").and_then(|line| line.split_once(": ")) else { return };
+    let Some((name, value)) = line.strip_prefix("[info]").and_then(|line| line.split_once(": ")) else {
+        return;
+    };
     // Devices without a clock write the beginning of their epoch.
     let time = omma_decode::time(value).filter(|_| value > "1970-01-02");
     match (name.trim(), time) {
@@ -84,10 +95,17 @@ fn time(line: &str) -> Option<f64> {
 /// If the line describes a stream of frames, as in `Video: hevc, yuv420p10le(tv, bt2020nc/bt2020/smpte2084)`: its transfer
 /// function, if that has a high dynamic range.
 fn dynamic_range(line: &str) -> Option<Option<Transfer>> {
-    let (_, stream) =
-        line.split_once("Stream #0:")?.1.split_once(": Video: ").filter(|_| !line.contains("attached pic"))?;
+    let (_, stream) = line
+        .split_once("Stream #0:")?
+        .1
+        .split_once(": Video: ")
+        .filter(|_| !line.contains("attached pic"))?;
     let known = [("smpte2084", Transfer::Pq), ("arib-std-b67", Transfer::Hlg)];
-    Some(known.into_iter().find_map(|(name, transfer)| stream.contains(name).then_some(transfer)))
+    Some(
+        known
+            .into_iter()
+            .find_map(|(name, transfer)| stream.contains(name).then_some(transfer)),
+    )
 }
 
 /// The text of an error, without the address of the part that reports it.
@@ -115,7 +133,10 @@ mod tests {
         note(&mut facts, "[info]     creation_time   : 1970-01-01T00:00:00.000000Z\n");
         note(&mut facts, "[info]     creation_time   : 2019-07-15T02:00:00.000000Z\n");
         assert_eq!([&facts[TAKEN], &facts[SOURCE]], ["2019-07-15T02:00:00.000000Z", UTC]);
-        note(&mut facts, "[info]     com.apple.quicktime.creationdate: 2019-07-14T19:00:00-0700\n");
+        note(
+            &mut facts,
+            "[info]     com.apple.quicktime.creationdate: 2019-07-14T19:00:00-0700\n",
+        );
         note(&mut facts, "[info]     location        : +37.5000-122.2500+010.0/\n");
         let expected = serde_json::json!({ "taken": "2019-07-14T19:00:00Z", "has_place": true, "place.latitude": 37.5, "place.longitude": -122.25 });
         assert_eq!(serde_json::json!(facts), expected);

@@ -53,10 +53,17 @@ pub(crate) struct Frame {
 impl Ffmpeg {
     /// `None` if ffmpeg is not installed. `limit`: the longest time that it may take for one film.
     pub(crate) async fn find(limit: Duration) -> Option<Self> {
-        let asking = Command::new("ffmpeg").arg("-version").stdin(Stdio::null()).kill_on_drop(true).output();
+        let asking = Command::new("ffmpeg")
+            .arg("-version")
+            .stdin(Stdio::null())
+            .kill_on_drop(true)
+            .output();
         let asked = timeout(STALL, asking).await.ok()?.ok()?;
         let text = String::from_utf8_lossy(&asked.stdout).into_owned();
-        asked.status.success().then(|| Self { is_old: is_old(&text), limit })
+        asked.status.success().then(|| Self {
+            is_old: is_old(&text),
+            limit,
+        })
     }
 
     pub(crate) fn open(self, path: &Path) -> Result<Film, String> {
@@ -64,12 +71,22 @@ impl Ffmpeg {
         url.push(path);
         let mut command = Command::new("ffmpeg");
         command.args(["-hide_banner", "-nostdin", "-nostats", "-loglevel", "level+info"]);
-        command.args(["-protocol_whitelist", "file", "-format_whitelist", FORMATS, "-i"]).arg(url);
+        command
+            .args(["-protocol_whitelist", "file", "-format_whitelist", FORMATS, "-i"])
+            .arg(url);
         // A capital V: not the cover of a song.
         command.args(["-map", "0:V:0", "-an", "-sn", "-dn", "-vf", FILTER]);
-        command.args(if self.is_old { ["-vsync", "passthrough"] } else { ["-fps_mode", "passthrough"] });
+        command.args(if self.is_old {
+            ["-vsync", "passthrough"]
+        } else {
+            ["-fps_mode", "passthrough"]
+        });
         command.args(["-f", "image2pipe", "-c:v", "ppm", "pipe:1"]);
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true);
         let mut process = command.spawn().map_err(|e| format!("ffmpeg cannot be started: {e}"))?;
         let (Some(frames), Some(log)) = (process.stdout.take(), process.stderr.take()) else {
             return Err("ffmpeg has no output".into());
@@ -86,7 +103,11 @@ impl Ffmpeg {
 
 /// Whether `ffmpeg -version` names a version before 5.1. Builds between versions have other names, and are new.
 fn is_old(text: &str) -> bool {
-    let version = text.split_whitespace().nth(2).unwrap_or_default().trim_start_matches('n');
+    let version = text
+        .split_whitespace()
+        .nth(2)
+        .unwrap_or_default()
+        .trim_start_matches('n');
     let mut parts = version.split(|c: char| !c.is_ascii_digit()).map(str::parse::<u32>);
     match (parts.next(), parts.next()) {
         (Some(Ok(major)), Some(Ok(minor))) => (major, minor) < (5, 1),
@@ -118,7 +139,9 @@ impl Film {
                     _ => raw.jpeg().map(|jpeg| (second, signature, Some(jpeg))),
                 }
             };
-            let encoded = tokio::task::spawn_blocking(encode).await.map_err(|_| "a frame could not be encoded")?;
+            let encoded = tokio::task::spawn_blocking(encode)
+                .await
+                .map_err(|_| "a frame could not be encoded")?;
             let (second, signature, jpeg) = encoded?;
             self.last = Some((second, signature));
             if let Some(jpeg) = jpeg {
@@ -147,8 +170,12 @@ impl Film {
     /// The next frame and its second; `None` if the process has ended without an error.
     async fn read(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
         if let Some(mut raw) = RawFrame::read(&mut self.frames).await? {
-            let (second, transfer) =
-                self.messages.times.recv().await.ok_or("ffmpeg does not say when its frames are shown")?;
+            let (second, transfer) = self
+                .messages
+                .times
+                .recv()
+                .await
+                .ok_or("ffmpeg does not say when its frames are shown")?;
             raw.transfer = transfer;
             return Ok(Some((raw, tenths(second))));
         }

@@ -25,7 +25,9 @@ async fn read(ffmpeg: Ffmpeg, path: &Path) -> (Vec<f64>, Result<(), String>) {
 
 #[tokio::test]
 async fn a_frame_every_two_seconds_and_at_each_cut() {
-    let Some(ffmpeg) = Ffmpeg::find(HOUR).await else { return omma_test_support::skip("ffmpeg") };
+    let Some(ffmpeg) = Ffmpeg::find(HOUR).await else {
+        return omma_test_support::skip("ffmpeg");
+    };
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a film: 100%.mp4");
     film(&path);
@@ -36,17 +38,25 @@ async fn a_frame_every_two_seconds_and_at_each_cut() {
     let whole = std::fs::read(&path).unwrap();
     std::fs::write(&path, &whole[..whole.len() / 2]).unwrap();
     let (seconds, ended) = read(ffmpeg, &path).await;
-    assert!(seconds.is_empty() && ended.as_ref().is_err_and(|why| why.contains("moov atom")), "{ended:?}");
+    assert!(
+        seconds.is_empty() && ended.as_ref().is_err_and(|why| why.contains("moov atom")),
+        "{ended:?}"
+    );
 }
 
 #[tokio::test]
 async fn only_one_file_of_a_listed_format_is_read() {
-    let Some(ffmpeg) = Ffmpeg::find(HOUR).await else { return omma_test_support::skip("ffmpeg") };
+    let Some(ffmpeg) = Ffmpeg::find(HOUR).await else {
+        return omma_test_support::skip("ffmpeg");
+    };
     let folder = tempfile::tempdir().unwrap();
-    let names = ["mp4", "mov", "mkv", "avi", "wmv", "flv", "mpg", "vob", "m2v", "ts", "m2ts", "mxf"];
+    let names = [
+        "mp4", "mov", "mkv", "avi", "wmv", "flv", "mpg", "vob", "m2v", "ts", "m2ts", "mxf",
+    ];
     let paths = names.map(|extension| folder.path().join(format!("secret.{extension}")));
     let mut make = Command::new("ffmpeg");
-    make.args(["-v", "error", "-f", "lavfi", "-i", "testsrc=s=64x64:r=25:d=1"]).args(&paths);
+    make.args(["-v", "error", "-f", "lavfi", "-i", "testsrc=s=64x64:r=25:d=1"])
+        .args(&paths);
     assert!(make.status().unwrap().success());
     for path in &paths {
         let (seconds, ended) = read(ffmpeg, path).await;
@@ -65,26 +75,41 @@ async fn only_one_file_of_a_listed_format_is_read() {
         let path = folder.path().join("playlist.mp4");
         std::fs::write(&path, &playlist).unwrap();
         let (seconds, ended) = read(ffmpeg, &path).await;
-        assert!(seconds.is_empty() && ended.as_ref().is_err_and(|why| !why.contains("hang")), "{playlist}: {ended:?}");
+        assert!(
+            seconds.is_empty() && ended.as_ref().is_err_and(|why| !why.contains("hang")),
+            "{playlist}: {ended:?}"
+        );
     }
 }
 
 #[tokio::test]
 async fn a_film_that_never_ends_fails() {
     let limit = Duration::from_millis(200);
-    let Some(ffmpeg) = Ffmpeg::find(limit).await else { return omma_test_support::skip("ffmpeg") };
+    let Some(ffmpeg) = Ffmpeg::find(limit).await else {
+        return omma_test_support::skip("ffmpeg");
+    };
     let folder = tempfile::tempdir().unwrap();
     let pipe = folder.path().join("pipe.mp4");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     let (_, ended) = read(ffmpeg, &pipe).await;
-    assert!(ended.as_ref().is_err_and(|why| why.contains("--film-timeout")), "{ended:?}");
+    assert!(
+        ended.as_ref().is_err_and(|why| why.contains("--film-timeout")),
+        "{ended:?}"
+    );
 }
 
 #[test]
 fn versions_and_times() {
     let old = |version: &str| is_old(&format!("ffmpeg version {version} Copyright"));
     assert_eq!(
-        ["4.4.2-0ubuntu0.22.04.1", "n5.0", "5.1.9-0+deb12u1", "7.1", "N-109000-gabc"].map(old),
+        [
+            "4.4.2-0ubuntu0.22.04.1",
+            "n5.0",
+            "5.1.9-0+deb12u1",
+            "7.1",
+            "N-109000-gabc"
+        ]
+        .map(old),
         [true, true, false, false, false]
     );
     assert_eq!(tenths(0.0).to_string(), "0");

@@ -28,22 +28,45 @@ fn pictures_are_found_by_name_or_content() {
     write("old/d.jpg", b"");
     write("empty", b"");
     let exclude = Exclude::new(vec![parse_pattern("old").unwrap()], Path::new(""));
-    let selection = FileSelection { prefix: "p/".into(), exclude, ..FileSelection::default() };
+    let selection = FileSelection {
+        prefix: "p/".into(),
+        exclude,
+        ..FileSelection::default()
+    };
     let listing = list_selected(folder.path(), &selection);
     assert_eq!(ids(&listing), ["p/b.JPG", "p/sub/a"]);
     assert_eq!(listing.files[1].name, Path::new("sub/a"));
-    assert_eq!((listing.files[1].stamp.bytes, listing.files[1].stamp.modified > 0), (12, true));
-    assert_eq!(listing.unreadable, [Unreadable { id: "p/sub/IMG_1.PSD".into(), format: "Photoshop" }]);
-    let counts =
-        [LeftOutReason::NoPicture, LeftOutReason::Hidden, LeftOutReason::ServiceFolder, LeftOutReason::Excluded]
-            .map(|why| listing.left_out.count(why));
-    assert_eq!((counts, listing.failures.len(), listing.unsure.len()), ([2, 1, 1, 1], 0, 0));
+    assert_eq!(
+        (listing.files[1].stamp.bytes, listing.files[1].stamp.modified > 0),
+        (12, true)
+    );
+    assert_eq!(
+        listing.unreadable,
+        [Unreadable {
+            id: "p/sub/IMG_1.PSD".into(),
+            format: "Photoshop"
+        }]
+    );
+    let counts = [
+        LeftOutReason::NoPicture,
+        LeftOutReason::Hidden,
+        LeftOutReason::ServiceFolder,
+        LeftOutReason::Excluded,
+    ]
+    .map(|why| listing.left_out.count(why));
+    assert_eq!(
+        (counts, listing.failures.len(), listing.unsure.len()),
+        ([2, 1, 1, 1], 0, 0)
+    );
 }
 
 #[test]
 fn a_folder_that_is_not_there_is_a_failure_and_nothing_is_known_of_it() {
     let listing = list(Path::new("/no/such/folder"));
-    assert_eq!((listing.files.len(), listing.failures.len(), listing.unsure), (0, 1, vec![String::new()]));
+    assert_eq!(
+        (listing.files.len(), listing.failures.len(), listing.unsure),
+        (0, 1, vec![String::new()])
+    );
 }
 
 #[cfg(unix)]
@@ -67,7 +90,10 @@ fn linked_folders_are_followed_once_and_loops_end() {
     let listing = list(&pictures);
     assert_eq!(ids(&listing), ["m/single.jpg", "m/sub/b.jpg", "one.jpg", "z/a.jpg"]);
     assert_eq!(
-        (listing.left_out.count(LeftOutReason::LinkedFolder), listing.left_out.count(LeftOutReason::BrokenLink)),
+        (
+            listing.left_out.count(LeftOutReason::LinkedFolder),
+            listing.left_out.count(LeftOutReason::BrokenLink)
+        ),
         (4, 1)
     );
     assert_eq!(listing.unsure, ["gone"]);
@@ -87,9 +113,15 @@ fn linked_folders_are_followed_once_and_loops_end() {
 fn ids_may_be_those_of_a_folder_around() {
     let folder = tempfile::tempdir().unwrap();
     write(folder.path(), "2024/may/a.jpg", b"");
-    let selection = FileSelection { base: folder.path().canonicalize().ok(), ..FileSelection::default() };
+    let selection = FileSelection {
+        base: folder.path().canonicalize().ok(),
+        ..FileSelection::default()
+    };
     let listing = list_selected(&folder.path().join("2024"), &selection);
-    assert_eq!((ids(&listing), listing.scope.as_str()), (vec!["2024/may/a.jpg"], "2024/"));
+    assert_eq!(
+        (ids(&listing), listing.scope.as_str()),
+        (vec!["2024/may/a.jpg"], "2024/")
+    );
     assert_eq!(listing.files[0].name, Path::new("may/a.jpg"));
     let files = [folder.path().join("2024/may/a.jpg")];
     assert_eq!(ids(&list_files(&files, &selection)), ["2024/may/a.jpg"]);

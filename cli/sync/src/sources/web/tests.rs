@@ -41,13 +41,24 @@ async fn serve() -> String {
 async fn pictures_are_fetched_and_errors_have_kinds() {
     let (server, client) = (serve().await, WebClient::new().unwrap());
     let get = async |path: &str, known| client.get(&format!("{server}{path}"), known).await;
-    let modified = httpdate::parse_http_date(TIME).unwrap().duration_since(UNIX_EPOCH).unwrap().as_nanos() as u64;
-    let stamp = Stamp { bytes: PNG.len() as u64, modified };
+    let modified = httpdate::parse_http_date(TIME)
+        .unwrap()
+        .duration_since(UNIX_EPOCH)
+        .unwrap()
+        .as_nanos() as u64;
+    let stamp = Stamp {
+        bytes: PNG.len() as u64,
+        modified,
+    };
     for path in ["/a.png?size=1", "/a.png?size=1#part", "/moved"] {
         assert_eq!(get(path, None).await, Ok(Some((PNG.into(), stamp))), "{path}");
     }
     assert_eq!(get("/a.png?size=1#part", Some(stamp)).await, Ok(None));
-    assert_eq!(get("/moved", Some(stamp)).await, Ok(Some((PNG.into(), stamp))), "it may have led elsewhere before");
+    assert_eq!(
+        get("/moved", Some(stamp)).await,
+        Ok(Some((PNG.into(), stamp))),
+        "it may have led elsewhere before"
+    );
     for path in ["/busy", "/accent", "/cookie"] {
         assert!(matches!(get(path, None).await, Ok(Some(_))), "{path}");
     }
@@ -65,7 +76,10 @@ async fn pictures_are_fetched_and_errors_have_kinds() {
     assert!(matches!(client.get(&secret, None).await, Ok(Some(_))));
     assert_eq!(without_password(&secret), format!("{server}/secret"));
     assert_eq!(without_password("https://a/B c.jpg"), "https://a/B c.jpg");
-    assert!(matches!(client.get("ftp://a/b", None).await, Err(FetchError::Lasting(_))));
+    assert!(matches!(
+        client.get("ftp://a/b", None).await,
+        Err(FetchError::Lasting(_))
+    ));
 }
 
 #[tokio::test]
@@ -93,9 +107,17 @@ async fn compressed_answers_are_limited_by_what_they_become() {
 #[tokio::test]
 async fn a_server_that_takes_too_long_is_not_asked_again() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let client = WebClient { time_limit: Duration::from_millis(50), ..WebClient::new().unwrap() };
-    let got = client.get(&format!("http://{}/a.png", silent.local_addr().unwrap()), None).await;
-    assert!(matches!(&got, Err(FetchError::Lasting(why)) if why.contains("took more")), "{got:?}");
+    let client = WebClient {
+        time_limit: Duration::from_millis(50),
+        ..WebClient::new().unwrap()
+    };
+    let got = client
+        .get(&format!("http://{}/a.png", silent.local_addr().unwrap()), None)
+        .await;
+    assert!(
+        matches!(&got, Err(FetchError::Lasting(why)) if why.contains("took more")),
+        "{got:?}"
+    );
 }
 
 #[tokio::test]
@@ -105,11 +127,21 @@ async fn a_server_that_trickles_is_given_up_early() {
     std::thread::spawn(move || {
         let mut stream = listener.accept().unwrap().0;
         assert!(std::io::Read::read(&mut stream, &mut [0; 4096]).unwrap() > 0);
-        stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 3000\r\n\r\n").unwrap();
+        stream
+            .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 3000\r\n\r\n")
+            .unwrap();
         while stream.write_all(b"x").is_ok() {
             std::thread::sleep(Duration::from_millis(10));
         }
     });
-    let got = WebClient { grace: Duration::from_millis(50), ..WebClient::new().unwrap() }.get(&url, None).await;
-    assert_eq!(got, Err(FetchError::Lasting("the server sent less than 4 KiB/s".into())));
+    let got = WebClient {
+        grace: Duration::from_millis(50),
+        ..WebClient::new().unwrap()
+    }
+    .get(&url, None)
+    .await;
+    assert_eq!(
+        got,
+        Err(FetchError::Lasting("the server sent less than 4 KiB/s".into()))
+    );
 }

@@ -31,12 +31,21 @@ pub(super) fn check(request: &pb::LearnProjectionRequest) -> Result<(), ApiError
     validate::at_most("labels", ["has", "entries"], request.labels.len(), "labels", MAX_LABELS)?;
     for (id, label) in &request.labels {
         validate::image_id("labels", id)?;
-        validate::at_most("labels", ["has a label of", "bytes"], label.len(), "label bytes", MAX_ID_BYTES)?;
+        validate::at_most(
+            "labels",
+            ["has a label of", "bytes"],
+            label.len(),
+            "label bytes",
+            MAX_ID_BYTES,
+        )?;
     }
     match (request.labels.is_empty(), request.label_attribute.is_empty()) {
         (true, false) => validate::attribute_name("label_attribute", &request.label_attribute),
         (false, true) => Ok(()),
-        _ => Err(ApiError::field("labels", "must be given, or else label_attribute, but not both")),
+        _ => Err(ApiError::field(
+            "labels",
+            "must be given, or else label_attribute, but not both",
+        )),
     }
 }
 
@@ -52,10 +61,17 @@ pub(super) async fn read(
     };
     let ids = sample(labels, MAX_IMAGES.min(MAX_NUMBERS / input.dimension()));
     let mut embeddings = get::embeddings(reader, input, &ids.concat()).await?;
-    let unknown: Vec<&String> = ids.iter().flatten().filter(|id| !embeddings.contains_key(*id)).collect();
-    let classes = ids.iter().map(|ids| Vec::from_iter(ids.iter().filter_map(|id| embeddings.remove(id))));
-    let (classes, singles): (Vec<_>, Vec<_>) =
-        classes.filter(|class| !class.is_empty()).partition(|class| class.len() > 1);
+    let unknown: Vec<&String> = ids
+        .iter()
+        .flatten()
+        .filter(|id| !embeddings.contains_key(*id))
+        .collect();
+    let classes = ids
+        .iter()
+        .map(|ids| Vec::from_iter(ids.iter().filter_map(|id| embeddings.remove(id))));
+    let (classes, singles): (Vec<_>, Vec<_>) = classes
+        .filter(|class| !class.is_empty())
+        .partition(|class| class.len() > 1);
     let answer = pb::LearnProjectionResponse {
         input: input.name.clone(),
         image_count: classes.iter().map(Vec::len).sum::<usize>() as u32,
@@ -102,9 +118,19 @@ async fn of_attribute(reader: GroupReader<'_>, attribute: &str) -> Result<Labels
     let take = |images: Vec<GroupImage>| {
         listed += images.len();
         labels.extend(images.into_iter().filter_map(label));
-        Ok(if listed < MAX_LABELS { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+        Ok(if listed < MAX_LABELS {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        })
     };
-    list::scan(reader, exists(attribute), vec![built_in::ATTRIBUTES, built_in::FILE], take).await?;
+    list::scan(
+        reader,
+        exists(attribute),
+        vec![built_in::ATTRIBUTES, built_in::FILE],
+        take,
+    )
+    .await?;
     let none = || {
         ApiError::field(
             "label_attribute",
@@ -142,9 +168,16 @@ mod tests {
     fn a_sample_keeps_the_shares_of_large_classes_and_all_of_small_ones() {
         let class = |i: usize| ["a", "b", "c"][usize::from(i >= 900) + usize::from(i >= 996)];
         let labels: Labels = (0..1000).map(|i| (i.to_string(), class(i).to_owned())).collect();
-        let sizes =
-            |most| Vec::from_iter(std::collections::BTreeSet::from_iter(sample(&labels, most).iter().map(Vec::len)));
+        let sizes = |most| {
+            Vec::from_iter(std::collections::BTreeSet::from_iter(
+                sample(&labels, most).iter().map(Vec::len),
+            ))
+        };
         assert_eq!(sizes(5000), [4, 96, 900]);
-        assert!(matches!(sizes(500)[..], [2..=4, 46..=48, 448..=450]), "{:?}", sizes(500));
+        assert!(
+            matches!(sizes(500)[..], [2..=4, 46..=48, 448..=450]),
+            "{:?}",
+            sizes(500)
+        );
     }
 }

@@ -29,45 +29,112 @@ pub(super) async fn of(
     input: FieldView<'_>,
     words: &[String],
 ) -> Result<(pb::Projection, Vec<String>), ApiError> {
-    let busy =
-        || ApiError::new(Reason::Overloaded, "too many requests of this client wait to learn: send fewer at once");
-    let turn = reader.context.coordinator.learning.acquire(reader.context.client.0).await.ok_or_else(busy)?;
+    let busy = || {
+        ApiError::new(
+            Reason::Overloaded,
+            "too many requests of this client wait to learn: send fewer at once",
+        )
+    };
+    let turn = reader
+        .context
+        .coordinator
+        .learning
+        .acquire(reader.context.client.0)
+        .await
+        .ok_or_else(busy)?;
     let sample = sample(reader, input).await?;
     // The computation keeps the turn, even if its caller gives up.
     let layout = tokio::task::spawn_blocking(move || (omma_learn::lay_out(&sample, MAP_ROWS), turn).0);
-    let everyday = EVERYDAY_WORDS.split(',').map(|word| word.trim().to_owned()).filter(|_| takes_words(reader, input));
-    let words = if words.is_empty() { everyday.collect() } else { words.to_vec() };
-    let embedded = if words.is_empty() { Vec::new() } else { embeddings(reader, input, &words).await? };
-    let known = Vec::from_iter(words.into_iter().zip(embedded).filter_map(|(word, own)| Some((word, own?))));
-    let Layout { mut projection, landmarks, clusters } =
-        layout.await.map_err(|error| ApiError::new(Reason::Internal, format!("the layout has failed: {error}")))?;
+    let everyday = EVERYDAY_WORDS
+        .split(',')
+        .map(|word| word.trim().to_owned())
+        .filter(|_| takes_words(reader, input));
+    let words = if words.is_empty() {
+        everyday.collect()
+    } else {
+        words.to_vec()
+    };
+    let embedded = if words.is_empty() {
+        Vec::new()
+    } else {
+        embeddings(reader, input, &words).await?
+    };
+    let known = Vec::from_iter(
+        words
+            .into_iter()
+            .zip(embedded)
+            .filter_map(|(word, own)| Some((word, own?))),
+    );
+    let Layout {
+        mut projection,
+        landmarks,
+        clusters,
+    } = layout
+        .await
+        .map_err(|error| ApiError::new(Reason::Internal, format!("the layout has failed: {error}")))?;
     let (names, positions) = names(&clusters, &best_words(&clusters, &known, threshold(reader, input)));
-    for Landmark { projected, place, cluster } in landmarks {
+    for Landmark {
+        projected,
+        place,
+        cluster,
+    } in landmarks
+    {
         projection.extend(projected.into_iter().chain(place).chain([positions[cluster] as f32]));
     }
-    Ok((pb::Projection { weights: to_bytes(&projection), ..Default::default() }, names))
+    Ok((
+        pb::Projection {
+            weights: to_bytes(&projection),
+            ..Default::default()
+        },
+        names,
+    ))
 }
 
 /// Whether these `names` of clusters could have been chosen from the `words`.
 pub(super) fn may_be_named_by(names: &[String], words: &[String]) -> bool {
     let is_word = |text: &str| text == UNNAMED || words.iter().any(|word| word == text);
-    names.iter().all(|name| is_word(name) || name.rsplit_once(' ').is_some_and(|(word, _)| is_word(word)))
+    names
+        .iter()
+        .all(|name| is_word(name) || name.rsplit_once(' ').is_some_and(|(word, _)| is_word(word)))
 }
 
 async fn sample(reader: GroupReader<'_>, input: FieldView<'_>) -> Result<Vec<Vec<f32>>, ApiError> {
-    let order = Some(pb::ImageOrder { shuffled: true, ..Default::default() });
-    let mut request = ListGroupRequest { order, count: PAGE, field_ids: vec![input.id], ..Default::default() };
+    let order = Some(pb::ImageOrder {
+        shuffled: true,
+        ..Default::default()
+    });
+    let mut request = ListGroupRequest {
+        order,
+        count: PAGE,
+        field_ids: vec![input.id],
+        ..Default::default()
+    };
     let (mut sample, mut listed) = (Vec::new(), 0);
     while sample.len() < SAMPLE && listed < MAX_LISTED {
-        let (images, next) =
-            list::read(GroupReader { context: &reader.context.for_step(), ..reader }, &request).await?;
+        let (images, next) = list::read(
+            GroupReader {
+                context: &reader.context.for_step(),
+                ..reader
+            },
+            &request,
+        )
+        .await?;
         listed += images.len();
-        sample.extend(images.iter().filter_map(|image| values::whole_embedding(&image.values, input.id)));
+        sample.extend(
+            images
+                .iter()
+                .filter_map(|image| values::whole_embedding(&image.values, input.id)),
+        );
         let Some(after) = next else { break };
         request.after = after;
     }
     sample.truncate(SAMPLE);
-    let none = || ApiError::field("field.input", format!("is {:?}, which no image has: store some first", input.name));
+    let none = || {
+        ApiError::field(
+            "field.input",
+            format!("is {:?}, which no image has: store some first", input.name),
+        )
+    };
     Some(sample).filter(|sample| !sample.is_empty()).ok_or_else(none)
 }
 
@@ -75,14 +142,23 @@ async fn sample(reader: GroupReader<'_>, input: FieldView<'_>) -> Result<Vec<Vec
 /// that mean, a few vague words would win everywhere.
 fn best_words<'a>(clusters: &[Cluster], words: &'a [(String, Vec<f32>)], threshold: f32) -> Vec<Option<&'a str>> {
     let score = |cluster: &Cluster, word: &[f32]| cluster.mean.iter().zip(word).map(|(a, b)| a * b).sum::<f32>();
-    let scores =
-        Vec::from_iter(words.iter().map(|(_, word)| Vec::from_iter(clusters.iter().map(|one| score(one, word)))));
+    let scores = Vec::from_iter(
+        words
+            .iter()
+            .map(|(_, word)| Vec::from_iter(clusters.iter().map(|one| score(one, word)))),
+    );
     // With one more cluster of the score 0, a word that fits all of them still counts.
-    let means = Vec::from_iter(scores.iter().map(|all| all.iter().sum::<f32>() / (all.len() + 1) as f32));
+    let means = Vec::from_iter(
+        scores
+            .iter()
+            .map(|all| all.iter().sum::<f32>() / (all.len() + 1) as f32),
+    );
     let best = |cluster: usize| {
         let lead = |word: &usize| scores[*word][cluster] - means[*word];
         let fitting = (0..words.len()).filter(|word| scores[*word][cluster] >= threshold);
-        fitting.max_by(|a, b| lead(a).total_cmp(&lead(b))).map(|word| words[word].0.as_str())
+        fitting
+            .max_by(|a, b| lead(a).total_cmp(&lead(b)))
+            .map(|word| words[word].0.as_str())
     };
     (0..clusters.len()).map(best).collect()
 }
@@ -92,12 +168,21 @@ fn names(clusters: &[Cluster], words: &[Option<&str>]) -> (Vec<String>, Vec<usiz
     let (mut names, mut positions) = (Vec::new(), Vec::new());
     for (Cluster { place: [x, y], .. }, word) in clusters.iter().zip(words) {
         let is_near = |other: &usize| (x - clusters[*other].place[0]).hypot(y - clusters[*other].place[1]) <= NEAR;
-        let twin = (0..positions.len()).filter(|other| word.is_some() && words[*other] == *word).find(is_near);
+        let twin = (0..positions.len())
+            .filter(|other| word.is_some() && words[*other] == *word)
+            .find(is_near);
         positions.push(twin.map_or(names.len(), |twin| positions[twin]));
         let numbered = (1 + usize::from(word.is_some())..).map(|n| {
-            format!("{} {n}", word.map_or(UNNAMED, |own| &own[..own.floor_char_boundary(MAX_FIELD_WORDS.1 - 4)]))
+            format!(
+                "{} {n}",
+                word.map_or(UNNAMED, |own| &own[..own.floor_char_boundary(MAX_FIELD_WORDS.1 - 4)])
+            )
         });
-        let free = word.map(str::to_owned).into_iter().chain(numbered).find(|name| !names.contains(name));
+        let free = word
+            .map(str::to_owned)
+            .into_iter()
+            .chain(numbered)
+            .find(|name| !names.contains(name));
         names.extend(free.filter(|_| twin.is_none()));
     }
     (names, positions)
@@ -109,8 +194,12 @@ mod tests {
 
     #[test]
     fn a_cluster_is_named_by_what_sets_it_apart_and_shares_that_only_with_its_neighbours() {
-        let words = [("cat", [1.0, 0.0, 0.0]), ("dog", [0.0, 1.0, 0.0]), ("photo", [0.0, 0.0, 1.0])]
-            .map(|(word, own)| (word.to_owned(), own.to_vec()));
+        let words = [
+            ("cat", [1.0, 0.0, 0.0]),
+            ("dog", [0.0, 1.0, 0.0]),
+            ("photo", [0.0, 0.0, 1.0]),
+        ]
+        .map(|(word, own)| (word.to_owned(), own.to_vec()));
         let clusters = [
             ([0.0, 0.68, 0.7], 0.1),
             ([0.1, 0.1, 0.2], 0.3),
@@ -118,8 +207,14 @@ mod tests {
             ([0.5, 0.0, 0.7], 0.5),
             ([0.0, 0.9, 0.7], 0.9),
         ]
-        .map(|(mean, x)| Cluster { mean: mean.to_vec(), place: [x, 0.0] });
+        .map(|(mean, x)| Cluster {
+            mean: mean.to_vec(),
+            place: [x, 0.0],
+        });
         let (names, positions) = names(&clusters, &best_words(&clusters, &words, 0.3));
-        assert_eq!((names.join(", ").as_str(), positions), ("dog, cluster 1, cat, dog 2", vec![0, 1, 0, 2, 3]));
+        assert_eq!(
+            (names.join(", ").as_str(), positions),
+            ("dog, cluster 1, cat, dog 2", vec![0, 1, 0, 2, 3])
+        );
     }
 }

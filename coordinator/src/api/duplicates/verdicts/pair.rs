@@ -11,16 +11,27 @@ const ADDRESSES: [&str; 3] = ["film", "second", "archive"];
 
 pub(super) fn look(kept: &Candidate<'_>, doubt: Doubt) -> DuplicateImage {
     let kept_id = kept.member.id.clone();
-    DuplicateImage { verdict: Verdict::Look.into(), doubt: doubt.into(), kept_id, ..DuplicateImage::default() }
+    DuplicateImage {
+        verdict: Verdict::Look.into(),
+        doubt: doubt.into(),
+        kept_id,
+        ..DuplicateImage::default()
+    }
 }
 
 pub(super) fn weigh(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateImage {
     let is_identical = is_same_file_content(copy, kept);
     let is_as_good = is_identical || kept.merits.is_as_good_as(&copy.merits);
-    let reason = if is_as_good { Some(among_equals(copy, kept)) } else { kept.merits.reason_over(&copy.merits) };
+    let reason = if is_as_good {
+        Some(among_equals(copy, kept))
+    } else {
+        kept.merits.reason_over(&copy.merits)
+    };
     let extras = lost(copy, kept, is_identical);
     let files = [copy.file(), kept.file()];
-    let has_fine_detail = files.iter().any(|file| file.has("text") || file.text("format") == Some("DICOM"));
+    let has_fine_detail = files
+        .iter()
+        .any(|file| file.has("text") || file.text("format") == Some("DICOM"));
     let doubt = match reason {
         _ if (copy.has_other_name || files[0].flag(LINK)) && !files[0].flag(MISSING) => Doubt::SameFile,
         _ if !is_as_good && (is_edit_and_original(files) || copy.merits.has_other_tint_than(&kept.merits)) => {
@@ -32,7 +43,10 @@ pub(super) fn weigh(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateImag
         None => Doubt::Even,
         Some(_) => Doubt::Unspecified,
     };
-    let mut image = DuplicateImage { reason: reason.unwrap_or_default().into(), ..look(kept, doubt) };
+    let mut image = DuplicateImage {
+        reason: reason.unwrap_or_default().into(),
+        ..look(kept, doubt)
+    };
     match doubt {
         Doubt::Unspecified => image.set_verdict(Verdict::Spare),
         Doubt::HasMore => image.extras = extras,
@@ -86,11 +100,21 @@ fn lost(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identical: bool) -> Vec<S
         ("pages", !copy.merits.is_whole_file),
         ("sensor_data", is_raw),
     ];
-    let mut all =
-        Vec::from_iter(of_content.into_iter().filter_map(|(name, is_so)| (is_so && !is_identical).then_some(name)));
+    let mut all = Vec::from_iter(
+        of_content
+            .into_iter()
+            .filter_map(|(name, is_so)| (is_so && !is_identical).then_some(name)),
+    );
     all.extend(extras(copy.file(), kept.file(), is_identical));
-    let own = copy.member.attributes.iter().filter(|(name, value)| kept.member.attributes.get(*name) != Some(value));
-    all.extend(own.map(|(name, _)| name.as_str()).filter(|name| !ADDRESSES.contains(name)));
+    let own = copy
+        .member
+        .attributes
+        .iter()
+        .filter(|(name, value)| kept.member.attributes.get(*name) != Some(value));
+    all.extend(
+        own.map(|(name, _)| name.as_str())
+            .filter(|name| !ADDRESSES.contains(name)),
+    );
     all.sort_unstable();
     all.dedup();
     all.into_iter().map(str::to_owned).collect()

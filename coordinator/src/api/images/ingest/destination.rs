@@ -35,7 +35,11 @@ pub(crate) struct Destination {
 impl Destination {
     /// The destination of `message`, if it names another one than this.
     pub(super) fn changed_by(&self, message: &pb::IngestImagesRequest) -> Option<Self> {
-        let name = if message.collection.is_empty() { &self.name } else { &message.collection };
+        let name = if message.collection.is_empty() {
+            &self.name
+        } else {
+            &message.collection
+        };
         let uid = message.collection_uid;
         let is_same = *name == self.name && (uid == 0 || uid == self.uid.load(Ordering::SeqCst));
         let may_be_retry = self.name.is_empty() && uid == 0 && !message.request_id.is_empty();
@@ -55,7 +59,9 @@ impl Destination {
     /// The collection, if the caller has the right to it. Of concurrent first calls, the quickest decides.
     pub(super) async fn collection(&self, context: &Context) -> Result<Arc<Collection>, ApiError> {
         if let Some(request_id) = &self.first_request_id {
-            self.recalled.get_or_try_init(|| self.recall(context, request_id)).await?;
+            self.recalled
+                .get_or_try_init(|| self.recall(context, request_id))
+                .await?;
         }
         let found = context.collection(self.scope()).await?;
         self.replace(context, 0, found).await
@@ -73,7 +79,10 @@ impl Destination {
         let stream_id = blake3::hash(format!("{}/{request_id}", self.name).as_bytes()).to_hex();
         let stream = identity(context, &pb::IngestImagesRequest::default(), &stream_id[..32])?;
         let first = note(context, &stream, RememberRequest { collection_uid }).await?;
-        self.uid.store(first.map_or(collection_uid, |first| first.collection_uid), Ordering::SeqCst);
+        self.uid.store(
+            first.map_or(collection_uid, |first| first.collection_uid),
+            Ordering::SeqCst,
+        );
         self.confirm();
         Ok(())
     }
@@ -91,7 +100,9 @@ impl Destination {
         {
             return Err(error);
         }
-        let new = context.changed_collection(Scope::CollectionOrAlias(&self.name), old, error).await?;
+        let new = context
+            .changed_collection(Scope::CollectionOrAlias(&self.name), old, error)
+            .await?;
         self.replace(context, old.entry.uid, new).await
     }
 
@@ -102,7 +113,10 @@ impl Destination {
 
     /// Changes the uid from `old` to that of `new`, unless another write has changed it. Returns its collection.
     async fn replace(&self, context: &Context, old: u64, new: Arc<Collection>) -> Result<Arc<Collection>, ApiError> {
-        match self.uid.compare_exchange(old, new.entry.uid, Ordering::SeqCst, Ordering::SeqCst) {
+        match self
+            .uid
+            .compare_exchange(old, new.entry.uid, Ordering::SeqCst, Ordering::SeqCst)
+        {
             Err(uid) if uid != new.entry.uid => context.collection(self.scope()).await,
             _ => Ok(new),
         }

@@ -32,7 +32,11 @@ pub(super) fn maybe_stored(error: &RpcStatus) -> Option<Reason> {
 }
 
 fn reason(error: &RpcStatus) -> Option<Reason> {
-    reason_of(&Status::with_details(error.code.into(), &error.message, error.encode_to_vec().into()))
+    reason_of(&Status::with_details(
+        error.code.into(),
+        &error.message,
+        error.encode_to_vec().into(),
+    ))
 }
 
 /// Copies the picture out of the stream's read buffer. That may be as large as the largest message, and even a small
@@ -61,9 +65,22 @@ pub(super) async fn write_image(
             // The sender is only ever dropped, so this is always an error.
             let _ = before.await;
         }
-        let write = WriteId::of_put(context, &destination.name, &message.request_id, message.image.as_slice()).await?;
-        let image = message.image.as_ref().ok_or_else(|| ApiError::field("image", "must be set"))?;
-        let _turn = context.coordinator.clients.admit_fields(context.client, false, weight(image)).await;
+        let write = WriteId::of_put(
+            context,
+            &destination.name,
+            &message.request_id,
+            message.image.as_slice(),
+        )
+        .await?;
+        let image = message
+            .image
+            .as_ref()
+            .ok_or_else(|| ApiError::field("image", "must be set"))?;
+        let _turn = context
+            .coordinator
+            .clients
+            .admit_fields(context.client, false, weight(image))
+            .await;
         let mut collection = destination.collection(context).await?;
         let mut put = loop {
             match put_into(context, &collection, image.clone(), &write).await {
@@ -97,10 +114,14 @@ pub(super) fn memory_bytes(message: &pb::IngestImagesRequest) -> usize {
 
 /// The entries of all lists and maps of an image.
 fn parts(image: &pb::NewImage) -> usize {
-    let values = image.attributes.values().chain(image.file_attributes.values()).map(|value| match &value.kind {
-        Some(pb::attribute_value::Kind::StringListValue(list)) => list.values.len().max(1),
-        _ => 1,
-    });
+    let values = image
+        .attributes
+        .values()
+        .chain(image.file_attributes.values())
+        .map(|value| match &value.kind {
+            Some(pb::attribute_value::Kind::StringListValue(list)) => list.values.len().max(1),
+            _ => 1,
+        });
     values.sum::<usize>() + image.embeddings.len() + image.boxes.len() + image.update_mask.len()
 }
 
@@ -108,9 +129,21 @@ fn parts(image: &pb::NewImage) -> usize {
 pub(super) fn answered(sequence: u64, id: String, put: Result<Written, ApiError>) -> pb::IngestImagesResponse {
     let (result, session_token, collection_uid) = match put {
         Ok((mut put, uid)) => (put.results.pop().unwrap_or_default(), put.session_token, uid),
-        Err(error) => (pb::PutResult { error: Some(error.to_rpc_status()), ..Default::default() }, None, 0),
+        Err(error) => (
+            pb::PutResult {
+                error: Some(error.to_rpc_status()),
+                ..Default::default()
+            },
+            None,
+            0,
+        ),
     };
-    pb::IngestImagesResponse { sequence, result: Some(pb::PutResult { id, ..result }), session_token, collection_uid }
+    pb::IngestImagesResponse {
+        sequence,
+        result: Some(pb::PutResult { id, ..result }),
+        session_token,
+        collection_uid,
+    }
 }
 
 async fn put_into(
@@ -133,7 +166,9 @@ pub(crate) async fn ingest_one(
     m: Arc<pb::IngestImagesRequest>,
 ) -> Result<(), ApiError> {
     let write = WriteId::new(&context, &m.collection, &m.request_id)?;
-    put_into(&context, &into, m.image.clone().unwrap_or_default(), &write).await.map(drop)
+    put_into(&context, &into, m.image.clone().unwrap_or_default(), &write)
+        .await
+        .map(drop)
 }
 
 #[cfg(test)]
@@ -143,12 +178,21 @@ mod tests {
     #[test]
     fn a_picture_does_not_keep_the_read_buffer_alive() {
         let read = Bytes::from(vec![7; 1 << 20]);
-        let image = pb::NewImage { content: Some(Content::Picture(read.slice(..9))), ..Default::default() };
-        let mut message = pb::IngestImagesRequest { image: Some(image), ..Default::default() };
+        let image = pb::NewImage {
+            content: Some(Content::Picture(read.slice(..9))),
+            ..Default::default()
+        };
+        let mut message = pb::IngestImagesRequest {
+            image: Some(image),
+            ..Default::default()
+        };
         assert!(!read.is_unique());
         copy_picture(&mut message);
         assert!(read.is_unique());
-        assert_eq!(message.image.unwrap().content, Some(Content::Picture(Bytes::from_static(&[7; 9]))));
+        assert_eq!(
+            message.image.unwrap().content,
+            Some(Content::Picture(Bytes::from_static(&[7; 9])))
+        );
     }
 
     #[test]

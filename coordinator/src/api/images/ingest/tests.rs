@@ -16,6 +16,9 @@ fn settled(each: Duration) -> (usize, Duration) {
 fn a_slow_encoder_gets_few_at_once_and_a_quick_one_many() {
     assert_eq!(settled(Duration::from_millis(10)).0, 64);
     let (at_once, longest) = settled(Duration::from_secs(1));
-    assert!((2..=5).contains(&at_once) && longest < Duration::from_secs(10), "{at_once} {longest:?}");
+    assert!(
+        (2..=5).contains(&at_once) && longest < Duration::from_secs(10),
+        "{at_once} {longest:?}"
+    );
     assert_eq!(settled(Duration::from_secs(9)).0, 1);
 }

@@ -35,14 +35,24 @@ pub(crate) async fn unless_repeated(
     let ask = |chunk: GroupBatch| async move {
         let request = node::RecallPutRequest {
             header: Some(write.header(collection, chunk.group)),
-            records: chunk.positions.iter().map(|at| outline(&images[*at], &write.intents[*at])).collect(),
+            records: chunk
+                .positions
+                .iter()
+                .map(|at| outline(&images[*at], &write.intents[*at]))
+                .collect(),
             request_id: part_id(&write.request_id, chunk.part),
             client: context.client.0,
         };
-        call_leader(context.cluster(), chunk.group, context.deadline, request).await.map(|answer| (chunk, answer))
+        call_leader(context.cluster(), chunk.group, context.deadline, request)
+            .await
+            .map(|answer| (chunk, answer))
     };
     let ask_all = |map: Arc<ClusterMap>| async move {
-        let calls = Vec::from_iter(chunks(&map, images, &Vec::from_iter(0..images.len())).into_iter().map(ask));
+        let calls = Vec::from_iter(
+            chunks(&map, images, &Vec::from_iter(0..images.len()))
+                .into_iter()
+                .map(ask),
+        );
         Ok((map.epoch, try_join_all(calls).await?))
     };
     let (epoch, answers) = Box::pin(repeat_if_moved(context, 0, ask_all)).await.unwrap_or_default();
@@ -50,12 +60,26 @@ pub(crate) async fn unless_repeated(
         return Err(refusal);
     }
     // Its fields have paths in the whole request, and not in one image.
-    let refused =
-        PutResult { error: Some(ApiError { fields: Vec::new(), ..refusal }.to_rpc_status()), ..Default::default() };
+    let refused = PutResult {
+        error: Some(
+            ApiError {
+                fields: Vec::new(),
+                ..refusal
+            }
+            .to_rpc_status(),
+        ),
+        ..Default::default()
+    };
     let complete = |(chunk, mut known): (GroupBatch, node::RecallPutResponse)| {
         let results =
             (0..chunk.positions.len() as u32).map(|at| known.results.remove(&at).unwrap_or_else(|| refused.clone()));
-        (chunk, Ok(node::PutImagesResponse { results: results.collect(), applied_index: known.applied_index }))
+        (
+            chunk,
+            Ok(node::PutImagesResponse {
+                results: results.collect(),
+                applied_index: known.applied_index,
+            }),
+        )
     };
     merge_put(images, answers.into_iter().map(complete).collect(), epoch)
 }

@@ -11,7 +11,11 @@ fn map(groups: u32) -> ClusterMap {
     let metadata = node::Metadata {
         version: 1,
         cluster_id: "c".into(),
-        nodes: vec![node::Node { node_id: 1, address: "n:1".into(), ..Default::default() }],
+        nodes: vec![node::Node {
+            node_id: 1,
+            address: "n:1".into(),
+            ..Default::default()
+        }],
         groups: (0..groups)
             .map(|g| node::Group {
                 group_id: g + 1,
@@ -30,7 +34,11 @@ fn map(groups: u32) -> ClusterMap {
 
 fn image(id: usize, bytes: usize) -> NewImage {
     let content = Some(Content::Picture(Bytes::from(vec![0; bytes])));
-    NewImage { id: format!("i{id}"), content, ..Default::default() }
+    NewImage {
+        id: format!("i{id}"),
+        content,
+        ..Default::default()
+    }
 }
 
 proptest! {
@@ -61,7 +69,10 @@ fn large_pictures_travel_apart() {
     );
     // The remaining image keeps its part, even if it goes to another group.
     let left = super::chunks(&map(2), &images, &[2]);
-    assert_eq!(left.iter().map(|c| (c.part, c.positions.clone())).collect::<Vec<_>>(), [(1, vec![2])]);
+    assert_eq!(
+        left.iter().map(|c| (c.part, c.positions.clone())).collect::<Vec<_>>(),
+        [(1, vec![2])]
+    );
 }
 
 #[test]
@@ -79,19 +90,35 @@ fn part_ids_differ_and_repeat() {
 fn answers_of_groups_are_merged_in_the_order_of_the_request() {
     let images: Vec<_> = (0..3).map(|i| image(i, 1)).collect();
     let merged = |answers: [Result<node::PutImagesResponse, ApiError>; 2]| {
-        let chunks = [(1, vec![0, 2]), (2, vec![1])].map(|(group, positions)| GroupBatch { group, part: 0, positions });
+        let chunks = [(1, vec![0, 2]), (2, vec![1])].map(|(group, positions)| GroupBatch {
+            group,
+            part: 0,
+            positions,
+        });
         merge_put(&images, chunks.into_iter().zip(answers).collect(), 4)
     };
     let done = |effects: &[PutEffect], index| {
-        let results = effects.iter().map(|e| PutResult { effect: *e as i32, ..Default::default() }).collect();
-        Ok(node::PutImagesResponse { results, applied_index: index })
+        let results = effects
+            .iter()
+            .map(|e| PutResult {
+                effect: *e as i32,
+                ..Default::default()
+            })
+            .collect();
+        Ok(node::PutImagesResponse {
+            results,
+            applied_index: index,
+        })
     };
     let failed = |reason| Err(ApiError::new(reason, "down"));
     let down = || failed(Reason::GroupUnavailable);
 
     let put = merged([done(&[PutEffect::Created, PutEffect::Replaced], 8), down()]).unwrap();
     assert_eq!(put.results.iter().map(|r| r.effect).collect::<Vec<_>>(), [1, 0, 2]);
-    assert_eq!(put.results[1].error.as_ref().unwrap().code, tonic::Code::Unavailable as i32);
+    assert_eq!(
+        put.results[1].error.as_ref().unwrap().code,
+        tonic::Code::Unavailable as i32
+    );
     assert_eq!(put.results[2].id, "i2");
     let session = Session::from_tokens(&[put.session_token.unwrap()]).unwrap();
     assert_eq!([0, 1, 2].map(|group| session.required(group)), [4, 8, 0]);
@@ -100,7 +127,10 @@ fn answers_of_groups_are_merged_in_the_order_of_the_request() {
         ([down(), down()], Reason::GroupUnavailable),
         ([down(), failed(Reason::OutcomeUnknown)], Reason::OutcomeUnknown),
         ([failed(Reason::OutcomeUnknown), down()], Reason::OutcomeUnknown),
-        ([done(&[PutEffect::Created; 2], 8), failed(Reason::CollectionNotFound)], Reason::CollectionNotFound),
+        (
+            [done(&[PutEffect::Created; 2], 8), failed(Reason::CollectionNotFound)],
+            Reason::CollectionNotFound,
+        ),
         ([done(&[PutEffect::Created], 8), down()], Reason::Internal),
     ] {
         assert_eq!(merged(answers).unwrap_err().reason, reason);

@@ -26,16 +26,25 @@ pub(super) async fn add(
     collection: &Collection,
     page: &mut pb::ListEventsResponse,
 ) -> Result<(), ApiError> {
-    let reader = GroupReader { context, collection, freshness: &Freshness::linearizable() };
+    let reader = GroupReader {
+        context,
+        collection,
+        freshness: &Freshness::linearizable(),
+    };
     let (bare, mut bytes) = (std::mem::take(&mut page.events), 0);
     for events in bare.chunks(AT_ONCE) {
         let ids = Vec::from_iter(events.iter().map(|event| event.image_id.clone()));
         let images = get::images(reader, &ids, &[ATTRIBUTES]).await?;
         let images: HashMap<_, _> = images.into_iter().map(|image| (image.id, image.values)).collect();
         for event in events {
-            let own = images.get(&event.image_id).map(|own| values::attributes_value(own, ATTRIBUTES).attributes);
-            let whole =
-                pb::Event { image_deleted: own.is_none(), attributes: own.unwrap_or_default(), ..event.clone() };
+            let own = images
+                .get(&event.image_id)
+                .map(|own| values::attributes_value(own, ATTRIBUTES).attributes);
+            let whole = pb::Event {
+                image_deleted: own.is_none(),
+                attributes: own.unwrap_or_default(),
+                ..event.clone()
+            };
             bytes += whole.encoded_len();
             page.events.push(whole);
             if bytes >= PAGE_BYTES {

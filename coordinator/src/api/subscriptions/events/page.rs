@@ -33,7 +33,12 @@ pub(super) enum Start {
 /// `None` for an empty text.
 pub(super) fn read_cursor(text: &str) -> Result<Option<EventCursor>, ApiError> {
     validate::bytes_at_most("cursor", text.len(), "cursor bytes", MAX_CURSOR_BYTES)?;
-    let read = || URL_SAFE_NO_PAD.decode(text).ok().and_then(|bytes| EventCursor::decode(&bytes[..]).ok());
+    let read = || {
+        URL_SAFE_NO_PAD
+            .decode(text)
+            .ok()
+            .and_then(|bytes| EventCursor::decode(&bytes[..]).ok())
+    };
     let wrong = || ApiError::field("cursor", "is not from an earlier answer or event");
     (!text.is_empty()).then(|| read().ok_or_else(wrong)).transpose()
 }
@@ -50,7 +55,10 @@ pub(super) fn merge(
     count: usize,
 ) -> (pb::ListEventsResponse, EventCursor) {
     let (mut logs, mut missed) = (BTreeMap::<GroupId, BTreeMap<u64, StoredEvent>>::new(), false);
-    let last_keys: BTreeMap<GroupId, u64> = answers.iter().map(|(group, answer)| (*group, answer.last_key)).collect();
+    let last_keys: BTreeMap<GroupId, u64> = answers
+        .iter()
+        .map(|(group, answer)| (*group, answer.last_key))
+        .collect();
     for event in answers.into_iter().flat_map(|(_, answer)| answer.events) {
         let place = event.place.unwrap_or_default();
         let known = cursor.keys.entry(place.origin).or_default();
@@ -66,22 +74,48 @@ pub(super) fn merge(
         cursor.keys.extend(last_keys);
     }
     let unread = |(origin, log): (GroupId, BTreeMap<u64, StoredEvent>)| {
-        log.into_iter().filter(|(key, _)| *key > cursor.keys[&origin]).map(|(_, event)| event).collect()
+        log.into_iter()
+            .filter(|(key, _)| *key > cursor.keys[&origin])
+            .map(|(_, event)| event)
+            .collect()
     };
     let (mut logs, mut events): (Vec<VecDeque<StoredEvent>>, _) = (logs.into_iter().map(unread).collect(), Vec::new());
     let oldest = |logs: &mut Vec<VecDeque<StoredEvent>>| {
-        logs.iter_mut().filter(|log| !log.is_empty()).min_by_key(|log| log[0].put_micros)?.pop_front()
+        logs.iter_mut()
+            .filter(|log| !log.is_empty())
+            .min_by_key(|log| log[0].put_micros)?
+            .pop_front()
     };
     // Each event has a cursor, which is long in a cluster of hundreds of groups.
     let count = count.min(MAX_PAGE_BYTES / (EVENT_BYTES + ORIGIN_BYTES * cursor.keys.len()));
-    for StoredEvent { place, image_id, score, r#box, put_micros, .. } in
-        std::iter::from_fn(|| oldest(&mut logs)).take(count)
+    for StoredEvent {
+        place,
+        image_id,
+        score,
+        r#box,
+        put_micros,
+        ..
+    } in std::iter::from_fn(|| oldest(&mut logs)).take(count)
     {
         cursor.keys.extend(place.map(|place| (place.origin, place.key)));
         let time = Some(timestamp(put_micros));
-        events.push(pb::Event { image_id, score, r#box, time, cursor: write_cursor(&cursor), ..Default::default() });
+        events.push(pb::Event {
+            image_id,
+            score,
+            r#box,
+            time,
+            cursor: write_cursor(&cursor),
+            ..Default::default()
+        });
     }
-    (pb::ListEventsResponse { events, cursor: write_cursor(&cursor), missed }, cursor)
+    (
+        pb::ListEventsResponse {
+            events,
+            cursor: write_cursor(&cursor),
+            missed,
+        },
+        cursor,
+    )
 }
 
 #[cfg(test)]
@@ -93,7 +127,11 @@ mod tests {
     /// A group's answer. Each log is an origin, its forgotten key, and the keys of its events, which are their times, too.
     fn answer(group: GroupId, logs: &[(GroupId, u64, &[u64])]) -> (GroupId, ListGroupEventsResponse) {
         let event = |origin, key: u64, forgotten_key| StoredEvent {
-            place: Some(EventPlace { subscription_id: 1, origin, key }),
+            place: Some(EventPlace {
+                subscription_id: 1,
+                origin,
+                key,
+            }),
             image_id: format!("{origin}.{key}"),
             put_micros: key as i64,
             forgotten_key,
@@ -101,21 +139,40 @@ mod tests {
         };
         let log = |&(origin, forgotten, keys): &(GroupId, u64, &[u64])| {
             Vec::from_iter(
-                [event(origin, 0, forgotten)].into_iter().chain(keys.iter().map(|key| event(origin, *key, 0))),
+                [event(origin, 0, forgotten)]
+                    .into_iter()
+                    .chain(keys.iter().map(|key| event(origin, *key, 0))),
             )
         };
-        (group, ListGroupEventsResponse { events: logs.iter().flat_map(log).collect(), last_key: 99 })
+        (
+            group,
+            ListGroupEventsResponse {
+                events: logs.iter().flat_map(log).collect(),
+                last_key: 99,
+            },
+        )
     }
 
     fn read(start: Start, count: usize) -> (String, bool, Start) {
         // Group 2 is taking over from group 3, and has all of the retired group 4.
-        let answers = vec![answer(2, &[(2, 2, &[4, 8]), (3, 0, &[3]), (4, 0, &[7])]), answer(3, &[(3, 0, &[3, 5])])];
-        let cursor = if let Start::After(cursor) = &start { cursor.clone() } else { EventCursor::default() };
+        let answers = vec![
+            answer(2, &[(2, 2, &[4, 8]), (3, 0, &[3]), (4, 0, &[7])]),
+            answer(3, &[(3, 0, &[3, 5])]),
+        ];
+        let cursor = if let Start::After(cursor) = &start {
+            cursor.clone()
+        } else {
+            EventCursor::default()
+        };
         let (page, next) = merge(&start, cursor, answers, count);
         assert_eq!(read_cursor(&page.cursor).unwrap().as_ref(), Some(&next));
         assert!(page.events.last().is_none_or(|last| last.cursor == page.cursor));
         (
-            page.events.iter().map(|event| event.image_id.as_str()).collect::<Vec<_>>().join(" "),
+            page.events
+                .iter()
+                .map(|event| event.image_id.as_str())
+                .collect::<Vec<_>>()
+                .join(" "),
             page.missed,
             Start::After(next),
         )
@@ -123,7 +180,9 @@ mod tests {
 
     #[test]
     fn a_page_of_a_very_large_cluster_fits_into_an_answer() {
-        let answers = (1..=400).map(|group| answer(group, &[(group, 1 << 60, &[1 << 61, 1 << 62])])).collect();
+        let answers = (1..=400)
+            .map(|group| answer(group, &[(group, 1 << 60, &[1 << 61, 1 << 62])]))
+            .collect();
         let (page, _) = merge(&Start::Oldest, EventCursor::default(), answers, 1000);
         assert!(page.events.len() > 100 && page.encoded_len() < 4 << 20);
         assert_eq!(page.cursor, page.events.last().unwrap().cursor);
@@ -134,7 +193,13 @@ mod tests {
         let (first, missed, next) = read(Start::Oldest, 2);
         assert_eq!((first.as_str(), missed), ("3.3 2.4", false));
         assert!(matches!(read(next, 9), (rest, false, _) if rest == "3.5 4.7 2.8"));
-        let (_, missed, next) = read(Start::After(EventCursor { keys: [(2, 1)].into(), ..Default::default() }), 1);
+        let (_, missed, next) = read(
+            Start::After(EventCursor {
+                keys: [(2, 1)].into(),
+                ..Default::default()
+            }),
+            1,
+        );
         assert!(missed && !read(next, 1).1);
         let (none, missed, next) = read(Start::Now, 9);
         assert!(none.is_empty() && !missed && read(next, 9).0.is_empty());

@@ -21,7 +21,12 @@ const FILES: usize = 18;
 fn versions(number: u64) -> Result<[bytes::Bytes; 4]> {
     let picture = scene(number);
     let small = resize(&picture, 200, 150, FilterType::Lanczos3);
-    Ok([jpeg(&picture, 92)?, jpeg(&brighten(&picture, 30), 92)?, jpeg(&picture, 55)?, jpeg(&small, 85)?])
+    Ok([
+        jpeg(&picture, 92)?,
+        jpeg(&brighten(&picture, 30), 92)?,
+        jpeg(&picture, 55)?,
+        jpeg(&small, 85)?,
+    ])
 }
 
 struct World {
@@ -33,14 +38,20 @@ struct World {
 impl World {
     /// Few names in few folders, so that they meet in the trash.
     fn some_path(&mut self, folder: &Path) -> PathBuf {
-        folder.join(format!("{}/{}.jpg", ["a", "b", "b/c d"][self.rng.random_range(0..3)], self.rng.random_range(0..9)))
+        folder.join(format!(
+            "{}/{}.jpg",
+            ["a", "b", "b/c d"][self.rng.random_range(0..3)],
+            self.rng.random_range(0..9)
+        ))
     }
 
     /// Adds, changes, renames, links or deletes a file.
     fn meddle(&mut self, folder: &Path, kinds: usize) -> Result<()> {
         let (path, old) = (self.some_path(folder), self.some_path(folder));
-        let (scene, version) =
-            (self.rng.random_range(0..self.scenes.len()), [0, 0, 0, 1, 2, 3][self.rng.random_range(0..6)]);
+        let (scene, version) = (
+            self.rng.random_range(0..self.scenes.len()),
+            [0, 0, 0, 1, 2, 3][self.rng.random_range(0..6)],
+        );
         std::fs::create_dir_all(path.parent().unwrap_or(folder))?;
         // Most of these fail for some paths, which is as good.
         drop(match self.rng.random_range(0..kinds) {
@@ -59,17 +70,22 @@ impl World {
         let (all, mut found) = (content(folder)?, HashSet::new());
         let read = Vec::from_iter(all.keys().filter_map(|path| Some((path, std::fs::read(path).ok()?))));
         found.extend(
-            read.iter().filter(|(path, _)| path.is_symlink()).map(|(path, _)| format!("link {}", path.display())),
+            read.iter()
+                .filter(|(path, _)| path.is_symlink())
+                .map(|(path, _)| format!("link {}", path.display())),
         );
         for (number, versions) in self.scenes.iter().enumerate() {
             let files = |version: usize| {
-                read.iter().filter(move |(_, bytes)| *bytes == versions[version]).map(|(path, _)| path)
+                read.iter()
+                    .filter(move |(_, bytes)| *bytes == versions[version])
+                    .map(|(path, _)| path)
             };
             let has = |version: &usize| files(*version).next().is_some();
             let kept = [0, 2, 3].into_iter().find(has).into_iter().chain(Some(1).filter(has));
             found.extend(kept.map(|version| format!("version {version} of {number}")));
-            let is_tagged =
-                (0..4).flat_map(files).any(|path| !path.is_symlink() && path.with_extension("xmp").exists());
+            let is_tagged = (0..4)
+                .flat_map(files)
+                .any(|path| !path.is_symlink() && path.with_extension("xmp").exists());
             found.extend(is_tagged.then(|| format!("keyword of {number}")));
         }
         Ok(found)
@@ -103,9 +119,13 @@ impl World {
 
     /// Returns the number of files that were moved.
     fn round(&mut self, number: usize, other_disk: &Path) -> Result<usize> {
-        let (name, folder) = (format!("round{number}"), self.home.folder.join(format!("round{number}")));
-        let (to, home) =
-            (other_disk.join(&name), |world: &Self, words: &str| world.home.run(&format!("{words} -c {name}")));
+        let (name, folder) = (
+            format!("round{number}"),
+            self.home.folder.join(format!("round{number}")),
+        );
+        let (to, home) = (other_disk.join(&name), |world: &Self, words: &str| {
+            world.home.run(&format!("{words} -c {name}"))
+        });
         (0..FILES).try_for_each(|n| self.meddle(&folder, if n < FILES * 2 / 3 { 5 } else { 7 }))?;
         home(self, &format!("index {name}"))?;
         (0..3).try_for_each(|_| self.meddle(&folder, 9))?;
@@ -119,7 +139,9 @@ impl World {
         let (is_far, is_full, is_killed) = (!number.is_multiple_of(4), number % 4 == 3, self.rng.random_bool(0.6));
         let (place, trash) = (to.display().to_string(), self.home.folder.join("shared"));
         let words = Vec::from_iter(
-            ["--yes", "-c", &name].into_iter().chain(is_far.then_some(["--to", &place]).into_iter().flatten()),
+            ["--yes", "-c", &name]
+                .into_iter()
+                .chain(is_far.then_some(["--to", &place]).into_iter().flatten()),
         );
         self.free(&words, is_full, is_killed.then_some(if is_far { &to } else { &trash }))?;
         let (after, lost) = (content(&folder)?, &treasures - &self.treasures(&folder)?);
@@ -131,14 +153,18 @@ impl World {
         let is_full = self.rng.random();
         self.free(&["--undo", "-c", &name], is_full, Some(&folder))?;
         let undone = home(self, "duplicates free --undo")?;
-        ensure!(undone.0 && content(&folder)? == before, "{name} is not as it was: {undone:?}");
+        ensure!(
+            undone.0 && content(&folder)? == before,
+            "{name} is not as it was: {undone:?}"
+        );
         ensure!(
             content(&to)?.is_empty() && content(&trash)?.is_empty(),
             "{name} has left {:?}",
             (content(&to)?, content(&trash)?)
         );
-        for path in
-            before.keys().filter(|path| !after.contains_key(*path) && path.extension().is_some_and(|end| end == "jpg"))
+        for path in before
+            .keys()
+            .filter(|path| !after.contains_key(*path) && path.extension().is_some_and(|end| end == "jpg"))
         {
             let id = path.strip_prefix(&folder)?.display().to_string();
             ensure!(home(self, "list -n 0")?.1.contains(&id), "{name} lacks the image {id}");
@@ -151,12 +177,20 @@ impl World {
 #[tokio::test(flavor = "multi_thread")]
 async fn freeing_loses_no_picture_and_undoing_restores_every_byte() -> Result<()> {
     let (seed, home) = (seed("freeing"), Home::start("freeing-random").await?);
-    let memory = Some(Path::new("/dev/shm")).filter(|folder| folder.is_dir()).unwrap_or(&home.folder);
+    let memory = Some(Path::new("/dev/shm"))
+        .filter(|folder| folder.is_dir())
+        .unwrap_or(&home.folder);
     let other_disk = memory.join(format!("omma-freeing-{}", std::process::id()));
-    let mut world = World { home, rng: generator(seed, 0), scenes: (1..=SCENES).map(versions).collect::<Result<_>>()? };
+    let mut world = World {
+        home,
+        rng: generator(seed, 0),
+        scenes: (1..=SCENES).map(versions).collect::<Result<_>>()?,
+    };
     let rounds = std::env::var("OMMA_ROUNDS").map_or(Ok(8), |rounds| rounds.parse())?;
     let moved = tokio::task::block_in_place(|| {
-        (0..rounds).map(|number| world.round(number, &other_disk)).sum::<Result<usize>>()
+        (0..rounds)
+            .map(|number| world.round(number, &other_disk))
+            .sum::<Result<usize>>()
     });
     drop(std::fs::remove_dir_all(other_disk));
     let moved = moved?;

@@ -16,7 +16,12 @@ pub(crate) struct WithCanary {
 
 impl WithCanary {
     pub(crate) fn new(session: Box<dyn Infer>, shape: [usize; 3], runs_apart: bool) -> Self {
-        Self { session, picture: sample(shape, 0).collect(), runs_apart, embedding: None }
+        Self {
+            session,
+            picture: sample(shape, 0).collect(),
+            runs_apart,
+            embedding: None,
+        }
     }
 }
 

@@ -80,7 +80,12 @@ impl Infer for Guard {
 impl SharedGpu {
     /// Batches have up to `max_batch` pictures, of which the GPU takes `limit` so far.
     pub(crate) fn new(names: [String; 2], session: Box<dyn Infer>, max_batch: usize, limit: usize) -> Arc<Self> {
-        let state = Mutex::new(State { session, limit, retry_at: Instant::now() + RETRY_AFTER, unusable: 0 });
+        let state = Mutex::new(State {
+            session,
+            limit,
+            retry_at: Instant::now() + RETRY_AFTER,
+            unusable: 0,
+        });
         Arc::new(Self {
             names,
             sizes: sizes(max_batch),
@@ -92,15 +97,26 @@ impl SharedGpu {
 
     /// Why the CPU has taken over, if it has.
     pub(crate) fn failure(&self) -> Option<String> {
-        self.failure.lock().clone().or_else(|| self.hangs.load(Ordering::Relaxed).then(|| "a batch hangs".to_owned()))
+        self.failure
+            .lock()
+            .clone()
+            .or_else(|| self.hangs.load(Ordering::Relaxed).then(|| "a batch hangs".to_owned()))
     }
 
     /// `None` while the batch of another thread hangs. Nothing can end that one.
     fn take_turn(&self) -> Option<MutexGuard<'_, State>> {
-        let turn = self.state.try_lock_for(if self.hangs.load(Ordering::Relaxed) { Duration::ZERO } else { MAX_WAIT });
+        let turn = self.state.try_lock_for(if self.hangs.load(Ordering::Relaxed) {
+            Duration::ZERO
+        } else {
+            MAX_WAIT
+        });
         if !self.hangs.swap(turn.is_none(), Ordering::Relaxed) && turn.is_none() {
             let [model, device] = &self.names;
-            tracing::error!(model, device, "the GPU hangs: the CPU encodes until it answers, which may need a restart");
+            tracing::error!(
+                model,
+                device,
+                "the GPU hangs: the CPU encodes until it answers, which may need a restart"
+            );
         }
         turn
     }
@@ -112,9 +128,15 @@ impl SharedGpu {
 
     /// Embeds as many of `pictures` as the GPU takes. Each has `each` numbers.
     fn run_some(&self, pictures: &[f32], each: usize) -> Vec<Vec<f32>> {
-        let Some(mut turn) = self.take_turn() else { return Vec::new() };
+        let Some(mut turn) = self.take_turn() else {
+            return Vec::new();
+        };
         let (state, count) = (&mut *turn, pictures.len() / each);
-        let allowed = if Instant::now() < state.retry_at { state.limit } else { usize::MAX };
+        let allowed = if Instant::now() < state.retry_at {
+            state.limit
+        } else {
+            usize::MAX
+        };
         let mut untried = Vec::from_iter(self.sizes.iter().copied().filter(|size| *size <= allowed));
         untried.truncate(untried.partition_point(|size| *size < count) + 1);
         let (mut embeddings, mut size, mut failure) = (Vec::new(), 0, None);
@@ -151,7 +173,13 @@ impl SharedGpu {
                 "the GPU has failed: the CPU encodes until it works again, which may need a restart"
             ),
             (0, _) => tracing::info!(model, device, "the GPU works again"),
-            _ if new < old => tracing::warn!(model, device, problem, batch = new, "the GPU takes only smaller batches"),
+            _ if new < old => tracing::warn!(
+                model,
+                device,
+                problem,
+                batch = new,
+                "the GPU takes only smaller batches"
+            ),
             _ => {}
         }
         *self.failure.lock() = problem.filter(|_| new == 0);

@@ -28,9 +28,14 @@ struct Simulated {
 
 impl Simulation {
     pub(crate) fn of_this_process() -> Option<Self> {
-        let text = std::env::var("OMMA_SIMULATED_GPU").ok().filter(|_| env!("OMMA_PROFILE") == "debug")?;
+        let text = std::env::var("OMMA_SIMULATED_GPU")
+            .ok()
+            .filter(|_| env!("OMMA_PROFILE") == "debug")?;
         let (millis, fault) = text.split_once(',').unwrap_or((&text, ""));
-        Some(Self { batch_time: Duration::from_millis(millis.parse().ok()?), fault: fault.to_owned() })
+        Some(Self {
+            batch_time: Duration::from_millis(millis.parse().ok()?),
+            fault: fault.to_owned(),
+        })
     }
 
     /// The faults `opening`, `first-run` and `wrong` show in a node's test of the GPU; `later`, `wrong-later` and `hangs` after it.
@@ -38,7 +43,12 @@ impl Simulation {
     pub(crate) fn open(self, cpu: Box<dyn Infer>) -> Result<Box<dyn Infer>, Problem> {
         match self.fault.as_str() {
             "opening" => Err("CUDA failure 100: no CUDA-capable device is detected".into()),
-            _ => Ok(Box::new(Simulated { simulation: self, cpu, seen: HashMap::new(), runs: 0 })),
+            _ => Ok(Box::new(Simulated {
+                simulation: self,
+                cpu,
+                seen: HashMap::new(),
+                runs: 0,
+            })),
         }
     }
 }
@@ -48,7 +58,10 @@ impl Infer for Simulated {
         let (end, mut embeddings) = (Instant::now() + self.simulation.batch_time, Vec::new());
         for picture in pictures.chunks(pictures.len() / batch) {
             let mut hasher = DefaultHasher::new();
-            picture.iter().step_by(61).for_each(|number| hasher.write_u32(number.to_bits()));
+            picture
+                .iter()
+                .step_by(61)
+                .for_each(|number| hasher.write_u32(number.to_bits()));
             embeddings.push(match self.seen.entry(hasher.finish()) {
                 Entry::Occupied(known) => known.get().clone(),
                 Entry::Vacant(new) => new.insert(self.cpu.run(picture, 1)?.pop().unwrap_or_default()).clone(),
@@ -59,7 +72,9 @@ impl Infer for Simulated {
         match (self.simulation.fault.as_str(), self.runs > RUNS_OF_TEST) {
             ("first-run", _) | ("later", true) => return Err("CUDA failure 719: unspecified launch failure".into()),
             ("wrong", _) | ("wrong-later", true) => embeddings.iter_mut().for_each(|embedding| embedding.reverse()),
-            ("lies", true) => embeddings[..batch - 1].iter_mut().for_each(|embedding| embedding.reverse()),
+            ("lies", true) => embeddings[..batch - 1]
+                .iter_mut()
+                .for_each(|embedding| embedding.reverse()),
             // It gives some answers first, so that it is trusted.
             ("hangs", _) if self.runs > 2 * RUNS_OF_TEST => std::thread::sleep(Duration::from_hours(1)),
             _ => {}

@@ -38,36 +38,72 @@ impl Infer for Fake {
 }
 
 fn fake(memory: Option<usize>, damage: Option<fn(&mut Vec<Vec<f32>>)>) -> Fake {
-    Fake(Arc::new(Mutex::new(State { memory, damage, batches: Vec::new() })))
+    Fake(Arc::new(Mutex::new(State {
+        memory,
+        damage,
+        batches: Vec::new(),
+    })))
 }
 
 /// Tests a GPU that has these sessions for 16 and 32 bits.
 fn test(half: Option<&Fake>, float: Option<&Fake>) -> Result<GpuTest, String> {
     let open = |device, precision| -> Result<Box<dyn Infer>, Problem> {
-        let on_gpu = if precision == Some(Precision::Float16) { half } else { float };
-        Ok(Box::new(if device == Device::Cpu { Fake::default() } else { on_gpu.ok_or("no driver")?.clone() }))
+        let on_gpu = if precision == Some(Precision::Float16) {
+            half
+        } else {
+            float
+        };
+        Ok(Box::new(if device == Device::Cpu {
+            Fake::default()
+        } else {
+            on_gpu.ok_or("no driver")?.clone()
+        }))
     };
-    let candidate =
-        Candidate { open: &open, precisions: precisions(true, None).unwrap(), shape: SHAPE, max_batch: BATCH };
-    candidate.open_on(Device::Cuda(0)).map(|(_, test)| test).map_err(|problem| problem.to_string())
+    let candidate = Candidate {
+        open: &open,
+        precisions: precisions(true, None).unwrap(),
+        shape: SHAPE,
+        max_batch: BATCH,
+    };
+    candidate
+        .open_on(Device::Cuda(0))
+        .map(|(_, test)| test)
+        .map_err(|problem| problem.to_string())
 }
 
 #[test]
 fn a_gpu_passes_only_with_the_embeddings_of_the_cpu() {
     let good = test(Some(&Fake::default()), None).unwrap();
-    assert!(good.precision == Some(Precision::Float16) && good.batch == BATCH && good.agreement > 0.9999, "{good:?}");
+    assert!(
+        good.precision == Some(Precision::Float16) && good.batch == BATCH && good.agreement > 0.9999,
+        "{good:?}"
+    );
     for (gpu, says) in [
         (None, "no driver"),
         (Some(fake(Some(0), None)), "a batch of 1 has failed: out of memory"),
-        (Some(fake(None, Some(|all| all[0][0] = f32::NAN))), "not those of the CPU"),
+        (
+            Some(fake(None, Some(|all| all[0][0] = f32::NAN))),
+            "not those of the CPU",
+        ),
         (Some(fake(None, Some(|all| all.reverse()))), "not those of the CPU"),
-        (Some(fake(None, Some(|all| all.iter_mut().skip(BATCH - 1).for_each(|last| last.reverse())))), "not those"),
+        (
+            Some(fake(
+                None,
+                Some(|all| all.iter_mut().skip(BATCH - 1).for_each(|last| last.reverse())),
+            )),
+            "not those",
+        ),
         (Some(fake(None, Some(|all| all.truncate(1)))), "lacks pictures"),
     ] {
         let problem = test(gpu.as_ref(), gpu.as_ref()).unwrap_err();
         assert!(problem.contains(says), "{problem}");
     }
-    assert!(precisions(true, Some(Precision::Int8)).unwrap_err().to_string().contains("--model-precision"));
+    assert!(
+        precisions(true, Some(Precision::Int8))
+            .unwrap_err()
+            .to_string()
+            .contains("--model-precision")
+    );
 }
 
 #[test]
@@ -87,15 +123,28 @@ fn run(guard: &mut Guard, devices: [&Fake; 2], count: usize) -> [Vec<usize>; 2] 
 fn guarded() -> (Guard, Fake, Fake) {
     let (gpu, cpu) = (Fake::default(), Fake::default());
     let shared = SharedGpu::new(Default::default(), Box::new(gpu.clone()), BATCH, BATCH);
-    (Guard { gpu: shared, cpu: Box::new(cpu.clone()) }, gpu, cpu)
+    (
+        Guard {
+            gpu: shared,
+            cpu: Box::new(cpu.clone()),
+        },
+        gpu,
+        cpu,
+    )
 }
 
 #[test]
 fn a_gpu_sees_four_sizes_of_batches() {
     let (mut guard, gpu, cpu) = guarded();
     let seen = Vec::from_iter((1..=BATCH).map(|count| run(&mut guard, [&gpu, &cpu], count)));
-    assert!(seen.iter().all(|[on_gpu, on_cpu]| on_gpu.len() == 1 && on_cpu.is_empty()));
-    assert_eq!(BTreeSet::from_iter(seen.iter().map(|[on_gpu, _]| on_gpu[0])), [1, 4, 16, 32].into());
+    assert!(
+        seen.iter()
+            .all(|[on_gpu, on_cpu]| on_gpu.len() == 1 && on_cpu.is_empty())
+    );
+    assert_eq!(
+        BTreeSet::from_iter(seen.iter().map(|[on_gpu, _]| on_gpu[0])),
+        [1, 4, 16, 32].into()
+    );
 }
 
 #[test]
@@ -133,7 +182,10 @@ fn a_gpu_that_gives_no_finite_embedding_has_failed() {
 fn errors_lose_their_places_in_the_source() {
     let whole =
         "/src/info.cc:60 Parse : FAIL : CUDA failure 35: CUDA driver version is insufficient ; GPU=-1 ; line=67 \n";
-    assert_eq!(gist(&whole.into()), "CUDA failure 35: CUDA driver version is insufficient");
+    assert_eq!(
+        gist(&whole.into()),
+        "CUDA failure 35: CUDA driver version is insufficient"
+    );
 }
 
 #[test]
@@ -157,7 +209,10 @@ fn the_cpu_takes_over_while_a_batch_hangs() {
 
     let ((runs, has_begun), (release, released)) = (std::sync::mpsc::channel(), std::sync::mpsc::channel());
     let gpu = SharedGpu::new(Default::default(), Box::new(Stuck(runs, released)), 1, 1);
-    let [mut first, mut second] = [(); 2].map(|()| Guard { gpu: gpu.clone(), cpu: Box::new(Constant) });
+    let [mut first, mut second] = [(); 2].map(|()| Guard {
+        gpu: gpu.clone(),
+        cpu: Box::new(Constant),
+    });
     let stuck = std::thread::spawn(move || first.run(&[0.0], 1).is_ok());
     has_begun.recv().unwrap();
     assert!(second.run(&[0.0], 1).is_ok() && second.is_fallback());

@@ -10,13 +10,25 @@ pub(super) fn external_files(model: &[u8]) -> Result<BTreeSet<String>, DecodeErr
     let Model { graph, functions } = Model::decode(model)?;
     let mut tensors = Tensors::default();
     graph.into_iter().for_each(|graph| tensors.add_graph(graph));
-    for Function { nodes, default_attributes } in functions {
+    for Function {
+        nodes,
+        default_attributes,
+    } in functions
+    {
         tensors.add_nodes(nodes);
-        default_attributes.into_iter().for_each(|attribute| tensors.add_attribute(attribute));
+        default_attributes
+            .into_iter()
+            .for_each(|attribute| tensors.add_attribute(attribute));
     }
-    let external = tensors.0.into_iter().filter(|tensor| tensor.data_location != IN_THE_GRAPH);
+    let external = tensors
+        .0
+        .into_iter()
+        .filter(|tensor| tensor.data_location != IN_THE_GRAPH);
     let entries = external.flat_map(|tensor| tensor.external_data);
-    Ok(entries.filter(|entry| entry.key == "location").map(|entry| entry.value).collect())
+    Ok(entries
+        .filter(|entry| entry.key == "location")
+        .map(|entry| entry.value)
+        .collect())
 }
 
 /// The tensors found so far. prost limits how deeply graphs are nested.
@@ -31,17 +43,29 @@ impl Tensors {
     }
 
     fn add_nodes(&mut self, nodes: Vec<Node>) {
-        nodes.into_iter().flat_map(|node| node.attributes).for_each(|attribute| self.add_attribute(attribute));
+        nodes
+            .into_iter()
+            .flat_map(|node| node.attributes)
+            .for_each(|attribute| self.add_attribute(attribute));
     }
 
     fn add_attribute(&mut self, attribute: Attribute) {
         self.0.extend(attribute.tensor.into_iter().chain(attribute.tensors));
         self.add_sparse(attribute.sparse_tensor.into_iter().chain(attribute.sparse_tensors));
-        attribute.graph.into_iter().chain(attribute.graphs).for_each(|graph| self.add_graph(graph));
+        attribute
+            .graph
+            .into_iter()
+            .chain(attribute.graphs)
+            .for_each(|graph| self.add_graph(graph));
     }
 
     fn add_sparse(&mut self, tensors: impl IntoIterator<Item = SparseTensor>) {
-        self.0.extend(tensors.into_iter().flat_map(|sparse| [sparse.values, sparse.indices]).flatten());
+        self.0.extend(
+            tensors
+                .into_iter()
+                .flat_map(|sparse| [sparse.values, sparse.indices])
+                .flatten(),
+        );
     }
 }
 

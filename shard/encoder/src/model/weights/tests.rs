@@ -22,7 +22,10 @@ fn folder(graph: &[u8]) -> (tempfile::TempDir, PathBuf) {
 
 /// [`EXTERNAL`] with another name of the same length.
 fn naming(name: &str) -> Vec<u8> {
-    let (mut graph, at) = (EXTERNAL.to_vec(), memchr::memmem::find(EXTERNAL, WEIGHTS.as_bytes()).unwrap());
+    let (mut graph, at) = (
+        EXTERNAL.to_vec(),
+        memchr::memmem::find(EXTERNAL, WEIGHTS.as_bytes()).unwrap(),
+    );
     graph[at..at + WEIGHTS.len()].copy_from_slice(name.as_bytes());
     graph
 }
@@ -41,7 +44,10 @@ fn the_file_of_every_tensor_counts() {
     }
     write(0, "ne");
     write(1, "wnew");
-    assert!(!digests.contains(&digest(&graph).unwrap()), "the same bytes, divided otherwise");
+    assert!(
+        !digests.contains(&digest(&graph).unwrap()),
+        "the same bytes, divided otherwise"
+    );
 }
 
 #[test]
@@ -57,7 +63,10 @@ fn weights_with_the_usual_names_keep_their_digest() {
         assert!(digest(&graph).is_err(), "{name} is missing");
         fs::write(graph.with_file_name(name), "named").unwrap();
         fs::write(graph.with_file_name("m.onnx_data_1"), "unused").unwrap();
-        assert_eq!(digest(&graph).unwrap(), blake3::hash(&[&bytes[..], b"named", b"unused"].concat()));
+        assert_eq!(
+            digest(&graph).unwrap(),
+            blake3::hash(&[&bytes[..], b"named", b"unused"].concat())
+        );
     }
 }
 
@@ -74,9 +83,14 @@ fn names_that_leave_the_folder_or_are_no_files_are_refused() {
         let (folder, graph) = folder(&naming(name));
         fs::create_dir(graph.with_file_name("s")).unwrap();
         symlink("/dev/zero", graph.with_file_name("endless.bin")).unwrap();
-        ["outs.bin", "o.b"].iter().for_each(|name| fs::write(folder.path().join(name), "").unwrap());
+        ["outs.bin", "o.b"]
+            .iter()
+            .for_each(|name| fs::write(folder.path().join(name), "").unwrap());
         let error = digest(&graph).unwrap_err();
-        assert!(error.message.contains(problem) && error.message.contains(name), "{error}");
+        assert!(
+            error.message.contains(problem) && error.message.contains(name),
+            "{error}"
+        );
     }
 }
 

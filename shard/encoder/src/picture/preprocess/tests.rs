@@ -13,7 +13,12 @@ impl Preprocessing {
 }
 
 fn whole(pixels: RgbImage) -> Picture {
-    Picture { pixels, colours: None, facts: Default::default(), extent: None }
+    Picture {
+        pixels,
+        colours: None,
+        facts: Default::default(),
+        extent: None,
+    }
 }
 
 /// Compares a smooth picture with the means of its squares of 4 x 4 pixels.
@@ -22,7 +27,9 @@ fn a_reduced_size_gives_nearly_the_same_numbers() {
     let value = |x: f32, y: f32| (128.0 + 60.0 * (x / 17.0).sin() + 50.0 * (y / 23.0 + x / 41.0).cos()) as u8;
     let picture = RgbImage::from_fn(402, 301, |x, y| Rgb([value(x as f32, y as f32); 3]));
     let mean = |x: u32, y: u32| {
-        let square = (0..16).map(|n| (4 * x + n % 4, 4 * y + n / 4)).filter(|(x, y)| *x < 402 && *y < 301);
+        let square = (0..16)
+            .map(|n| (4 * x + n % 4, 4 * y + n / 4))
+            .filter(|(x, y)| *x < 402 && *y < 301);
         let values: Vec<u32> = square.map(|(x, y)| picture.get_pixel(x, y)[0].into()).collect();
         (values.iter().sum::<u32>() / values.len() as u32) as u8
     };
@@ -40,13 +47,22 @@ fn a_reduced_size_gives_nearly_the_same_numbers() {
 }
 
 fn plain(resize: Option<Resize>, crop: Option<(u32, u32)>) -> Preprocessing {
-    Preprocessing { resize, filter: Filter::Bicubic, crop, factor: 1.0, mean: [0.0; 3], std: [1.0; 3] }
+    Preprocessing {
+        resize,
+        filter: Filter::Bicubic,
+        crop,
+        factor: 1.0,
+        mean: [0.0; 3],
+        std: [1.0; 3],
+    }
 }
 
 #[test]
 fn crops_the_middle_and_pads_with_black() {
     let picture = RgbImage::from_fn(4, 2, |x, y| Rgb([(10 * y + x) as u8, 100, 200]));
-    let numbers = plain(None, Some((2, 4))).apply(&whole(picture), &mut Resizer::new()).unwrap();
+    let numbers = plain(None, Some((2, 4)))
+        .apply(&whole(picture), &mut Resizer::new())
+        .unwrap();
     assert_eq!(numbers[..8], [0.0, 0.0, 1.0, 2.0, 11.0, 12.0, 0.0, 0.0]);
     assert_eq!(numbers[8..16], [0.0, 0.0, 100.0, 100.0, 100.0, 100.0, 0.0, 0.0]);
 }
@@ -81,10 +97,16 @@ fn spaces_differ_if_any_setting_differs() {
 #[test]
 fn a_part_is_squashed_into_the_output() {
     let picture = whole(RgbImage::from_fn(80, 20, |x, y| Rgb([x as u8 * 3, y as u8 * 10, 0])));
-    let p = Preprocessing { filter: Filter::Box, ..plain(Some(Resize::ShortestEdge(4)), Some((2, 2))) };
+    let p = Preprocessing {
+        filter: Filter::Box,
+        ..plain(Some(Resize::ShortestEdge(4)), Some((2, 2)))
+    };
     let pixels = |view| p.pixels(&picture, view, &mut Resizer::new()).unwrap();
     assert_eq!(pixels(View::Squashed), [58, 45, 0, 178, 45, 0, 58, 145, 0, 178, 145, 0]);
-    assert_eq!(pixels(View::Part([0.75, 0.0, 0.25, 0.5]))[..6], [193, 20, 0, 223, 20, 0]);
+    assert_eq!(
+        pixels(View::Part([0.75, 0.0, 0.25, 0.5]))[..6],
+        [193, 20, 0, 223, 20, 0]
+    );
 }
 
 proptest! {

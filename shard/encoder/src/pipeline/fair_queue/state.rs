@@ -55,13 +55,22 @@ impl LastServed {
 impl<T> State<T> {
     pub(super) fn new() -> Self {
         let (lanes, running, held, used, served) = Default::default();
-        Self { lanes, running, held, used, served, closed: false }
+        Self {
+            lanes,
+            running,
+            held,
+            used,
+            served,
+            closed: false,
+        }
     }
 
     /// How many entries of its lane would be served before a new one.
     pub(super) fn ahead(&self, lane: Lane, deadline: Deadline) -> usize {
         let own = self.lanes.iter().find(|(other, _)| *other == lane);
-        own.map_or(0, |(_, entries)| entries.partition_point(|(due, _)| !lane.flow.urgent || *due <= deadline))
+        own.map_or(0, |(_, entries)| {
+            entries.partition_point(|(due, _)| !lane.flow.urgent || *due <= deadline)
+        })
     }
 
     pub(super) fn push(&mut self, lane: Lane, deadline: Deadline, entry: T) {
@@ -103,12 +112,22 @@ impl<T> State<T> {
         let is_alone = !self.served.others_active(flow.client, now);
         let limit = if is_alone { most } else { most.saturating_sub(1).max(1) };
         let is_only_query = flow.urgent && !own().any(|other| other.flow.urgent);
-        self.running.iter().filter(|other| other.flow.client == flow.client).count() < limit
-            && own().filter(|other| other.models == models || !(is_alone || is_only_query)).count() < limit
+        self.running
+            .iter()
+            .filter(|other| other.flow.client == flow.client)
+            .count()
+            < limit
+            && own()
+                .filter(|other| other.models == models || !(is_alone || is_only_query))
+                .count()
+                < limit
     }
 
     fn in_progress(&self, tenant: u64) -> impl Iterator<Item = &Lane> {
-        self.running.iter().chain(&self.held).filter(move |lane| lane.flow.client == tenant)
+        self.running
+            .iter()
+            .chain(&self.held)
+            .filter(move |lane| lane.flow.client == tenant)
     }
 
     pub(super) fn done(&mut self, lane: Lane, took: Duration, now: Instant) {

@@ -58,7 +58,15 @@ fn the_client_with_the_least_in_progress_is_next() {
 fn one_client_never_occupies_all_threads() {
     let queue = Arc::new(FairQueue::new(2));
     (0..4).for_each(|n| queue.push(flow(1), in_seconds(60), n));
-    queue.push(Flow { client: 1, urgent: false }.into(), in_seconds(60), 4);
+    queue.push(
+        Flow {
+            client: 1,
+            urgent: false,
+        }
+        .into(),
+        in_seconds(60),
+        4,
+    );
     let taken = queue.pop(9, Duration::ZERO).unwrap();
     assert_eq!(taken.len(), 2, "its writes and its queries together");
     let other = queue.clone();
@@ -77,7 +85,9 @@ fn one_client_never_occupies_all_threads() {
 
 /// Takes all entries that may be taken at `now`, and returns their clients.
 fn clients(state: &mut State<u32>, max_per_client: usize, now: Instant) -> Vec<u64> {
-    std::iter::from_fn(|| state.take(max_per_client, now, &|_| true)).map(|(lane, _)| lane.flow.client).collect()
+    std::iter::from_fn(|| state.take(max_per_client, now, &|_| true))
+        .map(|(lane, _)| lane.flow.client)
+        .collect()
 }
 
 fn waiting(clients: &[(u64, u32)]) -> State<u32> {
@@ -133,7 +143,11 @@ fn the_free_thread_is_used_once_the_others_are_inactive() {
 #[test]
 fn a_clients_queries_do_not_wait_for_its_writes() {
     let queue = FairQueue::new(ANY);
-    let writes = Flow { client: 1, urgent: false }.into();
+    let writes = Flow {
+        client: 1,
+        urgent: false,
+    }
+    .into();
     (0..3).for_each(|n| queue.push(writes, in_seconds(60), n));
     queue.push(flow(1), in_seconds(60), 9);
     let order: Vec<_> = (0..4).map(|_| next(&queue)).collect();
@@ -145,7 +159,14 @@ fn tenants_get_equal_time_whatever_their_entries_cost_and_save_none_up() {
     let (queue, costs) = (FairQueue::new(ANY), [100, 10]);
     let fill = |tenant: usize, lanes: u64| {
         for n in 0..200 {
-            queue.push(Lane { models: n % lanes, ..flow(tenant as u64) }, in_seconds(60), tenant);
+            queue.push(
+                Lane {
+                    models: n % lanes,
+                    ..flow(tenant as u64)
+                },
+                in_seconds(60),
+                tenant,
+            );
         }
     };
     let serve = |entries| {
@@ -165,7 +186,13 @@ fn tenants_get_equal_time_whatever_their_entries_cost_and_save_none_up() {
 #[test]
 fn many_models_give_a_tenant_no_more_threads_or_cores() {
     let (mut state, now) = (State::new(), Instant::now());
-    let lane = |models| Lane { flow: Flow { client: 1, urgent: false }, models };
+    let lane = |models| Lane {
+        flow: Flow {
+            client: 1,
+            urgent: false,
+        },
+        models,
+    };
     (0..9).for_each(|models| state.push(lane(models), in_seconds(60), 0));
     assert_eq!(clients(&mut state, 3, now), [1; 3]);
     for models in 0..3 {
@@ -194,7 +221,11 @@ fn queries_go_by_their_deadlines_but_pass_no_other_tenant_and_writes_keep_their_
 fn takes_up_to_the_requested_number() {
     let queue = FairQueue::new(ANY);
     (0..5).for_each(|n| queue.push(flow(1), in_seconds(60), n));
-    let some = |most| queue.pop(most, Duration::ZERO).map(|all| all.into_iter().map(|(_, n)| n).collect::<Vec<_>>());
+    let some = |most| {
+        queue
+            .pop(most, Duration::ZERO)
+            .map(|all| all.into_iter().map(|(_, n)| n).collect::<Vec<_>>())
+    };
     assert_eq!(some(3), Some(vec![0, 1, 2]));
     assert_eq!(some(3), Some(vec![3, 4]));
     queue.push(flow(1), in_seconds(60), 5);
@@ -208,7 +239,11 @@ fn a_full_queue_only_has_room_for_empty_flows() {
     let queue = FairQueue::new(ANY);
     queue.push(flow(1), in_seconds(60), 1);
     assert_eq!(
-        [queue.has_room(flow(1), 1), queue.has_room(flow(1), 2), queue.has_room(flow(2), 1)],
+        [
+            queue.has_room(flow(1), 1),
+            queue.has_room(flow(1), 2),
+            queue.has_room(flow(2), 1)
+        ],
         [false, true, true]
     );
 }
@@ -218,8 +253,15 @@ fn lanes_that_are_not_ready_are_passed_over() {
     let queue = FairQueue::new(ANY);
     queue.push(flow(1), in_seconds(60), "slow");
     queue.push(flow(2), in_seconds(60), "quick");
-    assert_eq!(queue.pop_ready(2, Duration::ZERO, |entry| *entry == "quick").unwrap(), [(flow(2), "quick")]);
-    let within = || queue.pop_within(Duration::from_millis(1), 1, Duration::ZERO).map(|taken| taken.len());
+    assert_eq!(
+        queue.pop_ready(2, Duration::ZERO, |entry| *entry == "quick").unwrap(),
+        [(flow(2), "quick")]
+    );
+    let within = || {
+        queue
+            .pop_within(Duration::from_millis(1), 1, Duration::ZERO)
+            .map(|taken| taken.len())
+    };
     assert_eq!([within(), within()], [Some(1), Some(0)]);
     queue.close();
     assert_eq!(within(), None);

@@ -9,19 +9,36 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 fn add_helper(pipeline: &WithModel, latency: f64) -> (Helper, UnboundedReceiver<Loan>) {
     let (send, loans) = unbounded_channel();
-    let load = Load { speed: Speed { latency, interval: latency / 32.0 }, ahead: 0 };
-    (Helper::new(&pipeline.model.queue, load, Box::new(move |loan| drop(send.send(loan)))), loans)
+    let load = Load {
+        speed: Speed {
+            latency,
+            interval: latency / 32.0,
+        },
+        ahead: 0,
+    };
+    (
+        Helper::new(&pipeline.model.queue, load, Box::new(move |loan| drop(send.send(loan)))),
+        loans,
+    )
 }
 
 fn start() -> Arc<WithModel> {
-    pipeline(config(), vec![Box::new(Mean { pause: Duration::from_millis(50), ..Mean::default() })])
+    pipeline(
+        config(),
+        vec![Box::new(Mean {
+            pause: Duration::from_millis(50),
+            ..Mean::default()
+        })],
+    )
 }
 
 fn encode(pipeline: &Arc<WithModel>, time: Duration) -> tokio::task::JoinHandle<Vec<f32>> {
     let (pipeline, mut png) = (Arc::clone(pipeline), Cursor::new(Vec::new()));
     RgbImage::new(8, 8).write_to(&mut png, ImageFormat::Png).unwrap();
     tokio::spawn(async move {
-        let encoded = pipeline.encode(png.into_inner().into(), Flow::COMMON, Deadline::after(time)).await;
+        let encoded = pipeline
+            .encode(png.into_inner().into(), Flow::COMMON, Deadline::after(time))
+            .await;
         encoded.unwrap().embeddings.remove(0).whole
     })
 }
@@ -71,7 +88,11 @@ async fn a_refused_picture_does_not_cost_other_tenants_the_helper() {
     for _ in 0..3 {
         helper.report(Load::default());
         let answer = encode(&pipeline, PATIENCE);
-        tokio::time::timeout(PATIENCE, loans.recv()).await.unwrap().unwrap().take_back();
+        tokio::time::timeout(PATIENCE, loans.recv())
+            .await
+            .unwrap()
+            .unwrap()
+            .take_back();
         answer.await.unwrap();
     }
 }

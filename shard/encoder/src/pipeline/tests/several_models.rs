@@ -5,43 +5,74 @@ async fn each_model_gets_its_own_input_and_answers_in_its_place() {
     let pipeline = pipeline(config(), vec![Box::new(Mean::default())]);
     let other = model(&pipeline, 0.01, vec![Box::new(Mean::default())]);
     let (first, second) = (&pipeline.model.queue, &other.queue);
-    for (models, means) in
-        [(vec![first, second], vec![100.0, 1.0]), (vec![second, first], vec![1.0, 100.0]), (vec![], vec![])]
-    {
+    for (models, means) in [
+        (vec![first, second], vec![100.0, 1.0]),
+        (vec![second, first], vec![1.0, 100.0]),
+        (vec![], vec![]),
+    ] {
         let models: Vec<_> = models.into_iter().cloned().collect();
         let order = published(models.len(), true);
-        let encoded = pipeline.pipeline.encode(picture(50), models, Flow::COMMON, soon(), order).await.unwrap();
+        let encoded = pipeline
+            .pipeline
+            .encode(picture(50), models, Flow::COMMON, soon(), order)
+            .await
+            .unwrap();
         assert_eq!(
-            encoded.embeddings.iter().map(|vector| (vector.whole[0] / vector.whole[1]).round()).collect::<Vec<f32>>(),
+            encoded
+                .embeddings
+                .iter()
+                .map(|vector| (vector.whole[0] / vector.whole[1]).round())
+                .collect::<Vec<f32>>(),
             means
         );
         assert!(!encoded.thumbnail.is_empty() && !encoded.colours.is_empty());
     }
-    assert_eq!((pipeline.model.counters().images, other.counters().images, pipeline.counters().images), (2, 2, 4));
+    assert_eq!(
+        (
+            pipeline.model.counters().images,
+            other.counters().images,
+            pipeline.counters().images
+        ),
+        (2, 2, 4)
+    );
 }
 
 #[tokio::test]
 async fn pictures_for_a_quick_model_pass_those_that_wait_for_a_slow_one() {
     for device in [Device::Cpu, Device::Cuda(0)] {
-        let config = EncoderConfig { device, max_batch: 1, ..config() };
+        let config = EncoderConfig {
+            device,
+            max_batch: 1,
+            ..config()
+        };
         let (pipeline, (release, held)) = (pipeline(config, vec![Box::new(Mean::default())]), mpsc::channel());
         let slow = model(&pipeline, 1.0, vec![Box::new(Blocked(held))]);
-        slow.queue.wait_estimate.inferred(Flow::COMMON, Duration::from_secs(8 * 3600));
+        slow.queue
+            .wait_estimate
+            .inferred(Flow::COMMON, Duration::from_secs(8 * 3600));
         let mut writes = JoinSet::new();
         // More clients than threads that decode; the first is also the one that searches.
         for client in (0..40).map(|n| n % 5) {
             let (pipeline, both) = (pipeline.clone(), vec![pipeline.model.queue.clone(), slow.queue.clone()]);
             let flow = Flow { client, urgent: false };
-            writes.spawn(
-                async move { pipeline.pipeline.encode(picture(1), both, flow, soon(), published(2, false)).await },
-            );
+            writes.spawn(async move {
+                pipeline
+                    .pipeline
+                    .encode(picture(1), both, flow, soon(), published(2, false))
+                    .await
+            });
         }
         while pipeline.occupancy().0 < 40 || pipeline.model.counters().images < 5 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        let query = Flow { client: 0, urgent: true };
+        let query = Flow {
+            client: 0,
+            urgent: true,
+        };
         // They wait for one another, which the quick model's times allow.
-        futures::future::try_join_all((0..20).map(|_| pipeline.encode(picture(2), query, soon()))).await.unwrap();
+        futures::future::try_join_all((0..20).map(|_| pipeline.encode(picture(2), query, soon())))
+            .await
+            .unwrap();
         assert!(pipeline.backlog(Flow::COMMON) > Duration::from_secs(3600) && pipeline.backlog(query).is_zero());
         assert!(pipeline.undecoded() >= 20 && writes.try_join_next().is_none());
         drop(release);
@@ -55,7 +86,11 @@ struct Niceness(mpsc::Sender<i32>);
 impl Infer for Niceness {
     fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
         // On a new thread, as the runtime starts them.
-        self.0.send(std::thread::spawn(|| rustix::process::getpriority_process(None)).join().unwrap()?)?;
+        self.0.send(
+            std::thread::spawn(|| rustix::process::getpriority_process(None))
+                .join()
+                .unwrap()?,
+        )?;
         Ok(vec![vec![1.0, 1.0]; batch])
     }
 }
@@ -64,16 +99,28 @@ impl Infer for Niceness {
 #[cfg(target_os = "linux")]
 async fn only_jobs_run_at_a_lower_priority_and_sessions_go_with_their_model() {
     let usual = rustix::process::getpriority_process(None).unwrap();
-    for (purpose, niceness) in [(Purpose::Requests, usual), (Purpose::Jobs, (usual + job_share::NICENESS).min(19))] {
+    for (purpose, niceness) in [
+        (Purpose::Requests, usual),
+        (Purpose::Jobs, (usual + job_share::NICENESS).min(19)),
+    ] {
         let pipeline = Pipeline::start(config(), purpose, Arc::new(Budget::new(1 << 20))).unwrap();
         let (report, reports) = mpsc::channel();
         let model = model(&pipeline, 1.0, vec![Box::new(Niceness(report))]);
         pipeline
-            .encode(picture(1), vec![model.queue.clone()], Flow::COMMON, soon(), published(1, false))
+            .encode(
+                picture(1),
+                vec![model.queue.clone()],
+                Flow::COMMON,
+                soon(),
+                published(1, false),
+            )
             .await
             .unwrap();
         assert_eq!(reports.recv().unwrap(), niceness);
         drop(model);
-        assert_eq!(reports.recv_timeout(Duration::from_secs(20)), Err(mpsc::RecvTimeoutError::Disconnected));
+        assert_eq!(
+            reports.recv_timeout(Duration::from_secs(20)),
+            Err(mpsc::RecvTimeoutError::Disconnected)
+        );
     }
 }

@@ -43,7 +43,9 @@ impl TextQueue {
         dimension: usize,
         mut infer: impl FnMut(&str) -> Result<Vec<f32>, Problem> + Send + 'static,
     ) -> Result<Self, ApiError> {
-        let embeddings = Arc::new(Cache::new(CACHE_BYTES / (size_of::<f32>() * dimension + MAX_TEXT_BYTES)));
+        let embeddings = Arc::new(Cache::new(
+            CACHE_BYTES / (size_of::<f32>() * dimension + MAX_TEXT_BYTES),
+        ));
         let waiting = Arc::new(FairQueue::new(1));
         let (queue, cache) = (Arc::clone(&waiting), Arc::clone(&embeddings));
         let answer = move |_, call: Call| {
@@ -59,9 +61,16 @@ impl TextQueue {
                 let _ = call.answer.send(embedding);
             }
         };
-        let thread = std::thread::Builder::new().name("omma-text".to_owned()).spawn(move || queue.serve(answer));
+        let thread = std::thread::Builder::new()
+            .name("omma-text".to_owned())
+            .spawn(move || queue.serve(answer));
         let places = Places::new(MAX_WAITING, "texts that wait for a model", None);
-        Ok(Self { waiting, places, embeddings, thread: Some(thread.map_err(no_thread)?) })
+        Ok(Self {
+            waiting,
+            places,
+            embeddings,
+            thread: Some(thread.map_err(no_thread)?),
+        })
     }
 
     pub(super) async fn embed(&self, text: String, tenant: u64, deadline: Deadline) -> Result<Vec<f32>, ApiError> {
@@ -73,11 +82,30 @@ impl TextQueue {
             return Ok(known);
         }
         self.waiting.forget(|call| call.answer.is_closed());
-        let (flow, (answer, answered)) = (Flow { client: tenant, urgent: true }, oneshot::channel());
-        let (latest_start, _place) =
-            (LatestStart::admit(deadline, Duration::ZERO, Duration::ZERO)?, self.places.take(flow, 1)?);
-        self.waiting.push(flow.into(), deadline, Call { text, latest_start, answer, _place });
-        let answered = tokio::time::timeout_at(deadline.instant(), answered).await.map_err(|_| late())?;
+        let (flow, (answer, answered)) = (
+            Flow {
+                client: tenant,
+                urgent: true,
+            },
+            oneshot::channel(),
+        );
+        let (latest_start, _place) = (
+            LatestStart::admit(deadline, Duration::ZERO, Duration::ZERO)?,
+            self.places.take(flow, 1)?,
+        );
+        self.waiting.push(
+            flow.into(),
+            deadline,
+            Call {
+                text,
+                latest_start,
+                answer,
+                _place,
+            },
+        );
+        let answered = tokio::time::timeout_at(deadline.instant(), answered)
+            .await
+            .map_err(|_| late())?;
         answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the encoder has stopped")))
     }
 }
@@ -103,13 +131,22 @@ mod tests {
             runs += 1.0;
             Ok(vec![runs])
         };
-        let (queue, deadline) = (TextQueue::start(1, count_runs).unwrap(), Deadline::after(Duration::from_secs(60)));
+        let (queue, deadline) = (
+            TextQueue::start(1, count_runs).unwrap(),
+            Deadline::after(Duration::from_secs(60)),
+        );
         let call = |text: usize, tenant| Box::pin(queue.embed(text.to_string(), tenant, deadline));
         let mut calls: Vec<_> = (0..513).map(|text| call(text, 1)).chain([call(512, 2)]).collect();
         assert!(calls.iter_mut().all(|waiting| waiting.now_or_never().is_none()));
         let refused = call(999, 1).await.unwrap_err();
-        assert!(refused.reason == Reason::Overloaded && refused.message.contains("1024 texts"), "{refused}");
+        assert!(
+            refused.reason == Reason::Overloaded && refused.message.contains("1024 texts"),
+            "{refused}"
+        );
         drop(release);
-        assert_eq!(futures::future::try_join_all(calls).await.unwrap()[512..], [[2.0], [2.0]]);
+        assert_eq!(
+            futures::future::try_join_all(calls).await.unwrap()[512..],
+            [[2.0], [2.0]]
+        );
     }
 }

@@ -72,20 +72,36 @@ impl TextSession {
                 length = usize::try_from(shape[1]).ok().filter(|&length| length > 0);
             }
             let kind = outlet.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
-            inputs.push(Input { name: name.to_owned(), kind, role });
+            inputs.push(Input {
+                name: name.to_owned(),
+                kind,
+                role,
+            });
         }
-        if !inputs.iter().any(|input| matches!(input.role, Role::Ids | Role::Vectors)) {
+        if !inputs
+            .iter()
+            .any(|input| matches!(input.role, Role::Ids | Role::Vectors))
+        {
             return Err("it has no input for tokens".into());
         }
         let outputs = float_outputs(&session);
         let readout = Readout::choose(&TEXT_NAMES, &outputs)
             .ok_or_else(|| format!("none of its outputs is an embedding: {outputs:?}"))?;
-        Ok(Self { session, inputs, readout, pooling, table, length })
+        Ok(Self {
+            session,
+            inputs,
+            readout,
+            pooling,
+            table,
+            length,
+        })
     }
 
     /// Whether it is told which tokens are padding.
     pub(super) fn takes_mask(&self) -> bool {
-        self.inputs.iter().any(|input| matches!(input.role, Role::Mask | Role::Vectors))
+        self.inputs
+            .iter()
+            .any(|input| matches!(input.role, Role::Mask | Role::Vectors))
     }
 
     /// Embeds one text. The vector is not normalised.
@@ -104,14 +120,20 @@ impl TextSession {
                 }
             }
         };
-        let inputs: Result<Vec<_>, Problem> =
-            self.inputs.iter().map(|input| Ok((input.name.as_str(), value(input)?))).collect();
+        let inputs: Result<Vec<_>, Problem> = self
+            .inputs
+            .iter()
+            .map(|input| Ok((input.name.as_str(), value(input)?)))
+            .collect();
         let outputs = self.session.run(inputs?)?;
         let (shape, numbers) = floats(outputs.get(&self.readout.output).ok_or("the output is missing")?)?;
         if let (Pooling::FirstToken, TokenPooling::Mean) = (self.readout.pooling, self.pooling) {
             return masked_sum(&numbers, &tokens.mask);
         }
-        self.readout.read(shape, &numbers, 1)?.pop().ok_or_else(|| "the output is empty".into())
+        self.readout
+            .read(shape, &numbers, 1)?
+            .pop()
+            .ok_or_else(|| "the output is empty".into())
     }
 }
 
@@ -122,7 +144,11 @@ fn masked_sum(numbers: &[f32], mask: &[i64]) -> Result<Vec<f32>, Problem> {
         return Err(format!("the output has {} numbers for {} tokens", numbers.len(), mask.len()).into());
     }
     let mut sum = vec![0.0; dimension];
-    for (vector, _) in numbers.chunks_exact(dimension).zip(mask).filter(|(_, mask)| **mask == 1) {
+    for (vector, _) in numbers
+        .chunks_exact(dimension)
+        .zip(mask)
+        .filter(|(_, mask)| **mask == 1)
+    {
         sum.iter_mut().zip(vector).for_each(|(sum, number)| *sum += number);
     }
     Ok(sum)

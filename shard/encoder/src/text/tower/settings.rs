@@ -76,7 +76,10 @@ impl TextSettings {
     /// If a file cannot be read or is invalid JSON.
     pub(super) fn read(folders: &[PathBuf]) -> Result<Self, Problem> {
         let read = |name: &str| -> Result<Value, Problem> {
-            let path = folders.iter().map(|folder| folder.join(name)).find(|path| path.is_file());
+            let path = folders
+                .iter()
+                .map(|folder| folder.join(name))
+                .find(|path| path.is_file());
             let Some(path) = path else { return Ok(Value::Null) };
             let text = std::fs::read_to_string(&path).map_err(unreadable(&path))?;
             serde_json::from_str(&text).map_err(|e| format!("{} is not valid JSON: {e}", path.display()).into())
@@ -92,7 +95,14 @@ impl TextSettings {
 
     /// The same text for equal settings. `length` is the number of tokens that the graph needs, if it is fixed.
     pub(super) fn canonical(&self, length: Option<usize>) -> String {
-        let Self { longest, fixed, padding, cleaning, prefix, pooling } = self;
+        let Self {
+            longest,
+            fixed,
+            padding,
+            cleaning,
+            prefix,
+            pooling,
+        } = self;
         format!("v1;{longest};{fixed};{padding:?};{cleaning:?};{prefix:?};{pooling:?};{length:?}")
     }
 }
@@ -103,7 +113,10 @@ impl From<&Files> for TextSettings {
         let siglip = is_siglip(files);
         let open_clip = config.get("text_cfg").is_some();
         let number = |value: &Value, pointer: &str| {
-            let number = value.pointer(pointer).and_then(Value::as_u64).and_then(|n| usize::try_from(n).ok());
+            let number = value
+                .pointer(pointer)
+                .and_then(Value::as_u64)
+                .and_then(|n| usize::try_from(n).ok());
             number.filter(|n| VALID_LENGTHS.contains(n))
         };
         let longest = number(config, "/text_config/max_position_embeddings")
@@ -139,14 +152,27 @@ fn is_siglip(files: &Files) -> bool {
         let kind = value.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
         kind.get(..6).is_some_and(|kind| kind.eq_ignore_ascii_case("siglip"))
     };
-    ["/model_type", "/text_config/model_type"].iter().any(|at| says(&files.config, at))
-        || ["/tokenizer_class", "/processor_class"].iter().any(|at| says(&files.tokenizer, at))
-        || ["/image_processor_type", "/processor_class"].iter().any(|at| says(&files.preprocessor, at))
+    ["/model_type", "/text_config/model_type"]
+        .iter()
+        .any(|at| says(&files.config, at))
+        || ["/tokenizer_class", "/processor_class"]
+            .iter()
+            .any(|at| says(&files.tokenizer, at))
+        || ["/image_processor_type", "/processor_class"]
+            .iter()
+            .any(|at| says(&files.preprocessor, at))
 }
 
 fn cleaning(files: &Files, siglip: bool) -> Cleaning {
-    let clean = files.config.pointer("/text_cfg/tokenizer_kwargs/clean").and_then(Value::as_str);
-    let kind = files.config.get("model_type").and_then(Value::as_str).unwrap_or_default();
+    let clean = files
+        .config
+        .pointer("/text_cfg/tokenizer_kwargs/clean")
+        .and_then(Value::as_str);
+    let kind = files
+        .config
+        .get("model_type")
+        .and_then(Value::as_str)
+        .unwrap_or_default();
     match clean {
         Some("canonicalize") => Cleaning::Canonical,
         Some("lower") => Cleaning::Lower,
@@ -181,7 +207,11 @@ mod tests {
     use super::*;
 
     fn settings(config: Value, tokenizer: Value) -> TextSettings {
-        TextSettings::from(&Files { config, tokenizer, ..Files::default() })
+        TextSettings::from(&Files {
+            config,
+            tokenizer,
+            ..Files::default()
+        })
     }
 
     #[test]
@@ -190,20 +220,44 @@ mod tests {
             json!({"model_type": "clip", "text_config": {"max_position_embeddings": 77}}),
             json!({"pad_token": "<|endoftext|>", "model_max_length": 77}),
         );
-        assert_eq!((clip.longest, clip.fixed, clip.cleaning), (77, false, Cleaning::StraightQuotes));
+        assert_eq!(
+            (clip.longest, clip.fixed, clip.cleaning),
+            (77, false, Cleaning::StraightQuotes)
+        );
         // SigLIP's files omit its defaults, and this tokenizer declares no length limit.
         let siglip = settings(
             json!({"model_type": "siglip", "text_config": {"model_type": "siglip_text_model"}}),
             json!({"pad_token": {"content": "</s>"}, "model_max_length": 1e30}),
         );
-        assert_eq!((siglip.longest, siglip.fixed, siglip.cleaning), (64, true, Cleaning::Lower));
+        assert_eq!(
+            (siglip.longest, siglip.fixed, siglip.cleaning),
+            (64, true, Cleaning::Lower)
+        );
         assert_eq!(siglip.padding, Some(Padding::Token("</s>".into())));
         let preprocessor = json!({"image_processor_type": "SiglipImageProcessor"});
-        assert!(TextSettings::from(&Files { preprocessor, ..Files::default() }).fixed);
-        let uform = settings(json!({"text_encoder": {"max_position_embeddings": 64, "padding_idx": 0}}), Value::Null);
-        assert_eq!((uform.longest, uform.fixed, uform.padding), (64, true, Some(Padding::Id(0))));
-        let open_clip = settings(json!({"text_cfg": {"tokenizer_kwargs": {"clean": "canonicalize"}}}), Value::Null);
-        assert_eq!((open_clip.longest, open_clip.fixed, open_clip.cleaning), (77, true, Cleaning::Canonical));
+        assert!(
+            TextSettings::from(&Files {
+                preprocessor,
+                ..Files::default()
+            })
+            .fixed
+        );
+        let uform = settings(
+            json!({"text_encoder": {"max_position_embeddings": 64, "padding_idx": 0}}),
+            Value::Null,
+        );
+        assert_eq!(
+            (uform.longest, uform.fixed, uform.padding),
+            (64, true, Some(Padding::Id(0)))
+        );
+        let open_clip = settings(
+            json!({"text_cfg": {"tokenizer_kwargs": {"clean": "canonicalize"}}}),
+            Value::Null,
+        );
+        assert_eq!(
+            (open_clip.longest, open_clip.fixed, open_clip.cleaning),
+            (77, true, Cleaning::Canonical)
+        );
         let bert = settings(Value::Null, json!({"model_max_length": 8192, "do_lower_case": true}));
         assert_eq!((bert.longest, bert.fixed, bert.cleaning), (8192, false, Cleaning::None));
         assert_eq!(settings(Value::Null, Value::Null).longest, DEFAULT_LENGTH);
@@ -216,7 +270,10 @@ mod tests {
             prompts: json!({"prompts": {"query": "search_query: "}}),
             ..Files::default()
         });
-        assert_eq!((settings.pooling, settings.prefix.as_str()), (TokenPooling::Mean, "search_query: "));
+        assert_eq!(
+            (settings.pooling, settings.prefix.as_str()),
+            (TokenPooling::Mean, "search_query: ")
+        );
     }
 
     #[test]

@@ -44,11 +44,21 @@ fn folder(row: &Value) -> tempfile::TempDir {
 
 fn start(folder: &tempfile::TempDir) -> Result<Encoder, ApiError> {
     let model = ModelSource::Directory(folder.path().to_owned());
-    Encoder::start(EncoderConfig { model, device: Device::Cpu, workers: 1, ..config() })
+    Encoder::start(EncoderConfig {
+        model,
+        device: Device::Cpu,
+        workers: 1,
+        ..config()
+    })
 }
 
 fn numbers(value: &Value) -> Vec<f32> {
-    value.as_array().unwrap().iter().map(|number| number.as_f64().unwrap() as f32).collect()
+    value
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|number| number.as_f64().unwrap() as f32)
+        .collect()
 }
 
 #[tokio::test]
@@ -56,10 +66,20 @@ async fn each_kind_of_model_embeds_texts_as_its_reference() {
     for row in rows() {
         let folder = folder(&row);
         let encoder = start(&folder).unwrap();
-        assert!(encoder.default_model().info().text_tower.starts_with("omma-text-"), "{}", row["name"]);
+        assert!(
+            encoder.default_model().info().text_tower.starts_with("omma-text-"),
+            "{}",
+            row["name"]
+        );
         for expected in row["texts"].as_array().unwrap() {
             let text = expected["text"].as_str().unwrap();
-            let found = encoder.default_model().embed_text(text, 0, deadline()).await.unwrap().embedding.unwrap();
+            let found = encoder
+                .default_model()
+                .embed_text(text, 0, deadline())
+                .await
+                .unwrap()
+                .embedding
+                .unwrap();
             let cosine = cosine(&found, &numbers(&expected["embedding"]));
             assert!(cosine > 0.999, "{}: {text}: {cosine}", row["name"]);
         }
@@ -73,8 +93,16 @@ async fn a_text_tower_may_not_name_weights_outside_its_folder() {
     let at = memchr::memmem::find(&graph, b"weights.bin").unwrap();
     graph[at..at + 3].copy_from_slice(b"../");
     std::fs::write(TextFiles::find(folder.path()).unwrap().graph, graph).unwrap();
-    let error = start(&folder).unwrap().default_model().embed_text("a dog", 0, deadline()).await.unwrap_err();
-    assert!(error.message.contains("only paths within the graph's folder"), "{error}");
+    let error = start(&folder)
+        .unwrap()
+        .default_model()
+        .embed_text("a dog", 0, deadline())
+        .await
+        .unwrap_err();
+    assert!(
+        error.message.contains("only paths within the graph's folder"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -84,13 +112,22 @@ fn tokens_are_those_of_the_reference() {
         let files = TextFiles::find(folder.path());
         let files = files.unwrap_or_else(|| TextFiles::beside(folder.path(), folder.path().join("onnx/model.onnx")));
         let json = std::fs::read(files.tokenizer.unwrap()).unwrap();
-        let tokenizer =
-            TextTokenizer::new(super::tokens::parse(&json).unwrap(), TextSettings::read(&files.folders).unwrap(), None)
-                .unwrap();
+        let tokenizer = TextTokenizer::new(
+            super::tokens::parse(&json).unwrap(),
+            TextSettings::read(&files.folders).unwrap(),
+            None,
+        )
+        .unwrap();
         for expected in row["texts"].as_array().unwrap() {
-            let tokens =
-                tokenizer.tokens(&tokenizer.settings.cleaning.apply(expected["text"].as_str().unwrap())).unwrap();
-            assert_eq!(serde_json::to_value(&tokens.ids).unwrap(), expected["ids"], "{}", row["name"]);
+            let tokens = tokenizer
+                .tokens(&tokenizer.settings.cleaning.apply(expected["text"].as_str().unwrap()))
+                .unwrap();
+            assert_eq!(
+                serde_json::to_value(&tokens.ids).unwrap(),
+                expected["ids"],
+                "{}",
+                row["name"]
+            );
         }
     }
 }
@@ -106,7 +143,10 @@ async fn a_text_tower_does_not_change_the_vector_space() {
     assert_ne!(with.text_tower, changed.text_tower);
     assert_eq!(
         (&with.space_id, &changed.space_id),
-        (&without.default_model().info().space_id, &without.default_model().info().space_id)
+        (
+            &without.default_model().info().space_id,
+            &without.default_model().info().space_id
+        )
     );
     assert!(
         without
@@ -124,13 +164,26 @@ async fn an_unusable_text_tower_is_reported_and_does_not_affect_pictures() {
     let problem = async |name: &str, change: &dyn Fn(&std::path::Path)| {
         let folder = folder(&row(name));
         change(folder.path());
-        let error = start(&folder).unwrap().default_model().embed_text("a dog", 0, deadline()).await.unwrap_err();
+        let error = start(&folder)
+            .unwrap()
+            .default_model()
+            .embed_text("a dog", 0, deadline())
+            .await
+            .unwrap_err();
         assert!(error.message.contains("cannot be used: "), "{error}");
         error.message
     };
     let without = |file: &'static str| move |folder: &std::path::Path| std::fs::remove_file(folder.join(file)).unwrap();
-    assert!(problem("CLIP", &without("tokenizer.json")).await.contains("no tokenizer.json"));
-    assert!(problem("SigLIP", &without("tokenizer_config.json")).await.contains("no file names the padding"));
+    assert!(
+        problem("CLIP", &without("tokenizer.json"))
+            .await
+            .contains("no tokenizer.json")
+    );
+    assert!(
+        problem("SigLIP", &without("tokenizer_config.json"))
+            .await
+            .contains("no file names the padding")
+    );
     let planes = |folder: &std::path::Path| {
         _ = std::fs::copy(fixtures().join("../planes.onnx"), folder.join("onnx/vision_model.onnx")).unwrap();
     };
@@ -150,17 +203,28 @@ async fn equal_texts_are_encoded_once_and_late_ones_never() {
     let (one, same, other) = tokio::join!(embed("two dogs"), embed("  two \t dogs "), embed("two cats"));
     let (one, same, other) = (one.unwrap(), same.unwrap(), other.unwrap());
     assert!(one == same && one != other);
-    let TextEncoder::Tower(tower) = &encoder.default_model().0.texts else { panic!("no text tower") };
+    let TextEncoder::Tower(tower) = &encoder.default_model().0.texts else {
+        panic!("no text tower")
+    };
     assert_eq!(tower.queue.embeddings.len(), 2);
     assert_eq!(embed(" \n").await.unwrap_err().reason, Reason::InvalidArgument);
-    let late = encoder.default_model().embed_text("three dogs", 0, Deadline::after(std::time::Duration::ZERO)).await;
+    let late = encoder
+        .default_model()
+        .embed_text("three dogs", 0, Deadline::after(std::time::Duration::ZERO))
+        .await;
     assert_eq!(late.unwrap_err().reason, Reason::DeadlineExceeded);
 }
 
 /// Processor time of this process, in seconds.
 fn processor_seconds() -> f64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap();
-    let numbers: Vec<f64> = stat.rsplit(')').next().unwrap().split(' ').filter_map(|n| n.parse().ok()).collect();
+    let numbers: Vec<f64> = stat
+        .rsplit(')')
+        .next()
+        .unwrap()
+        .split(' ')
+        .filter_map(|n| n.parse().ok())
+        .collect();
     // User and system time, in hundredths; the state before them is a letter.
     (numbers[10] + numbers[11]) / 100.0
 }
@@ -172,9 +236,16 @@ fn processor_seconds() -> f64 {
 async fn cost_of_texts_and_pictures() {
     const QUERIES: u32 = 40;
     let model = ModelSource::Directory(std::env::var_os("OMMA_MODEL").unwrap().into());
-    let encoder = Encoder::start(EncoderConfig { model, device: Device::Cpu, workers: 1, ..config() }).unwrap();
-    let photo =
-        image::RgbImage::from_fn(1000, 750, |x, y| image::Rgb([(x / 4) as u8, (y / 3) as u8, (x * y / 999) as u8]));
+    let encoder = Encoder::start(EncoderConfig {
+        model,
+        device: Device::Cpu,
+        workers: 1,
+        ..config()
+    })
+    .unwrap();
+    let photo = image::RgbImage::from_fn(1000, 750, |x, y| {
+        image::Rgb([(x / 4) as u8, (y / 3) as u8, (x * y / 999) as u8])
+    });
     let mut jpeg = std::io::Cursor::new(Vec::new());
     photo.write_to(&mut jpeg, image::ImageFormat::Jpeg).unwrap();
     let jpeg = bytes::Bytes::from(jpeg.into_inner());
@@ -190,11 +261,19 @@ async fn cost_of_texts_and_pictures() {
     }
     cost("a picture");
     for n in 0..QUERIES {
-        encoder.default_model().embed_text(&format!("a photo of {n} red bicycles"), 0, deadline()).await.unwrap();
+        encoder
+            .default_model()
+            .embed_text(&format!("a photo of {n} red bicycles"), 0, deadline())
+            .await
+            .unwrap();
     }
     cost("a text of a few words");
     for n in 0..QUERIES {
-        encoder.default_model().embed_text(&format!("{n} {long}"), 0, deadline()).await.unwrap();
+        encoder
+            .default_model()
+            .embed_text(&format!("{n} {long}"), 0, deadline())
+            .await
+            .unwrap();
     }
     cost("the longest text");
 }

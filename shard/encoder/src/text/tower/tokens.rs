@@ -34,7 +34,9 @@ pub(super) fn unusable(problem: Problem) -> Problem {
 pub(super) fn parse(json: &[u8]) -> Result<Tokenizer, Problem> {
     type BytePairs = TokenizerImpl<BPE, NormalizerWrapper, PreTokenizerWrapper, PostProcessorWrapper, DecoderWrapper>;
     // Unlike `from_bytes`, `parse` is not generic, so this crate does not compile the readers of all other kinds.
-    BytePairs::from_bytes(json).map(Tokenizer::from).or_else(|_| str::from_utf8(json)?.parse())
+    BytePairs::from_bytes(json)
+        .map(Tokenizer::from)
+        .or_else(|_| str::from_utf8(json)?.parse())
 }
 
 impl TextTokenizer {
@@ -50,16 +52,24 @@ impl TextTokenizer {
         // Otherwise a query could contain the end token.
         tokenizer.set_encode_special_tokens(true);
         let declared = tokenizer.get_padding().cloned();
-        if let Some(PaddingParams { strategy: PaddingStrategy::Fixed(length), .. }) = &declared {
+        if let Some(PaddingParams {
+            strategy: PaddingStrategy::Fixed(length),
+            ..
+        }) = &declared
+        {
             (settings.longest, settings.fixed) = (*length, true);
         }
         if let Some(length) = length {
             (settings.longest, settings.fixed) = (length, true);
         }
         let longest = settings.longest;
-        let marks = tokenizer.get_post_processor().map_or(0, |processor| processor.added_tokens(false));
+        let marks = tokenizer
+            .get_post_processor()
+            .map_or(0, |processor| processor.added_tokens(false));
         if marks == 0 {
-            return Err(unusable("it does not mark the end of a text, as text towers need".into()));
+            return Err(unusable(
+                "it does not mark the end of a text, as text towers need".into(),
+            ));
         }
         if longest <= marks {
             return Err(format!("its limit of {longest} tokens leaves none for the text").into());
@@ -77,10 +87,22 @@ impl TextTokenizer {
             .into());
         }
         let (pad_id, pad_token) = padding.unwrap_or_default();
-        let strategy = if settings.fixed { PaddingStrategy::Fixed(longest) } else { PaddingStrategy::BatchLongest };
-        tokenizer.with_padding(Some(PaddingParams { strategy, pad_id, pad_token, ..PaddingParams::default() }));
+        let strategy = if settings.fixed {
+            PaddingStrategy::Fixed(longest)
+        } else {
+            PaddingStrategy::BatchLongest
+        };
+        tokenizer.with_padding(Some(PaddingParams {
+            strategy,
+            pad_id,
+            pad_token,
+            ..PaddingParams::default()
+        }));
         // The tokenizer cuts the text, not its end token.
-        let truncation = TruncationParams { max_length: longest, ..TruncationParams::default() };
+        let truncation = TruncationParams {
+            max_length: longest,
+            ..TruncationParams::default()
+        };
         tokenizer.with_truncation(Some(truncation)).map_err(unusable)?;
         Ok(Self { tokenizer, settings })
     }
@@ -88,14 +110,23 @@ impl TextTokenizer {
     /// The tokens of a text that was cleaned by the settings.
     pub(super) fn tokens(&self, text: &str) -> Result<Tokens, Problem> {
         let whole = format!("{}{text}", self.settings.prefix);
-        let encoding = self.tokenizer.encode_fast(whole, true).map_err(|e| format!("the text has no tokens: {e}"))?;
+        let encoding = self
+            .tokenizer
+            .encode_fast(whole, true)
+            .map_err(|e| format!("the text has no tokens: {e}"))?;
         let numbers = |numbers: &[u32]| numbers.iter().map(|&n| i64::from(n)).collect();
-        Ok(Tokens { ids: numbers(encoding.get_ids()), mask: numbers(encoding.get_attention_mask()) })
+        Ok(Tokens {
+            ids: numbers(encoding.get_ids()),
+            mask: numbers(encoding.get_attention_mask()),
+        })
     }
 
     /// Adds padding up to the longest text.
     pub(super) fn pad(&self, tokens: &mut Tokens) {
-        let padding = self.tokenizer.get_padding().map_or(0, |padding| i64::from(padding.pad_id));
+        let padding = self
+            .tokenizer
+            .get_padding()
+            .map_or(0, |padding| i64::from(padding.pad_id));
         tokens.ids.resize(self.settings.longest, padding);
         tokens.mask.resize(self.settings.longest, 0);
     }

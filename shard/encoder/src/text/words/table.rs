@@ -34,7 +34,12 @@ impl Table {
         let mut rest = file.strip_prefix(MAGIC)?;
         let [dimension, directions, words] = [number(&mut rest)?, number(&mut rest)?, number(&mut rest)?];
         let numbers = rest.split_off(..directions.checked_mul(dimension / 2)?)?;
-        let mut table = Self { dimension, longest: 0, directions: numbers, meanings: HashMap::with_capacity(words) };
+        let mut table = Self {
+            dimension,
+            longest: 0,
+            directions: numbers,
+            meanings: HashMap::with_capacity(words),
+        };
         for _ in 0..words {
             let length = *rest.split_off_first()?;
             let word = str::from_utf8(rest.split_off(..usize::from(length))?).ok()?;
@@ -53,7 +58,11 @@ impl Table {
     pub(super) fn add(&self, meaning: WordVector, sum: &mut [f32]) {
         let mut own = vec![0.0_f32; self.dimension];
         for part in meaning.parts {
-            let numbers = self.directions.chunks_exact(self.dimension / 2).nth(direction(part)).unwrap_or_default();
+            let numbers = self
+                .directions
+                .chunks_exact(self.dimension / 2)
+                .nth(direction(part))
+                .unwrap_or_default();
             for (own, byte) in own.as_chunks_mut::<2>().0.iter_mut().zip(numbers) {
                 own[0] += f32::from(part[2]) * (f32::from(byte & 15) - 8.0);
                 own[1] += f32::from(part[2]) * (f32::from(byte >> 4) - 8.0);

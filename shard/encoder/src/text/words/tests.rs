@@ -29,7 +29,10 @@ fn small() -> Vec<u8> {
 }
 
 fn read(file: Vec<u8>) -> Option<Words> {
-    Table::read(file.leak()).map(|table| Words { table, projection: None })
+    Table::read(file.leak()).map(|table| Words {
+        table,
+        projection: None,
+    })
 }
 
 #[test]
@@ -90,7 +93,10 @@ fn case_plurals_punctuation_and_articles_have_no_effect() {
     ] {
         assert!(cosine(text, same) > 0.9999, "{text}");
     }
-    assert!(cosine("fire engine", "engine, fire") < 0.9, "a phrase is more than its words");
+    assert!(
+        cosine("fire engine", "engine, fire") < 0.9,
+        "a phrase is more than its words"
+    );
 }
 
 #[test]
@@ -100,7 +106,10 @@ fn unknown_words_are_returned() {
     assert_eq!(WORDS.embed("a dog and a Blörple").unwrap().unknown, ["blörple"]);
     assert_eq!(found.embedding, Some(embed("dog cat")));
     // The model has no class that distinguishes a carrot from a pepper.
-    assert_eq!(WORDS.embed("carrots and an astronaut").unwrap().unknown, ["carrots", "astronaut"]);
+    assert_eq!(
+        WORDS.embed("carrots and an astronaut").unwrap().unknown,
+        ["carrots", "astronaut"]
+    );
     let nothing = WORDS.embed("the blorple's frobnitz").unwrap();
     assert_eq!(nothing.unknown, ["blorple", "frobnitz"]);
     assert_eq!(nothing.embedding, None);
@@ -118,7 +127,13 @@ fn colours_are_not_part_of_the_embedding() {
     assert_eq!(colours("a black and white shirt"), ["black", "white"]);
     assert_eq!(colours("an orange bag"), ["orange"]);
     assert_eq!(colours("dark-blue trousers"), ["blue"]);
-    for thing in ["a red panda", "an orange", "oranges and lemons", "a gold", "a black widow"] {
+    for thing in [
+        "a red panda",
+        "an orange",
+        "oranges and lemons",
+        "a gold",
+        "a black widow",
+    ] {
         assert_eq!(colours(thing), Vec::<&str>::new(), "{thing}");
     }
     let green = WORDS.embed("green").unwrap();
@@ -128,7 +143,11 @@ fn colours_are_not_part_of_the_embedding() {
 #[test]
 fn texts_without_an_embedding_are_errors() {
     for text in ["", " ", "?!", "the", "a picture of the"] {
-        assert_eq!(WORDS.embed(text).unwrap_err().reason, Reason::InvalidArgument, "{text:?}");
+        assert_eq!(
+            WORDS.embed(text).unwrap_err().reason,
+            Reason::InvalidArgument,
+            "{text:?}"
+        );
     }
 }
 

@@ -17,7 +17,12 @@ fn values() -> impl Strategy<Value = Kind> {
 }
 
 fn options(after: &[u8], count: usize) -> PageOptions<'_> {
-    PageOptions { among: None, is_wanted: &|_| true, after, count }
+    PageOptions {
+        among: None,
+        is_wanted: &|_| true,
+        after,
+        count,
+    }
 }
 
 proptest! {
@@ -118,7 +123,12 @@ proptest! {
 
 #[test]
 fn integers_and_floats_sort_together() {
-    let all = [Scalar::Integer(3), Scalar::Float(Float(3.5)), Scalar::Integer(4), Scalar::Integer((1 << 53) + 1)];
+    let all = [
+        Scalar::Integer(3),
+        Scalar::Float(Float(3.5)),
+        Scalar::Integer(4),
+        Scalar::Integer((1 << 53) + 1),
+    ];
     let sorted = all.map(sortable);
     assert!(sorted.is_sorted(), "{sorted:?}");
     assert_eq!(sortable(Scalar::Integer(3)), sortable(Scalar::Float(Float(3.0))));

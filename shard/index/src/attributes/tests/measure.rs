@@ -16,9 +16,15 @@ use crate::attributes::*;
 
 /// Five attributes, like those of a shop's pictures.
 fn record(rng: &mut StdRng) -> BTreeMap<String, AttributeValue> {
-    let taken = prost_types::Timestamp { seconds: rng.random_range(0..1 << 30), nanos: 0 };
+    let taken = prost_types::Timestamp {
+        seconds: rng.random_range(0..1 << 30),
+        nanos: 0,
+    };
     BTreeMap::from([
-        ("colour".to_owned(), string(format!("colour-{}", rng.random_range(0..20)))),
+        (
+            "colour".to_owned(),
+            string(format!("colour-{}", rng.random_range(0..20))),
+        ),
         ("sku".to_owned(), string(format!("sku-{}", rng.random::<u64>()))),
         ("sold".to_owned(), boolean(rng.random())),
         ("price".to_owned(), float(rng.random_range(0.0..100.0))),
@@ -28,12 +34,19 @@ fn record(rng: &mut StdRng) -> BTreeMap<String, AttributeValue> {
 
 fn price(from: f64, to: f64) -> Filter {
     let (lower, upper) = (Lower::AtLeast(float(from)), Upper::LessThan(float(to)));
-    let range = RangeCondition { attribute: "price".into(), lower: Some(lower), upper: Some(upper) };
+    let range = RangeCondition {
+        attribute: "price".into(),
+        lower: Some(lower),
+        upper: Some(upper),
+    };
     Filter::from(Condition::Range(range))
 }
 
 fn colour(name: &str) -> Filter {
-    Filter::from(Condition::Equals(EqualsCondition { attribute: "colour".into(), value: Some(string(name)) }))
+    Filter::from(Condition::Equals(EqualsCondition {
+        attribute: "colour".into(),
+        value: Some(string(name)),
+    }))
 }
 
 fn timed<T>(what: &str, times: u32, mut work: impl FnMut() -> T) -> T {
@@ -53,10 +66,15 @@ fn measure_the_index() {
         let records: Vec<_> = (1..=count).map(|i| (i << 12, record(&mut rng))).collect();
         let mut index = timed("build", 1, || {
             let mut index = AttributeIndex::default();
-            records.iter().for_each(|(key, attributes)| index.insert(*key, attributes));
+            records
+                .iter()
+                .for_each(|(key, attributes)| index.insert(*key, attributes));
             index
         });
-        println!("  memory: {:.0} bytes/record", index.memory_bytes() as f64 / count as f64);
+        println!(
+            "  memory: {:.0} bytes/record",
+            index.memory_bytes() as f64 / count as f64
+        );
         for (what, filter) in [
             ("select price, 50 %", price(0.0, 50.0)),
             ("select price, 1 %", price(20.0, 21.0)),
@@ -64,8 +82,12 @@ fn measure_the_index() {
             ("select colour, 5 %", colour("colour-3")),
         ] {
             let selection = timed(what, 20, || index.select(&filter));
-            let asked: Vec<u64> = (0..1000).map(|_| records[rng.random_range(0..records.len())].0).collect();
-            timed("  1000 keys asked for", 20, || asked.iter().filter(|key| selection.contains(**key)).count());
+            let asked: Vec<u64> = (0..1000)
+                .map(|_| records[rng.random_range(0..records.len())].0)
+                .collect();
+            timed("  1000 keys asked for", 20, || {
+                asked.iter().filter(|key| selection.contains(**key)).count()
+            });
         }
         let index_lock = RwLock::new(std::mem::take(&mut index));
         let bytes = timed("export", 1, || crate::attributes::fuzzing::exported(&index_lock));

@@ -40,8 +40,12 @@ type Attributes = BTreeMap<String, AttributeValue>;
 fn the_account_is_near_what_is_allocated() {
     type Shape = fn(u64) -> (String, AttributeValue);
     let shapes: [(&str, Shape); 5] = [
-        ("unique tags", |n| ("tags".into(), strings((0..20).map(|i| format!("{n}-{i}"))))),
-        ("tags of two images", |n| ("tags".into(), strings((0..20).map(|i| format!("{}-{i}", n / 2))))),
+        ("unique tags", |n| {
+            ("tags".into(), strings((0..20).map(|i| format!("{n}-{i}"))))
+        }),
+        ("tags of two images", |n| {
+            ("tags".into(), strings((0..20).map(|i| format!("{}-{i}", n / 2))))
+        }),
         ("unique names of numbers", |n| (format!("n{n}"), integer(1))),
         ("unique names of strings", |n| (format!("n{n}"), string("x"))),
         ("names of two images", |n| (format!("n{}", n / 2), string("x"))),
@@ -50,13 +54,18 @@ fn the_account_is_near_what_is_allocated() {
         let (before, mut index) = (ALLOCATED.get(), AttributeIndex::default());
         (0..2000).for_each(|n| index.insert(n, &[shape(n)].into()));
         let share = index.memory_bytes() as f64 / (ALLOCATED.get() - before) as f64;
-        assert!((0.85..1.3).contains(&share), "{name}: {share:.2} of the memory is counted");
+        assert!(
+            (0.85..1.3).contains(&share),
+            "{name}: {share:.2} of the memory is counted"
+        );
     }
 }
 
 #[test]
 fn names_that_no_image_has_any_more_take_no_memory() {
-    let (mut index, named) = (AttributeIndex::default(), |n: u64| Attributes::from([(format!("n{n}"), integer(1))]));
+    let (mut index, named) = (AttributeIndex::default(), |n: u64| {
+        Attributes::from([(format!("n{n}"), integer(1))])
+    });
     index.insert(1, &named(0));
     let before = index.memory_bytes();
     (0..1000).for_each(|n| index.update(1, &named(n), &named(n + 1)));

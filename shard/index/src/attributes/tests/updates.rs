@@ -6,8 +6,10 @@ use super::*;
 const RECORDS: u64 = 12_000;
 
 fn filled(rng: &mut StdRng) -> (AttributeIndex, Records) {
-    let (mut index, records) =
-        (AttributeIndex::default(), Records::from_iter((1..=RECORDS).map(|key| (key, attributes(rng)))));
+    let (mut index, records) = (
+        AttributeIndex::default(),
+        Records::from_iter((1..=RECORDS).map(|key| (key, attributes(rng)))),
+    );
     records.iter().for_each(|(key, own)| index.insert(*key, own));
     (exported_and_restored(index), records)
 }
@@ -83,12 +85,32 @@ fn counts_and_orders_have_only_the_new_values() {
     let all = index.select(&Filter::default());
     assert_eq!(index.integers("n", &all), [3]);
     assert_eq!(
-        Vec::from_iter(index.counts("n", &all, Default::default(), 10).0.into_iter().map(|(_, count)| count)),
+        Vec::from_iter(
+            index
+                .counts("n", &all, Default::default(), 10)
+                .0
+                .into_iter()
+                .map(|(_, count)| count)
+        ),
         [2]
     );
-    let options = PageOptions { among: None, is_wanted: &|_: &str| true, after: &[], count: 10 };
-    let page = index.page(Order { attribute: "n", descending: false }, options);
-    assert_eq!(BTreeSet::from_iter(page.iter().map(|(_, key)| *key)), BTreeSet::from([1, 3]));
+    let options = PageOptions {
+        among: None,
+        is_wanted: &|_: &str| true,
+        after: &[],
+        count: 10,
+    };
+    let page = index.page(
+        Order {
+            attribute: "n",
+            descending: false,
+        },
+        options,
+    );
+    assert_eq!(
+        BTreeSet::from_iter(page.iter().map(|(_, key)| *key)),
+        BTreeSet::from([1, 3])
+    );
     assert_eq!(page.len(), 2);
 }
 
@@ -101,6 +123,10 @@ fn a_time_that_is_put_off_has_not_passed() {
     let mut index = exported_and_restored(index);
     for (old, new) in [(5, 9), (9, 2), (2, 5)] {
         index.update(1, &until(old), &until(new));
-        assert_eq!([new - 1, new].map(|now| index.has_time_until("until", &time(now))), [false, true], "{new}");
+        assert_eq!(
+            [new - 1, new].map(|now| index.has_time_until("until", &time(now))),
+            [false, true],
+            "{new}"
+        );
     }
 }

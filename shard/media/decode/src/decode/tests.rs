@@ -5,9 +5,14 @@ use super::*;
 
 /// The pixels of `picture` at its full size.
 pub(crate) fn decode(picture: &[u8], max_pixels: u64) -> Result<RgbImage, DecodeError> {
-    Decode { max_pixels, needed: u32::MAX, page: 0, reserve: &mut |_| Ok(()) }
-        .run(picture)
-        .map(|picture| picture.pixels)
+    Decode {
+        max_pixels,
+        needed: u32::MAX,
+        page: 0,
+        reserve: &mut |_| Ok(()),
+    }
+    .run(picture)
+    .map(|picture| picture.pixels)
 }
 
 const MAX_PIXELS: u64 = 10_000;
@@ -26,7 +31,11 @@ fn encoded(image: impl Into<DynamicImage>, format: ImageFormat) -> Vec<u8> {
 fn lossless_formats_are_decoded_exactly() {
     let image = sample(40, 30);
     for format in [ImageFormat::Png, ImageFormat::Bmp, ImageFormat::Tiff, ImageFormat::WebP] {
-        assert_eq!(decode(&encoded(image.clone(), format), MAX_PIXELS).unwrap(), image, "{format:?}");
+        assert_eq!(
+            decode(&encoded(image.clone(), format), MAX_PIXELS).unwrap(),
+            image,
+            "{format:?}"
+        );
     }
 }
 
@@ -40,7 +49,16 @@ fn eight_bits_of_sixteen() {
 #[test]
 fn limits_are_checked_before_pixels_are_decoded() {
     let error = decode(&encoded(sample(101, 100), ImageFormat::Png), MAX_PIXELS).unwrap_err();
-    assert!(matches!(error, DecodeError::TooLarge { limit: Some((Limit::Pixels, 10_000)), .. }), "{error:?}");
+    assert!(
+        matches!(
+            error,
+            DecodeError::TooLarge {
+                limit: Some((Limit::Pixels, 10_000)),
+                ..
+            }
+        ),
+        "{error:?}"
+    );
 }
 
 #[test]
@@ -70,12 +88,20 @@ fn every_truncation_of_a_jpeg_is_an_error() {
 #[test]
 fn missing_ends_and_trailers_have_no_effect() {
     let image = sample(40, 30);
-    for (format, end) in [(ImageFormat::Png, 12), (ImageFormat::Gif, 1), (ImageFormat::Bmp, 0), (ImageFormat::WebP, 0)]
-    {
+    for (format, end) in [
+        (ImageFormat::Png, 12),
+        (ImageFormat::Gif, 1),
+        (ImageFormat::Bmp, 0),
+        (ImageFormat::WebP, 0),
+    ] {
         let whole = encoded(image.clone(), format);
         let (pixels, start) = (decode(&whole, MAX_PIXELS).unwrap(), &whole[..whole.len() - end]);
         assert_eq!(decode(start, MAX_PIXELS).unwrap(), pixels, "{format:?}");
-        assert_eq!(decode(&[&whole, &b"\xFF\xD8trailer"[..]].concat(), MAX_PIXELS).unwrap(), pixels, "{format:?}");
+        assert_eq!(
+            decode(&[&whole, &b"\xFF\xD8trailer"[..]].concat(), MAX_PIXELS).unwrap(),
+            pixels,
+            "{format:?}"
+        );
     }
 }
 
@@ -106,7 +132,15 @@ fn reserved_bytes(picture: &[u8]) -> Result<u64, String> {
         reserved_bytes.push(bytes);
         Err(DecodeError::Cancelled)
     };
-    let refused = Decode { max_pixels: MAX_PIXELS, needed: u32::MAX, page: 0, reserve }.run(picture).err().unwrap();
+    let refused = Decode {
+        max_pixels: MAX_PIXELS,
+        needed: u32::MAX,
+        page: 0,
+        reserve,
+    }
+    .run(picture)
+    .err()
+    .unwrap();
     match reserved_bytes[..] {
         [bytes] if refused == DecodeError::Cancelled => Ok(bytes),
         _ => Err(refused.to_string()),
@@ -115,7 +149,10 @@ fn reserved_bytes(picture: &[u8]) -> Result<u64, String> {
 
 #[test]
 fn memory_is_reserved_before_pixels_are_decoded() {
-    assert_eq!(reserved_bytes(&encoded(sample(40, 30), ImageFormat::Png)), Ok(40 * 30 * 6));
+    assert_eq!(
+        reserved_bytes(&encoded(sample(40, 30), ImageFormat::Png)),
+        Ok(40 * 30 * 6)
+    );
     // No memory is reserved for a picture that is refused anyway.
     let refused = reserved_bytes(&encoded(sample(200, 100), ImageFormat::Png)).unwrap_err();
     assert!(refused.contains("200 x 100 pixels"), "{refused}");
@@ -132,10 +169,17 @@ fn an_oversized_frame_is_not_decoded() {
 #[test]
 fn the_limits_apply_to_the_frame_of_a_gif() {
     let gif = |frame| gif::tests::gif((1, 1), frame, &[]);
-    assert!(reserved_bytes(&gif((101, 100))).unwrap_err().contains("101 x 100 pixels"));
+    assert!(
+        reserved_bytes(&gif((101, 100)))
+            .unwrap_err()
+            .contains("101 x 100 pixels")
+    );
     assert_eq!(reserved_bytes(&gif((100, 100))), Ok(7 + 50_000));
     // The decoder gets no more memory than reserved; the frame has fewer pixels than it declares.
-    assert!(matches!(decode(&gif((100, 100)), MAX_PIXELS), Err(DecodeError::Invalid(_))));
+    assert!(matches!(
+        decode(&gif((100, 100)), MAX_PIXELS),
+        Err(DecodeError::Invalid(_))
+    ));
     let small = encoded(sample(40, 30), ImageFormat::Gif);
     assert_eq!(decode(&small, MAX_PIXELS).unwrap().dimensions(), (40, 30));
 }
@@ -159,24 +203,44 @@ fn a_jpeg_of_separate_scans_reserves_memory_for_its_coefficients() {
 
 /// A picture whose right half is transparent and whose left half is black.
 fn half_transparent() -> image::RgbaImage {
-    image::RgbaImage::from_fn(8, 4, |x, _| image::Rgba(if x < 4 { [0, 0, 0, 255] } else { [0, 0, 0, 0] }))
+    image::RgbaImage::from_fn(8, 4, |x, _| {
+        image::Rgba(if x < 4 { [0, 0, 0, 255] } else { [0, 0, 0, 0] })
+    })
 }
 
 #[test]
 fn transparent_pixels_are_white_in_all_formats() {
     let image = DynamicImage::from(half_transparent());
-    let deep = [DynamicImage::from(image.to_luma_alpha16()), DynamicImage::from(image.to_rgba16())];
-    let kinds = [image.clone(), DynamicImage::from(image.to_luma_alpha8())].into_iter().chain(deep);
+    let deep = [
+        DynamicImage::from(image.to_luma_alpha16()),
+        DynamicImage::from(image.to_rgba16()),
+    ];
+    let kinds = [image.clone(), DynamicImage::from(image.to_luma_alpha8())]
+        .into_iter()
+        .chain(deep);
     let mut files: Vec<_> = kinds.map(|image| encoded(image, ImageFormat::Png)).collect();
     files.extend([ImageFormat::Gif, ImageFormat::WebP, ImageFormat::Tiff].map(|f| encoded(half_transparent(), f)));
-    files.extend([png(3, &[0, 0, 0, 255, 0, 0], &[255, 0]), png(0, &[], &[0, 1]), png(2, &[], &[0, 1, 0, 1, 0, 1])]);
+    files.extend([
+        png(3, &[0, 0, 0, 255, 0, 0], &[255, 0]),
+        png(0, &[], &[0, 1]),
+        png(2, &[], &[0, 1, 0, 1, 0, 1]),
+    ]);
     for (i, file) in files.iter().enumerate() {
         let laid = decode(file, MAX_PIXELS).unwrap();
-        assert_eq!((laid.get_pixel(0, 0)[1], laid.get_pixel(7, 0)), (0, &Rgb([255; 3])), "{i}");
+        assert_eq!(
+            (laid.get_pixel(0, 0)[1], laid.get_pixel(7, 0)),
+            (0, &Rgb([255; 3])),
+            "{i}"
+        );
     }
     // Alpha values of zero are ignored in a BMP.
     let unused = image::RgbaImage::from_pixel(2, 2, image::Rgba([10, 20, 30, 0]));
-    assert_eq!(decode(&encoded(unused, ImageFormat::Bmp), MAX_PIXELS).unwrap().get_pixel(0, 0), &Rgb([10, 20, 30]));
+    assert_eq!(
+        decode(&encoded(unused, ImageFormat::Bmp), MAX_PIXELS)
+            .unwrap()
+            .get_pixel(0, 0),
+        &Rgb([10, 20, 30])
+    );
 }
 
 /// A PNG of 8 x 1 pixels without an alpha channel, of colour type `kind`: samples 0 on the left and 1 on the right,
@@ -197,8 +261,9 @@ fn png(kind: u8, palette: &[u8], transparency: &[u8]) -> Vec<u8> {
     let samples = if kind == 2 { 3 } else { 1 };
     let row = [vec![0; 1 + 4 * samples], vec![1; 4 * samples]].concat();
     // Uncompressed: zlib's header, one block with its length twice, the checksum.
-    let sum =
-        row.iter().fold((1u32, 0), |(a, b), &byte| ((a + u32::from(byte)) % 65521, (a + u32::from(byte) + b) % 65521));
+    let sum = row.iter().fold((1u32, 0), |(a, b), &byte| {
+        ((a + u32::from(byte)) % 65521, (a + u32::from(byte) + b) % 65521)
+    });
     let length = row.len() as u16;
     let data = [
         &[0x78, 1, 1][..],
@@ -220,7 +285,9 @@ fn the_first_frame_with_content_represents_an_animation() {
     };
     let mut gif = Vec::new();
     let mut encoder = image::codecs::gif::GifEncoder::new(&mut gif);
-    encoder.encode_frames([frame(false), frame(false), frame(true)]).unwrap();
+    encoder
+        .encode_frames([frame(false), frame(false), frame(true)])
+        .unwrap();
     drop(encoder);
     assert!(decode(&gif, MAX_PIXELS).unwrap().get_pixel(3, 3)[0] > 200);
     // Truncated further frames do not matter.
@@ -237,7 +304,12 @@ fn rotated(jpeg: &[u8]) -> Vec<u8> {
 #[test]
 fn a_large_jpeg_is_decoded_at_a_reduced_size() {
     let read = |jpeg: &[u8], needed| {
-        let decode = Decode { max_pixels: 1_000_000, needed, page: 0, reserve: &mut |_| Ok(()) };
+        let decode = Decode {
+            max_pixels: 1_000_000,
+            needed,
+            page: 0,
+            reserve: &mut |_| Ok(()),
+        };
         decode.run(jpeg).map(|picture| picture.pixels).ok()
     };
     let soft = RgbImage::from_fn(1100, 900, |x, y| Rgb([(x / 5) as u8, (y / 4) as u8, 90]));
@@ -245,7 +317,12 @@ fn a_large_jpeg_is_decoded_at_a_reduced_size() {
     let gray = encoded(DynamicImage::from(soft).into_luma8(), ImageFormat::Jpeg);
     for jpeg in [&jpeg, &gray] {
         let whole = read(jpeg, u32::MAX).unwrap();
-        for (needed, size) in [(194, (1100, 900)), (193, (275, 225)), (97, (275, 225)), (96, (138, 113))] {
+        for (needed, size) in [
+            (194, (1100, 900)),
+            (193, (275, 225)),
+            (97, (275, 225)),
+            (96, (138, 113)),
+        ] {
             let part = read(jpeg, needed).unwrap();
             assert_eq!(part.dimensions(), size, "{needed}");
             let same = [(1, 8), (5, 4), (8, 2)].iter().all(|(x, y)| {
@@ -255,7 +332,10 @@ fn a_large_jpeg_is_decoded_at_a_reduced_size() {
             assert!(same, "{needed}");
         }
     }
-    assert_eq!(read(&rotated(&jpeg), 190).map(|part| part.dimensions()), Some((225, 275)));
+    assert_eq!(
+        read(&rotated(&jpeg), 190).map(|part| part.dimensions()),
+        Some((225, 275))
+    );
     // Half of it is lost, whatever the size.
     let damaged = [&jpeg[..jpeg.len() / 2], &[0xFF, 0xD9]].concat();
     assert!(read(&damaged, 190).is_none() && read(&damaged, u32::MAX).is_none());

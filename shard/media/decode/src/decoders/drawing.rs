@@ -25,7 +25,10 @@ impl Decode<'_> {
         (width, height): (f32, f32),
     ) -> Result<(u32, u32), DecodeError> {
         if !(width * height).is_normal() || width.min(height) < 0.0 {
-            return Err(damaged(format.name(), format!("it declares a size of {width} x {height}")));
+            return Err(damaged(
+                format.name(),
+                format!("it declares a size of {width} x {height}"),
+            ));
         }
         let short = self.needed.clamp(SHORT[0], SHORT[1]) as f32;
         let scale = (short / width.min(height)).min(MAX_LONG / width.max(height));
@@ -47,12 +50,17 @@ pub(super) fn drawn(pixels: RgbImage, text: &str, title: &str) -> Decoded {
     let mut decoded = Decoded::of(pixels).with("document", true);
     for (name, text, most) in [("page_text", text, MAX_TEXT_BYTES), ("title", title, 256)] {
         let line = |line: &str| {
-            Vec::from_iter(line.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty()))
-                .join(" ")
+            Vec::from_iter(
+                line.split(|c: char| c.is_whitespace() || c.is_control())
+                    .filter(|word| !word.is_empty()),
+            )
+            .join(" ")
         };
         let text = Vec::from_iter(text.lines().map(line).filter(|line| !line.is_empty())).join("\n");
         if !text.is_empty() {
-            decoded.facts.insert(name.to_owned(), text[..text.floor_char_boundary(most)].into());
+            decoded
+                .facts
+                .insert(name.to_owned(), text[..text.floor_char_boundary(most)].into());
         }
     }
     decoded

@@ -10,7 +10,10 @@ pub(crate) fn first_frame(gif: &[u8]) -> Option<((u32, u32), &[u8])> {
     let (header, rest) = gif.split_at_checked(HEADER_BYTES)?;
     let frame = next_frame(rest.get(colour_table_bytes(header[10])..)?)?;
     let &[a, b, c, d] = frame.get(4..8)? else { return None };
-    Some(((u16::from_le_bytes([a, b]).into(), u16::from_le_bytes([c, d]).into()), frame))
+    Some((
+        (u16::from_le_bytes([a, b]).into(), u16::from_le_bytes([c, d]).into()),
+        frame,
+    ))
 }
 
 /// Whether another frame follows `frame`, which begins behind its marker.
@@ -57,7 +60,13 @@ pub(crate) mod tests {
 
     /// A GIF whose frame declares the size `frame` and has no pixels.
     pub(crate) fn gif(screen: (u16, u16), frame: (u16, u16), extensions: &[&[u8]]) -> Vec<u8> {
-        let mut gif = [&b"GIF89a"[..], &screen.0.to_le_bytes(), &screen.1.to_le_bytes(), &[0x80, 0, 0]].concat();
+        let mut gif = [
+            &b"GIF89a"[..],
+            &screen.0.to_le_bytes(),
+            &screen.1.to_le_bytes(),
+            &[0x80, 0, 0],
+        ]
+        .concat();
         gif.extend([0, 0, 0, 255, 255, 255]);
         gif.extend(extensions.concat());
         gif.push(IMAGE);
@@ -69,7 +78,11 @@ pub(crate) mod tests {
     #[test]
     fn finds_the_frame_behind_tables_and_extensions() {
         let control = [EXTENSION, 0xF9, 4, 0, 0, 0, 0, 0];
-        let comment = [&[EXTENSION, 0xFE, 2, IMAGE, IMAGE, 1, IMAGE, 0][..], &[EXTENSION, 0xFE, 0]].concat();
+        let comment = [
+            &[EXTENSION, 0xFE, 2, IMAGE, IMAGE, 1, IMAGE, 0][..],
+            &[EXTENSION, 0xFE, 0],
+        ]
+        .concat();
         for extensions in [&[][..], &[&control[..]], &[&comment, &control]] {
             let gif = gif((1, 1), (300, 200), extensions);
             assert_eq!(first_frame(&gif).unwrap().0, (300, 200));

@@ -40,15 +40,22 @@ impl Decode<'_> {
             false => RgbImage::from_raw(width, height, bytes).map(DynamicImage::from),
         };
         let pixels = opaque(image.ok_or_else(|| unreadable(format.name(), "pixels are missing"))?);
-        let by_codes =
-            primary.colour_codes().and_then(|(primaries, transfer)| SrgbConversion::of_codes(primaries, transfer));
+        let by_codes = primary
+            .colour_codes()
+            .and_then(|(primaries, transfer)| SrgbConversion::of_codes(primaries, transfer));
         let colours = match (primary.profile(), by_codes) {
             (_, hdr @ Some(SrgbConversion::Hdr(_))) | (None, hdr) => hdr,
             (Some(profile), _) => SrgbConversion::of(&profile, false),
         };
         let is_hdr = matches!(colours, Some(SrgbConversion::Hdr(_)));
-        let decoded = Decoded { colours, exif: primary.exif(), ..Decoded::of(pixels) };
-        Ok(decoded.with("high_depth", is_hdr).with("transparency", primary.has_alpha()))
+        let decoded = Decoded {
+            colours,
+            exif: primary.exif(),
+            ..Decoded::of(pixels)
+        };
+        Ok(decoded
+            .with("high_depth", is_hdr)
+            .with("transparency", primary.has_alpha()))
     }
 }
 
@@ -125,8 +132,18 @@ mod tests {
     fn only_references_to_several_items_are_hidden() {
         let file = |shared: &[u8]| {
             let (one, two) = ([0, 7, 0, 1, 0, 1], [0, 8, 0, 2, 0, 1, 0, 9]);
-            let references = [vec![0; 4], boxed(b"auxl", &one), boxed(shared, &two), boxed(b"dimg", &two)].concat();
-            [boxed(b"ftyp", b"heic"), boxed(b"meta", &[vec![0; 4], boxed(b"iref", &references)].concat())].concat()
+            let references = [
+                vec![0; 4],
+                boxed(b"auxl", &one),
+                boxed(shared, &two),
+                boxed(b"dimg", &two),
+            ]
+            .concat();
+            [
+                boxed(b"ftyp", b"heic"),
+                boxed(b"meta", &[vec![0; 4], boxed(b"iref", &references)].concat()),
+            ]
+            .concat()
         };
         for kind in [b"auxl", b"cdsc"] {
             assert_eq!(without_shared_items(&file(kind)), file(b"skip"));

@@ -35,13 +35,33 @@ pub(crate) struct Markers {
 impl Markers {
     pub(crate) fn of(jpeg: &[u8]) -> Self {
         match Header::of(jpeg) {
-            Some((Header { progressive, components, scan_components, size, .. }, scan, rest)) => {
+            Some((
+                Header {
+                    progressive,
+                    components,
+                    scan_components,
+                    size,
+                    ..
+                },
+                scan,
+                rest,
+            )) => {
                 let mut scans = Scans::new(progressive, components);
-                let end = scans.add(scan).map_or(End::Truncated, |()| end_marker::find_end(jpeg, rest, scans));
-                Self { end, size, keeps_coefficients: progressive || scan_components != components }
+                let end = scans
+                    .add(scan)
+                    .map_or(End::Truncated, |()| end_marker::find_end(jpeg, rest, scans));
+                Self {
+                    end,
+                    size,
+                    keeps_coefficients: progressive || scan_components != components,
+                }
             }
             // The decoder reports what is wrong with it.
-            None => Self { end: End::Marked, size: (0, 0), keeps_coefficients: true },
+            None => Self {
+                end: End::Marked,
+                size: (0, 0),
+                keeps_coefficients: true,
+            },
         }
     }
 
@@ -53,13 +73,19 @@ impl Markers {
     /// Memory that the decoder holds beside the pixels, in bytes.
     pub(crate) fn extra_bytes(&self, (width, height): (u32, u32)) -> u64 {
         let padded = |side: u32| u64::from(side).next_multiple_of(MAX_UNIT_SIDE);
-        if self.keeps_coefficients { padded(width) * padded(height) * MAX_COMPONENTS * COEFFICIENT_BYTES } else { 0 }
+        if self.keeps_coefficients {
+            padded(width) * padded(height) * MAX_COMPONENTS * COEFFICIENT_BYTES
+        } else {
+            0
+        }
     }
 }
 
 /// Width and height, if the decoder can read the header of `jpeg`.
 pub(crate) fn size(jpeg: &[u8]) -> Option<(u32, u32)> {
-    Header::of(jpeg).map(|(header, ..)| header.size).filter(|(width, height)| *width > 0 && *height > 0)
+    Header::of(jpeg)
+        .map(|(header, ..)| header.size)
+        .filter(|(width, height)| *width > 0 && *height > 0)
 }
 
 /// The quantisation steps of the lowest frequencies, from the table that the luma has in all usual files.
@@ -107,7 +133,9 @@ impl Header {
                 0xD9 | 0xCC | 0xDC => return None,
                 0xC0..=0xC2 => {
                     header.progressive |= marker == 0xC2;
-                    let &[a, b, c, d, components] = segment.get(3..8)? else { return None };
+                    let &[a, b, c, d, components] = segment.get(3..8)? else {
+                        return None;
+                    };
                     let side = |most: u32, bytes| most.max(u16::from_be_bytes(bytes).into());
                     header.size = (side(header.size.0, [c, d]), side(header.size.1, [a, b]));
                     (header.components, header.behind_height) = (components, after.len() - 3);
@@ -133,8 +161,11 @@ fn first_table(mut tables: &[u8]) -> Option<omma_forensics::Steps> {
         let width = 1 + usize::from(kind >> 4 != 0);
         let (table, rest) = rest.split_at_checked(64 * width)?;
         if kind & 15 == 0 {
-            let step =
-                |at: usize| table[at * width..][..width].iter().fold(0, |step, byte| step << 8 | u16::from(*byte));
+            let step = |at: usize| {
+                table[at * width..][..width]
+                    .iter()
+                    .fold(0, |step, byte| step << 8 | u16::from(*byte))
+            };
             return Some(std::array::from_fn(step));
         }
         tables = rest;
@@ -171,19 +202,30 @@ pub(crate) mod tests {
 
     fn frame(kind: u8, components: u8) -> Vec<u8> {
         let length = 8 + 3 * components;
-        [vec![0xFF, kind, 0, length, 8, 0, 30, 0, 40, components], vec![1; 3 * usize::from(components)]].concat()
+        [
+            vec![0xFF, kind, 0, length, 8, 0, 30, 0, 40, components],
+            vec![1; 3 * usize::from(components)],
+        ]
+        .concat()
     }
 
     fn scan(components: u8) -> Vec<u8> {
-        [vec![0xFF, 0xDA, 0, 6 + 2 * components, components], vec![1; 2 * usize::from(components)], vec![0, 63, 0]]
-            .concat()
+        [
+            vec![0xFF, 0xDA, 0, 6 + 2 * components, components],
+            vec![1; 2 * usize::from(components)],
+            vec![0, 63, 0],
+        ]
+        .concat()
     }
 
     fn keeps(parts: &[&[u8]]) -> bool {
         let jpeg = [&[0xFF, 0xD8][..], TABLES, &parts.concat(), &[7, 0xFF, 0, 7, 0xFF, 0xD9]].concat();
         let markers = Markers::of(&jpeg);
         assert_eq!(markers.end, End::Marked);
-        assert_eq!(markers.extra_bytes((40, 30)), if markers.keeps_coefficients { 64 * 32 * 8 } else { 0 });
+        assert_eq!(
+            markers.extra_bytes((40, 30)),
+            if markers.keeps_coefficients { 64 * 32 * 8 } else { 0 }
+        );
         markers.keeps_coefficients
     }
 
@@ -195,7 +237,10 @@ pub(crate) mod tests {
             keeps(&[&frame(0xC0, 3), &scan(1)]) && keeps(&[&frame(0xC0, 4), &scan(3)]),
             "one component after another"
         );
-        assert!(keeps(&[&scan(3)]) && keeps(&[&frame(0xC0, 3)]), "what the decoder will refuse");
+        assert!(
+            keeps(&[&scan(3)]) && keeps(&[&frame(0xC0, 3)]),
+            "what the decoder will refuse"
+        );
     }
 
     /// Before the frame, the decoder treats these markers as segments, even if they contain an end marker or a frame.

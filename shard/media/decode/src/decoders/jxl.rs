@@ -15,7 +15,9 @@ const BYTES_PER_PIXEL: u64 = 40;
 impl Decode<'_> {
     pub(crate) fn jxl(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
         let name = Format::JpegXl.name();
-        let mut image = JxlImage::builder().read(picture).map_err(|error| unreadable(name, error))?;
+        let mut image = JxlImage::builder()
+            .read(picture)
+            .map_err(|error| unreadable(name, error))?;
         let (width, height) = (image.width(), image.height());
         self.check_size(Format::JpegXl, (width, height))?;
         if image.num_loaded_keyframes() == 0 {
@@ -29,7 +31,11 @@ impl Decode<'_> {
         let (format, profile) = (image.pixel_format(), image.rendered_icc());
         let frame = image.render_frame(0).map_err(|error| unreadable(name, error))?;
         // The stream is upright.
-        let mut stream = if format.has_black() { frame.stream_no_alpha() } else { frame.stream() };
+        let mut stream = if format.has_black() {
+            frame.stream_no_alpha()
+        } else {
+            frame.stream()
+        };
         let mut bytes = vec![0u8; width as usize * height as usize * stream.channels() as usize];
         stream.write_to_buffer(&mut bytes);
         let pixels = match format {
@@ -44,15 +50,25 @@ impl Decode<'_> {
         };
         let pixels = opaque(pixels.ok_or_else(|| unsupported("this kind of JPEG XL"))?);
         let exif = match image.aux_boxes().first_exif() {
-            Ok(AuxBoxData::Data(exif)) => exif.payload().get(exif.tiff_header_offset() as usize..).map(<[u8]>::to_vec),
+            Ok(AuxBoxData::Data(exif)) => exif
+                .payload()
+                .get(exif.tiff_header_offset() as usize..)
+                .map(<[u8]>::to_vec),
             _ => None,
         };
         // It may be compressed, so that a search of the file's bytes would miss it.
         let mut facts = read_xmp(image.aux_boxes().first_xml().unwrap_or(&[]));
         facts.retain(|name, _| exif.is_none() || ["keywords", "rating", "title", "caption"].contains(&name.as_str()));
         let colours = SrgbConversion::of(&profile, format.is_grayscale());
-        let decoded = Decoded { colours, exif, facts, ..Decoded::of(pixels) };
-        Ok(decoded.with("animation", image.num_loaded_keyframes() > 1).with("transparency", format.has_alpha()))
+        let decoded = Decoded {
+            colours,
+            exif,
+            facts,
+            ..Decoded::of(pixels)
+        };
+        Ok(decoded
+            .with("animation", image.num_loaded_keyframes() > 1)
+            .with("transparency", format.has_alpha()))
     }
 }
 

@@ -38,34 +38,67 @@ fn open(file: &[u8]) -> Result<Pdf, DecodeError> {
 
 /// `None` if the file cannot be read.
 pub(crate) fn page_count(file: &[u8]) -> Option<u32> {
-    open(file).ok()?.pages().len().try_into().ok().filter(|count| *count > 0)
+    open(file)
+        .ok()?
+        .pages()
+        .len()
+        .try_into()
+        .ok()
+        .filter(|count| *count > 0)
 }
 
 impl Decode<'_> {
     pub(crate) fn pdf(&mut self, file: &[u8]) -> Result<Decoded, DecodeError> {
         (self.reserve)(parsing_bytes(file))?;
         let pdf = open(file)?;
-        let page = pdf.pages().get(self.page as usize).ok_or_else(|| damaged("PDF", "a page is missing"))?;
+        let page = pdf
+            .pages()
+            .get(self.page as usize)
+            .ok_or_else(|| damaged("PDF", "a page is missing"))?;
         let (width, height) = page.render_dimensions();
         let (across, down) = self.canvas(Format::Pdf, file, (width, height))?;
         let lacks_picture = Arc::new(AtomicBool::new(false));
         let noted = lacks_picture.clone();
         let note = move |warning| {
-            _ = noted.fetch_or(matches!(warning, InterpreterWarning::ImageDecodeFailure), Ordering::Relaxed)
+            _ = noted.fetch_or(
+                matches!(warning, InterpreterWarning::ImageDecodeFailure),
+                Ordering::Relaxed,
+            )
         };
-        let settings = InterpreterSettings { warning_sink: Arc::new(note), ..InterpreterSettings::default() };
+        let settings = InterpreterSettings {
+            warning_sink: Arc::new(note),
+            ..InterpreterSettings::default()
+        };
         // It rounds the size down.
         let (x_scale, y_scale) = ((across as f32 + 0.01) / width, (down as f32 + 0.01) / height);
-        let canvas = PixmapSettings { x_scale, y_scale, bg_color: WHITE };
-        let pixmap = hayro::render(page, &RenderCache::new(), &settings, &RenderSettings::default(), &canvas);
+        let canvas = PixmapSettings {
+            x_scale,
+            y_scale,
+            bg_color: WHITE,
+        };
+        let pixmap = hayro::render(
+            page,
+            &RenderCache::new(),
+            &settings,
+            &RenderSettings::default(),
+            &canvas,
+        );
         let text = text_of(page);
         if text.is_empty() && lacks_picture.load(Ordering::Relaxed) {
             return Err(damaged("PDF", "a picture in it cannot be decoded"));
         }
-        let bytes = pixmap.data().iter().flat_map(|pixel| [pixel.r, pixel.g, pixel.b]).collect();
+        let bytes = pixmap
+            .data()
+            .iter()
+            .flat_map(|pixel| [pixel.r, pixel.g, pixel.b])
+            .collect();
         let pixels = RgbImage::from_raw(pixmap.width().into(), pixmap.height().into(), bytes);
         let title = string(pdf.metadata().title.as_deref().unwrap_or_default());
-        let mut decoded = drawn(pixels.ok_or_else(|| damaged("PDF", "its page has no size"))?, &text, &title);
+        let mut decoded = drawn(
+            pixels.ok_or_else(|| damaged("PDF", "its page has no size"))?,
+            &text,
+            &title,
+        );
         decoded.facts.extend(facts::pages(self.page, pdf.pages().len() as u32));
         Ok(decoded)
     }
@@ -74,9 +107,9 @@ impl Decode<'_> {
 /// A string of the metadata: UTF-16 after its mark, or else nearly Latin-1.
 fn string(bytes: &[u8]) -> String {
     match bytes.strip_prefix(b"\xFE\xFF") {
-        Some(units) => {
-            String::from_utf16_lossy(&Vec::from_iter(units.as_chunks().0.iter().map(|unit| u16::from_be_bytes(*unit))))
-        }
+        Some(units) => String::from_utf16_lossy(&Vec::from_iter(
+            units.as_chunks().0.iter().map(|unit| u16::from_be_bytes(*unit)),
+        )),
         None => facts::decoded(bytes),
     }
 }
@@ -84,8 +117,10 @@ fn string(bytes: &[u8]) -> String {
 /// In the order of drawing, which is mostly that of reading. Invisible text counts: scanners lay it over their pictures.
 fn text_of(page: &Page<'_>) -> String {
     let ((width, height), cache, mut text) = (page.render_dimensions(), InterpreterCache::new(), Text::default());
-    let (transform, bounds) =
-        (page.initial_transform(true).to_kurbo(), Rect::new(0.0, 0.0, width.into(), height.into()));
+    let (transform, bounds) = (
+        page.initial_transform(true).to_kurbo(),
+        Rect::new(0.0, 0.0, width.into(), height.into()),
+    );
     interpret_page(
         page,
         &mut Context::new(transform, bounds, &cache, page.xref(), InterpreterSettings::default()),
@@ -107,8 +142,10 @@ struct Text {
 impl Text {
     /// `gap`: from the glyph back to where the one before it has ended, in the size of its font.
     fn add(&mut self, letters: &str, gap: Vec2) {
-        let is_hyphenated =
-            self.so_far.strip_suffix(['-', HYPHEN]).is_some_and(|word| word.ends_with(char::is_alphabetic));
+        let is_hyphenated = self
+            .so_far
+            .strip_suffix(['-', HYPHEN])
+            .is_some_and(|word| word.ends_with(char::is_alphabetic));
         match gap {
             _ if self.so_far.is_empty() => {}
             _ if gap.y.abs() > 0.5 && is_hyphenated => {
@@ -136,7 +173,9 @@ impl Text {
 impl<'a> Device<'a> for Text {
     fn draw_glyph_run(&mut self, run: &GlyphRun<'_, 'a>, props: DrawProps<'a>, _: &DrawMode) {
         for glyph in run.glyphs() {
-            let Some(meaning) = glyph.as_unicode().filter(|_| self.so_far.len() < MAX_TEXT_BYTES) else { continue };
+            let Some(meaning) = glyph.as_unicode().filter(|_| self.so_far.len() < MAX_TEXT_BYTES) else {
+                continue;
+            };
             let transform = props.transform * glyph.transform();
             let gap = (transform.inverse() * self.next).to_vec2() / EM;
             match meaning {

@@ -34,7 +34,10 @@ pub(crate) fn inflate(chunk: &[u8]) -> Option<Vec<u8>> {
     // The name ends with a zero. The compression method follows, of which there is only one.
     let packed = chunk.get(chunk.iter().position(|&byte| byte == 0)? + 2..)?;
     let mut profile = Vec::new();
-    flate2::read::ZlibDecoder::new(packed).take(MAX_PROFILE_BYTES as u64 + 1).read_to_end(&mut profile).ok()?;
+    flate2::read::ZlibDecoder::new(packed)
+        .take(MAX_PROFILE_BYTES as u64 + 1)
+        .read_to_end(&mut profile)
+        .ok()?;
     (profile.len() <= MAX_PROFILE_BYTES).then_some(profile)
 }
 
@@ -68,7 +71,11 @@ pub(crate) fn without_metadata(png: &[u8]) -> (Cow<'_, [u8]>, Option<&[u8]>) {
         }
         rest = next;
     }
-    let end: &[u8] = if !rest.is_empty() && lacks_end(rest) { FINAL_CHUNK } else { b"" };
+    let end: &[u8] = if !rest.is_empty() && lacks_end(rest) {
+        FINAL_CHUNK
+    } else {
+        b""
+    };
     let start: &[u8] = match &kept {
         None if end.is_empty() => return (Cow::Borrowed(png), profile),
         None => &png[..png.len() - rest.len()],
@@ -90,7 +97,9 @@ mod tests {
     fn only_texts_and_profiles_before_the_pixels_are_removed() {
         let plain = made_of(&[b"IHDR", b"eXIf", b"PLTE", b"IDAT", b"IEND"]);
         assert!(matches!(without_metadata(&plain).0, Cow::Borrowed(same) if same == plain));
-        let full = made_of(&[b"IHDR", b"iCCP", b"eXIf", b"zTXt", b"PLTE", b"tEXt", b"iTXt", b"IDAT", b"IEND"]);
+        let full = made_of(&[
+            b"IHDR", b"iCCP", b"eXIf", b"zTXt", b"PLTE", b"tEXt", b"iTXt", b"IDAT", b"IEND",
+        ]);
         assert_eq!(without_metadata(&full).0, plain);
         let after = made_of(&[b"IHDR", b"IDAT", b"zTXt", b"IEND"]);
         assert_eq!(without_metadata(&after).0, after);
@@ -99,7 +108,10 @@ mod tests {
     #[test]
     fn a_missing_final_chunk_is_added() {
         let whole = made_of(&[b"IHDR", b"tEXt", b"IDAT", b"IDAT"]);
-        assert_eq!(without_metadata(&whole).0, [&made_of(&[b"IHDR", b"IDAT", b"IDAT"]), FINAL_CHUNK].concat());
+        assert_eq!(
+            without_metadata(&whole).0,
+            [&made_of(&[b"IHDR", b"IDAT", b"IDAT"]), FINAL_CHUNK].concat()
+        );
         assert_eq!(
             without_metadata(&whole[..whole.len() - 1]).0.len(),
             whole.len() - 1 - 15,
@@ -113,7 +125,11 @@ mod tests {
         for end in 0..whole.len() {
             let cut = &whole[..end];
             // The second chunk is 15 bytes from byte 23 on.
-            let expected = if end < 38 { cut.to_vec() } else { [&cut[..23], &cut[38..]].concat() };
+            let expected = if end < 38 {
+                cut.to_vec()
+            } else {
+                [&cut[..23], &cut[38..]].concat()
+            };
             assert_eq!(without_metadata(cut).0, expected, "{end}");
         }
         let endless = [&whole[..8], &u32::MAX.to_be_bytes(), b"tEXt"].concat();

@@ -26,13 +26,17 @@ const MAX_HEADER_BYTES: usize = 1 << 18;
 
 /// Whether `picture` is a camera raw file.
 pub(crate) fn is_raw(picture: &[u8]) -> bool {
-    let Some(tiff) = Tiff::of(picture) else { return has_raw_signature(picture) };
+    let Some(tiff) = Tiff::of(picture) else {
+        return has_raw_signature(picture);
+    };
     has_raw_signature(picture) || picture.get(8..10) == Some(b"CR") || tiff.directories().iter().any(has_sensor_data)
 }
 
 fn has_sensor_data(directory: &Directory<'_>) -> bool {
     matches!(directory.number(PHOTOMETRIC), Some(COLOUR_FILTER_ARRAY | LINEAR_RAW))
-        || directory.number(COMPRESSION).is_some_and(|how| RAW_COMPRESSIONS.contains(&how))
+        || directory
+            .number(COMPRESSION)
+            .is_some_and(|how| RAW_COMPRESSIONS.contains(&how))
         || directory.number(DNG_VERSION).is_some()
 }
 
@@ -40,14 +44,22 @@ fn has_sensor_data(directory: &Directory<'_>) -> bool {
 /// declares.
 pub(crate) fn photo(picture: &[u8], least: u32, pixels: u64) -> Option<(&[u8], Orientation)> {
     let directories = Tiff::of(picture).map(Tiff::directories).unwrap_or_default();
-    let first = directories.first().copied().or_else(|| canon_directory(picture, b"CMT1"));
+    let first = directories
+        .first()
+        .copied()
+        .or_else(|| canon_directory(picture, b"CMT1"));
     let orientation = first.and_then(|first| Orientation::from_exif(first.number(ORIENTATION)?.try_into().ok()?));
     // Sensor data may itself be stored as JPEGs: tiles of the photo in unprocessed colours.
-    let listed =
-        directories.iter().filter(|d| !matches!(d.number(PHOTOMETRIC), Some(COLOUR_FILTER_ARRAY | LINEAR_RAW)));
+    let listed = directories
+        .iter()
+        .filter(|d| !matches!(d.number(PHOTOMETRIC), Some(COLOUR_FILTER_ARRAY | LINEAR_RAW)));
     let photo = largest(listed.flat_map(Directory::jpegs), least, pixels).or_else(|| {
         let has_tiles = directories.iter().any(|d| d.number(PHOTOMETRIC) == Some(LINEAR_RAW));
-        if has_tiles { None } else { largest(jpeg_starts(picture), least, pixels) }
+        if has_tiles {
+            None
+        } else {
+            largest(jpeg_starts(picture), least, pixels)
+        }
     });
     Some((photo?, orientation.unwrap_or(Orientation::NoTransforms)))
 }
@@ -60,7 +72,10 @@ pub(crate) fn canon_directory<'a>(picture: &'a [u8], kind: &[u8; 4]) -> Option<D
 
 /// Everything from a JPEG signature on.
 fn jpeg_starts(picture: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let starts = picture.windows(3).enumerate().filter(|(_, bytes)| *bytes == b"\xFF\xD8\xFF");
+    let starts = picture
+        .windows(3)
+        .enumerate()
+        .filter(|(_, bytes)| *bytes == b"\xFF\xD8\xFF");
     starts.map(|(at, _)| &picture[at..]).take(MAX_JPEG_STARTS)
 }
 
@@ -86,14 +101,19 @@ mod tests {
     fn jpeg(width: u32, height: u32) -> Vec<u8> {
         let pixels = RgbImage::from_fn(width, height, |x, y| Rgb([x as u8, y as u8, 90]));
         let mut bytes = Vec::new();
-        pixels.write_with_encoder(image::codecs::jpeg::JpegEncoder::new(&mut bytes)).unwrap();
+        pixels
+            .write_with_encoder(image::codecs::jpeg::JpegEncoder::new(&mut bytes))
+            .unwrap();
         bytes
     }
 
     #[test]
     fn raw_files_are_recognised() {
         let plain = tiff(&[], &[&[(PHOTOMETRIC, 2)]]);
-        let below = tiff(&[], &[&[(PHOTOMETRIC, 2), (330, 0)], &[(PHOTOMETRIC, COLOUR_FILTER_ARRAY)]]);
+        let below = tiff(
+            &[],
+            &[&[(PHOTOMETRIC, 2), (330, 0)], &[(PHOTOMETRIC, COLOUR_FILTER_ARRAY)]],
+        );
         let packed = tiff(&[], &[&[(COMPRESSION, 34713)]]);
         let canon = tiff(b"CR\x02\0", &[&[(COMPRESSION, 6)]]);
         for (file, raw) in [(&plain, false), (&below, true), (&packed, true), (&canon, true)] {
@@ -118,13 +138,31 @@ mod tests {
                 &[(COMPRESSION, 6), (273, 8 + first), (279, second)],
             ],
         );
-        assert_eq!(photo(&listed, MIN_SIDE, ANY), Some((&large[..], Orientation::Rotate270)));
-        assert_eq!(photo(&listed, MIN_SIDE, 400 * 300 - 1), None, "the other one is a thumbnail");
+        assert_eq!(
+            photo(&listed, MIN_SIDE, ANY),
+            Some((&large[..], Orientation::Rotate270))
+        );
+        assert_eq!(
+            photo(&listed, MIN_SIDE, 400 * 300 - 1),
+            None,
+            "the other one is a thumbnail"
+        );
         // No directory lists the JPEGs.
         let other = [b"FUJIFILMCCD-RAW ", &data[..]].concat();
-        assert_eq!(photo(&other, MIN_SIDE, ANY).map(|(jpeg, _)| jpeg.len()), Some(large.len()));
+        assert_eq!(
+            photo(&other, MIN_SIDE, ANY).map(|(jpeg, _)| jpeg.len()),
+            Some(large.len())
+        );
         // Tiles of sensor data are not photos.
-        let tiles = tiff(&data, &[&[(PHOTOMETRIC, LINEAR_RAW), (COMPRESSION, 7), (273, 8 + first), (279, second)]]);
+        let tiles = tiff(
+            &data,
+            &[&[
+                (PHOTOMETRIC, LINEAR_RAW),
+                (COMPRESSION, 7),
+                (273, 8 + first),
+                (279, second),
+            ]],
+        );
         assert_eq!(photo(&tiles, MIN_SIDE, ANY), None);
     }
 

@@ -57,10 +57,19 @@ impl Decode<'_> {
                 None
             }),
         };
-        let options = Options { max_depth: MAX_DEPTH, ..Options::default() };
-        let tree =
-            Tree::from_data(facts::decoded(file).as_bytes(), &options, &Resolvers { image_href, font: &OneFont })
-                .map_err(|e| damaged("SVG", short(&e)))?;
+        let options = Options {
+            max_depth: MAX_DEPTH,
+            ..Options::default()
+        };
+        let tree = Tree::from_data(
+            facts::decoded(file).as_bytes(),
+            &options,
+            &Resolvers {
+                image_href,
+                font: &OneFont,
+            },
+        )
+        .map_err(|e| damaged("SVG", short(&e)))?;
         if names_file.load(Ordering::Relaxed) {
             let problem = "the SVG shows another file or address, which is never opened: embed that picture in it";
             return Err(DecodeError::Unsupported(problem.to_owned()));
@@ -69,7 +78,11 @@ impl Decode<'_> {
         let (across, down) = self.canvas(Format::Svg, file, (width, height))?;
         let no_size = || damaged("SVG", "it has no size");
         let mut pixmap = Pixmap::new(across, down).ok_or_else(no_size)?;
-        resvg::render(&tree, Transform::from_scale(across as f32 / width, down as f32 / height), &mut pixmap.as_mut());
+        resvg::render(
+            &tree,
+            Transform::from_scale(across as f32 / width, down as f32 / height),
+            &mut pixmap.as_mut(),
+        );
         let pixels = RgbaImage::from_raw(across, down, pixmap.take_demultiplied()).ok_or_else(no_size)?;
         let mut text = String::new();
         collect_text(tree.root(), &mut text);

@@ -30,12 +30,20 @@ const MAX_TABLE_BYTES: usize = 16 << 20;
 /// bytes; 0 if there is none.
 pub(crate) fn check(picture: &[u8], max_pixels: u64) -> Result<u64, DecodeError> {
     // The decoder parses the directory in the same way, and reports what is wrong with it.
-    let Ok(mut directory) = Decoder::new(Cursor::new(picture)) else { return Ok(0) };
-    let samples = directory.find_tag_unsigned(Tag::SamplesPerPixel).ok().flatten().unwrap_or(1u16);
+    let Ok(mut directory) = Decoder::new(Cursor::new(picture)) else {
+        return Ok(0);
+    };
+    let samples = directory
+        .find_tag_unsigned(Tag::SamplesPerPixel)
+        .ok()
+        .flatten()
+        .unwrap_or(1u16);
     if samples > MAX_SAMPLES {
         return Err(unsupported("a TIFF with more than 8 samples per pixel"));
     }
-    let Ok((width, height)) = directory.dimensions() else { return Ok(0) };
+    let Ok((width, height)) = directory.dimensions() else {
+        return Ok(0);
+    };
     // Tiles are decompressed at full width, the last ones too.
     let (chunk_width, chunk_height) = directory.chunk_dimensions();
     let row = u64::from(width).next_multiple_of(u64::from(chunk_width.max(1)));
@@ -65,9 +73,19 @@ fn check_jpegs(
         ChunkType::Strip => (Tag::StripOffsets, Tag::StripByteCounts),
         ChunkType::Tile => (Tag::TileOffsets, Tag::TileByteCounts),
     };
-    let mut numbers = |tag| directory.find_tag_unsigned_vec::<u64>(tag).ok().flatten().unwrap_or_default();
+    let mut numbers = |tag| {
+        directory
+            .find_tag_unsigned_vec::<u64>(tag)
+            .ok()
+            .flatten()
+            .unwrap_or_default()
+    };
     let pieces = numbers(starts).into_iter().zip(numbers(lengths));
-    let tables = directory.find_tag(Tag::JPEGTables).ok().flatten().and_then(|tables| tables.into_u8_vec().ok());
+    let tables = directory
+        .find_tag(Tag::JPEGTables)
+        .ok()
+        .flatten()
+        .and_then(|tables| tables.into_u8_vec().ok());
     let (mut pixels, mut bytes, mut largest) = (0, 0, 0);
     for (start, length) in pieces {
         let piece = usize::try_from(start).ok().zip(usize::try_from(length).ok());
@@ -130,7 +148,13 @@ mod tests {
 
     /// A TIFF of 8 x 8 gray pixels, with `more` tags.
     fn tiff(more: &[(u16, u16, u32)]) -> Vec<u8> {
-        let mut tags = vec![(256, LONG, 8), (257, LONG, 8), (258, SHORT, 8), (259, SHORT, 1), (262, SHORT, 1)];
+        let mut tags = vec![
+            (256, LONG, 8),
+            (257, LONG, 8),
+            (258, SHORT, 8),
+            (259, SHORT, 1),
+            (262, SHORT, 1),
+        ];
         tags.retain(|(tag, ..)| more.iter().all(|(other, ..)| other != tag));
         tags.extend(more);
         let strips = [(273, LONG, 8), (278, LONG, 8), (279, LONG, 64)];
@@ -167,12 +191,30 @@ mod tests {
     /// A TIFF of 16 x 16 pixels with a palette and indices of `bits`.
     fn palette(bits: u32) -> Vec<u8> {
         let count = 1 << bits;
-        let row: Vec<u8> = (0..16 * bits as usize / 8).map(|at| if at == 0 { 0x80 } else { 0 }).collect();
+        let row: Vec<u8> = (0..16 * bits as usize / 8)
+            .map(|at| if at == 0 { 0x80 } else { 0 })
+            .collect();
         let numbers = row.repeat(16);
         // The palette: all reds, then greens, then blues. The first pixel has the index `count / 2`.
-        let colour = |n: u32, channel: u32| if n == count / 2 { 0xFFFF >> (4 * channel) } else { 0x0100u16 };
-        let map: Vec<u8> = (0..3).flat_map(|c| (0..count).flat_map(move |n| colour(n, c).to_le_bytes())).collect();
-        let tags = [(256, 16), (257, 16), (258, bits), (262, 3), (273, 8), (278, 16), (279, numbers.len() as u32)];
+        let colour = |n: u32, channel: u32| {
+            if n == count / 2 {
+                0xFFFF >> (4 * channel)
+            } else {
+                0x0100u16
+            }
+        };
+        let map: Vec<u8> = (0..3)
+            .flat_map(|c| (0..count).flat_map(move |n| colour(n, c).to_le_bytes()))
+            .collect();
+        let tags = [
+            (256, 16),
+            (257, 16),
+            (258, bits),
+            (262, 3),
+            (273, 8),
+            (278, 16),
+            (279, numbers.len() as u32),
+        ];
         let data = [&numbers[..], &map].concat();
         let mut file = crate::decoders::tiff_directory::tests::tiff(
             &data,
@@ -193,15 +235,22 @@ mod tests {
     fn palettes_of_all_sizes() {
         for bits in [1, 2, 4, 8] {
             let pixels = decode(&palette(bits)).unwrap();
-            assert_eq!((pixels.get_pixel(0, 3).0, pixels.get_pixel(5, 3).0), ([255, 15, 0], [1, 1, 1]), "{bits}");
+            assert_eq!(
+                (pixels.get_pixel(0, 3).0, pixels.get_pixel(5, 3).0),
+                ([255, 15, 0], [1, 1, 1]),
+                "{bits}"
+            );
         }
     }
 
     #[test]
     fn few_bits_of_gray() {
         let tags = [(256, 4), (257, 2), (258, 4), (262, 1), (273, 8), (278, 2), (279, 4)];
-        let pixels =
-            decode(&crate::decoders::tiff_directory::tests::tiff(&[0x0F, 0x80, 0xF0, 0x12], &[&tags])).unwrap();
+        let pixels = decode(&crate::decoders::tiff_directory::tests::tiff(
+            &[0x0F, 0x80, 0xF0, 0x12],
+            &[&tags],
+        ))
+        .unwrap();
         let grays: Vec<u8> = pixels.pixels().map(|pixel| pixel[2]).collect();
         assert_eq!(grays, [0, 255, 136, 0, 255, 0, 17, 34]);
     }
@@ -209,15 +258,26 @@ mod tests {
     /// A TIFF of 32 x 32 pixels, red on the left, in two strips, each a JPEG.
     fn with_jpegs(rows: u32) -> Vec<u8> {
         let mut jpeg = Vec::new();
-        let half =
-            image::RgbImage::from_fn(32, 16, |x, _| image::Rgb(if x < 16 { [200, 10, 10] } else { [10, 10, 200] }));
-        half.write_with_encoder(image::codecs::jpeg::JpegEncoder::new_with_quality(&mut jpeg, 95)).unwrap();
+        let half = image::RgbImage::from_fn(32, 16, |x, _| {
+            image::Rgb(if x < 16 { [200, 10, 10] } else { [10, 10, 200] })
+        });
+        half.write_with_encoder(image::codecs::jpeg::JpegEncoder::new_with_quality(&mut jpeg, 95))
+            .unwrap();
         let length = jpeg.len() as u32;
         // Offsets and lengths of the strips: two numbers each.
         let lists = [8, 8, length, length].map(u32::to_le_bytes).concat();
         let at = 8 + length;
-        let tags =
-            [(256, 32), (257, 32), (258, 8), (259, 7), (262, 6), (273, at), (277, 3), (278, rows), (279, at + 8)];
+        let tags = [
+            (256, 32),
+            (257, 32),
+            (258, 8),
+            (259, 7),
+            (262, 6),
+            (273, at),
+            (277, 3),
+            (278, rows),
+            (279, at + 8),
+        ];
         let mut file = crate::decoders::tiff_directory::tests::tiff(&[&jpeg[..], &lists].concat(), &[&tags]);
         let first = file.len() - 4 - 12 * tags.len();
         for entry in [5, 8] {
@@ -231,7 +291,10 @@ mod tests {
         let pixels = decode(&with_jpegs(16)).unwrap();
         for y in [3, 20] {
             let (left, right) = (pixels.get_pixel(4, y), pixels.get_pixel(28, y));
-            assert!(left[0] > 180 && left[2] < 30 && right[0] < 30 && right[2] > 180, "{left:?} {right:?}");
+            assert!(
+                left[0] > 180 && left[2] < 30 && right[0] < 30 && right[2] > 180,
+                "{left:?} {right:?}"
+            );
         }
         let mut larger = with_jpegs(16);
         let frame = larger.windows(2).position(|marker| marker == [0xFF, 0xC0]).unwrap();
@@ -242,10 +305,21 @@ mod tests {
     #[test]
     fn a_jpeg_of_the_old_kind_is_found() {
         let mut jpeg = Vec::new();
-        image::RgbImage::new(8, 8).write_with_encoder(image::codecs::jpeg::JpegEncoder::new(&mut jpeg)).unwrap();
-        let tags = [(256, 8), (257, 8), (259, 6), (262, 6), (513, 8), (514, jpeg.len() as u32)];
+        image::RgbImage::new(8, 8)
+            .write_with_encoder(image::codecs::jpeg::JpegEncoder::new(&mut jpeg))
+            .unwrap();
+        let tags = [
+            (256, 8),
+            (257, 8),
+            (259, 6),
+            (262, 6),
+            (513, 8),
+            (514, jpeg.len() as u32),
+        ];
         assert_eq!(
-            decode(&crate::decoders::tiff_directory::tests::tiff(&jpeg, &[&tags])).unwrap().dimensions(),
+            decode(&crate::decoders::tiff_directory::tests::tiff(&jpeg, &[&tags]))
+                .unwrap()
+                .dimensions(),
             (8, 8)
         );
     }

@@ -50,12 +50,20 @@ impl<'a> Tiff<'a> {
 
     fn short(&self, at: usize) -> Option<u16> {
         let bytes = *self.bytes.get(at..)?.first_chunk()?;
-        Some(if self.big_endian { u16::from_be_bytes(bytes) } else { u16::from_le_bytes(bytes) })
+        Some(if self.big_endian {
+            u16::from_be_bytes(bytes)
+        } else {
+            u16::from_le_bytes(bytes)
+        })
     }
 
     fn long(&self, at: usize) -> Option<u32> {
         let bytes = *self.bytes.get(at..)?.first_chunk()?;
-        Some(if self.big_endian { u32::from_be_bytes(bytes) } else { u32::from_le_bytes(bytes) })
+        Some(if self.big_endian {
+            u32::from_be_bytes(bytes)
+        } else {
+            u32::from_le_bytes(bytes)
+        })
     }
 
     fn offset(&self, at: usize) -> Option<usize> {
@@ -73,7 +81,11 @@ impl<'a> Tiff<'a> {
             if found.iter().any(|known| known.at == at) {
                 continue;
             }
-            let directory = Directory { file: self, at, entries: entries.into() };
+            let directory = Directory {
+                file: self,
+                at,
+                entries: entries.into(),
+            };
             offsets.extend(self.offset(at + 2 + directory.entries * ENTRY_BYTES));
             offsets.extend(
                 directory
@@ -90,7 +102,9 @@ impl<'a> Tiff<'a> {
 impl<'a> Directory<'a> {
     /// Offset of the entry of `tag`.
     fn entry(&self, tag: u16) -> Option<usize> {
-        (0..self.entries).map(|n| self.at + 2 + n * ENTRY_BYTES).find(|&at| self.file.short(at) == Some(tag))
+        (0..self.entries)
+            .map(|n| self.at + 2 + n * ENTRY_BYTES)
+            .find(|&at| self.file.short(at) == Some(tag))
     }
 
     pub(crate) fn tags(&self) -> impl Iterator<Item = u16> {
@@ -120,7 +134,10 @@ impl<'a> Directory<'a> {
     /// The values of `tag`; none if it is missing or has no integers.
     pub(crate) fn numbers(&self, tag: u16) -> impl Iterator<Item = u32> + use<'a> {
         let (values, size) = self.values(tag).unwrap_or((&[], 1));
-        let file = Tiff { bytes: values, ..self.file };
+        let file = Tiff {
+            bytes: values,
+            ..self.file
+        };
         (0..values.len() / size).filter_map(move |n| match size {
             1 => values.get(n).copied().map(u32::from),
             2 => file.short(n * 2).map(u32::from),
@@ -146,15 +163,28 @@ impl<'a> Directory<'a> {
             .values(tag)
             .filter(|(_, size)| *size == 8 && kind != Some(DOUBLE))
             .map_or(&[][..], |(values, _)| values);
-        let (file, is_signed) = (Tiff { bytes: values, ..self.file }, kind == Some(SIGNED_FRACTION));
-        let number = move |at| file.long(at).map(|n| if is_signed { f64::from(n as i32) } else { f64::from(n) });
+        let (file, is_signed) = (
+            Tiff {
+                bytes: values,
+                ..self.file
+            },
+            kind == Some(SIGNED_FRACTION),
+        );
+        let number = move |at| {
+            file.long(at)
+                .map(|n| if is_signed { f64::from(n as i32) } else { f64::from(n) })
+        };
         (0..values.len() / 8).filter_map(move |n| Some(number(8 * n)? / number(8 * n + 4)?))
     }
 
     /// The directory whose offset is the value of `tag`.
     pub(crate) fn below(&self, tag: u16) -> Option<Self> {
         let at = usize::try_from(self.number(tag)?).ok()?;
-        Some(Self { file: self.file, at, entries: self.file.short(at)?.into() })
+        Some(Self {
+            file: self.file,
+            at,
+            entries: self.file.short(at)?.into(),
+        })
     }
 
     /// The JPEGs that the directory lists and that are stored in one piece.
@@ -162,7 +192,9 @@ impl<'a> Directory<'a> {
         let piece = |start: u16, length: u16| {
             let (start, length) = (self.number(start)?, self.number(length)?);
             let start = usize::try_from(start).ok()?;
-            self.file.bytes.get(start..start.checked_add(usize::try_from(length).ok()?)?)
+            self.file
+                .bytes
+                .get(start..start.checked_add(usize::try_from(length).ok()?)?)
         };
         let strip = || match self.number(COMPRESSION) {
             Some(6 | 7) if self.numbers(STRIPS).nth(1).is_none() => piece(STRIPS, STRIP_BYTES),
@@ -201,10 +233,17 @@ pub(crate) mod tests {
     fn follows_successors_and_subdirectories() {
         let file = tiff(
             b"\xFF\xD8\xFF\xC0",
-            &[&[(SUB_DIRECTORIES, 0), (ORIENTATION, 6)], &[(JPEG, 8), (JPEG_BYTES, 4)], &[(PHOTOMETRIC, 3)]],
+            &[
+                &[(SUB_DIRECTORIES, 0), (ORIENTATION, 6)],
+                &[(JPEG, 8), (JPEG_BYTES, 4)],
+                &[(PHOTOMETRIC, 3)],
+            ],
         );
         let found = Tiff::of(&file).unwrap().directories();
-        assert_eq!((found.len(), found[0].number(ORIENTATION), found[2].number(PHOTOMETRIC)), (3, Some(6), Some(3)));
+        assert_eq!(
+            (found.len(), found[0].number(ORIENTATION), found[2].number(PHOTOMETRIC)),
+            (3, Some(6), Some(3))
+        );
         assert_eq!(found[1].jpegs().collect::<Vec<_>>(), [b"\xFF\xD8\xFF\xC0"]);
         assert_eq!((found[0].number(PHOTOMETRIC), found[0].jpegs().count()), (None, 0));
     }

@@ -24,7 +24,9 @@ fn chunks(mut rest: &[u8]) -> impl Iterator<Item = RiffChunk<'_>> {
 /// Size of a lossy frame: two numbers of 14 bits behind the tag and the start code. The bits above them are for
 /// scaling.
 fn lossy_size(content: &[u8]) -> Option<(u32, u32)> {
-    let &[a, b, c, d] = content.get(6..10)? else { return None };
+    let &[a, b, c, d] = content.get(6..10)? else {
+        return None;
+    };
     let side = |bytes| u32::from(u16::from_le_bytes(bytes) & 0x3FFF);
     Some((side([a, b]), side([c, d])))
 }
@@ -48,15 +50,20 @@ fn frame_size((kind, content): RiffChunk<'_>) -> Option<(u32, u32)> {
 fn animated_frame_size(content: &[u8]) -> Option<(u32, u32)> {
     let mut parts = chunks(content.get(FRAME_HEADER_BYTES..)?);
     let first = parts.next()?;
-    if &first.0 == b"ALPH" { lossy_size(parts.next()?.1) } else { frame_size(first) }
+    if &first.0 == b"ALPH" {
+        lossy_size(parts.next()?.1)
+    } else {
+        frame_size(first)
+    }
 }
 
 /// Size of a frame that exceeds `canvas`: the picture's own, or one of the first `frames` of an animation.
 pub(crate) fn oversized_frame(webp: &[u8], canvas: (u32, u32), frames: usize) -> Option<(u32, u32)> {
     let all = || chunks(webp.get(HEADER_BYTES..).unwrap_or_default());
     let animated = all().filter(|(kind, _)| kind == b"ANMF").take(frames);
-    let mut sizes =
-        all().filter_map(frame_size).chain(animated.filter_map(|(_, content)| animated_frame_size(content)));
+    let mut sizes = all()
+        .filter_map(frame_size)
+        .chain(animated.filter_map(|(_, content)| animated_frame_size(content)));
     sizes.find(|(width, height)| *width > canvas.0 || *height > canvas.1)
 }
 
@@ -70,7 +77,13 @@ pub(crate) mod tests {
     }
 
     fn vp8(width: u16, height: u16) -> Vec<u8> {
-        [&[0x10, 0, 0, 0x9D, 0x01, 0x2A][..], &width.to_le_bytes(), &height.to_le_bytes(), &[0; 20]].concat()
+        [
+            &[0x10, 0, 0, 0x9D, 0x01, 0x2A][..],
+            &width.to_le_bytes(),
+            &height.to_le_bytes(),
+            &[0; 20],
+        ]
+        .concat()
     }
 
     fn vp8l(width: u32, height: u32) -> Vec<u8> {
@@ -108,15 +121,26 @@ pub(crate) mod tests {
             assert_eq!(oversized_frame(bomb, (16383, 16382), 1), Some((16383, 16383)), "{i}");
             assert_eq!(oversized_frame(bomb, (16383, 16383), 1), None, "{i}");
         }
-        let part = |side| chunk(b"ANMF", &[vec![0; FRAME_HEADER_BYTES], chunk(b"VP8 ", &vp8(side, 1))].concat());
+        let part = |side| {
+            chunk(
+                b"ANMF",
+                &[vec![0; FRAME_HEADER_BYTES], chunk(b"VP8 ", &vp8(side, 1))].concat(),
+            )
+        };
         let second = file((9, 9), true, &[part(9), part(10)]);
-        assert_eq!((oversized_frame(&second, (9, 9), 1), oversized_frame(&second, (9, 9), 2)), (None, Some((10, 1))));
+        assert_eq!(
+            (oversized_frame(&second, (9, 9), 1), oversized_frame(&second, (9, 9), 2)),
+            (None, Some((10, 1)))
+        );
         // The bits above the size only scale the picture when it is shown.
         let scaled = file((40, 30), false, &[chunk(b"VP8 ", &vp8(40 | 0x4000, 30 | 0xC000))]);
         assert_eq!(oversized_frame(&scaled, (40, 30), 1), None);
         let lossless = file((40, 30), false, &[chunk(b"VP8L", &vp8l(41, 30))]);
         assert_eq!(
-            (oversized_frame(&lossless, (40, 30), 1), oversized_frame(&lossless, (41, 30), 1)),
+            (
+                oversized_frame(&lossless, (40, 30), 1),
+                oversized_frame(&lossless, (41, 30), 1)
+            ),
             (Some((41, 30)), None)
         );
     }

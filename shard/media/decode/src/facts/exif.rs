@@ -56,12 +56,24 @@ pub(super) fn read(file: &[u8], size: (u32, u32)) -> Facts {
     let angle = |tag| degrees(gps?.fractions(tag), text(gps, tag - 1).unwrap_or_default());
     let [width, height] = SIDES.map(|tag| exif?.number(tag).filter(|side| *side > 0));
     let camera = camera(text(first, MAKE), text(first, MODEL));
-    let is_native = width.zip(height).filter(|_| camera.is_some()).map(|(w, h)| [(w, h), (h, w)].contains(&size));
+    let is_native = width
+        .zip(height)
+        .filter(|_| camera.is_some())
+        .map(|(w, h)| [(w, h), (h, w)].contains(&size));
     let mut facts = named([
         ("camera", camera),
         ("exposure", exif.and_then(exposure).map(Into::into)),
-        ("software", text(first, SOFTWARE).map(str::trim).filter(|name| !name.is_empty()).map(Into::into)),
-        (super::evidence::NATIVE, is_native.map(|is_native| u8::from(is_native).into())),
+        (
+            "software",
+            text(first, SOFTWARE)
+                .map(str::trim)
+                .filter(|name| !name.is_empty())
+                .map(Into::into),
+        ),
+        (
+            super::evidence::NATIVE,
+            is_native.map(|is_native| u8::from(is_native).into()),
+        ),
     ]);
     facts.extend(taken(taking, creating));
     facts.extend(place(angle(LATITUDE), angle(LONGITUDE)));
@@ -72,9 +84,17 @@ pub(super) fn read(file: &[u8], size: (u32, u32)) -> Facts {
 fn exposure(exif: Directory<'_>) -> Option<String> {
     let [seconds, aperture, bias] = EXPOSURE.map(|tag| exif.fractions(tag).next().filter(|number| number.is_normal()));
     let parts = [
-        seconds.map(|s| if s < 0.3 { format!("1/{:.0} s", 1.0 / s) } else { format!("{s:.1} s") }),
+        seconds.map(|s| {
+            if s < 0.3 {
+                format!("1/{:.0} s", 1.0 / s)
+            } else {
+                format!("{s:.1} s")
+            }
+        }),
         aperture.map(|number| format!("f/{number:.1}")),
-        exif.number(ISO).filter(|speed| *speed > 0).map(|speed| format!("ISO {speed}")),
+        exif.number(ISO)
+            .filter(|speed| *speed > 0)
+            .map(|speed| format!("ISO {speed}")),
         bias.map(|stops| format!("{stops:+.1} EV")),
     ];
     Some(Vec::from_iter(parts.into_iter().flatten()).join(", ")).filter(|text| !text.is_empty())
@@ -82,21 +102,41 @@ fn exposure(exif: Directory<'_>) -> Option<String> {
 
 /// What people have written.
 pub(super) fn words(file: &[u8]) -> Facts {
-    let [Some(first), exif, _] = directories(file) else { return Facts::new() };
+    let [Some(first), exif, _] = directories(file) else {
+        return Facts::new();
+    };
     let [title, comment, keywords] = WINDOWS.map(|tag| {
         let units = first.bytes(tag)?.as_chunks().0.iter().copied().map(u16::from_le_bytes);
-        Some(String::from_utf16_lossy(&Vec::from_iter(units.take_while(|unit| *unit != 0))))
+        Some(String::from_utf16_lossy(&Vec::from_iter(
+            units.take_while(|unit| *unit != 0),
+        )))
     });
-    let description = first.bytes(DESCRIPTION).and_then(|bytes| bytes.split(|byte| *byte == 0).next()).map(decoded);
+    let description = first
+        .bytes(DESCRIPTION)
+        .and_then(|bytes| bytes.split(|byte| *byte == 0).next())
+        .map(decoded);
     let caption = description.filter(|text| !text.trim().is_empty()).or(comment);
-    let mut facts = super::words(title.as_deref(), caption.as_deref(), keywords.unwrap_or_default().split(';'));
-    facts.extend(named([("rating", first.number(RATING).filter(|stars| *stars <= 5).map(Into::into))]));
+    let mut facts = super::words(
+        title.as_deref(),
+        caption.as_deref(),
+        keywords.unwrap_or_default().split(';'),
+    );
+    facts.extend(named([(
+        "rating",
+        first.number(RATING).filter(|stars| *stars <= 5).map(Into::into),
+    )]));
     let mut notes = Notes::default();
     for (name, tag, start) in WRITTEN {
-        let text =
-            first.bytes(tag).or_else(|| exif?.bytes(tag)).and_then(|bytes| bytes.get(start..)).unwrap_or_default();
+        let text = first
+            .bytes(tag)
+            .or_else(|| exif?.bytes(tag))
+            .and_then(|bytes| bytes.get(start..))
+            .unwrap_or_default();
         let letters = Vec::from_iter(text.iter().copied().filter(|byte| *byte > b' '));
-        Some(letters).iter().filter(|letters| !letters.is_empty()).for_each(|letters| notes.add(name, letters));
+        Some(letters)
+            .iter()
+            .filter(|letters| !letters.is_empty())
+            .for_each(|letters| notes.add(name, letters));
     }
     facts.extend(notes.into_facts());
     facts
@@ -107,9 +147,16 @@ pub(super) fn private_tags(tiff: &[u8]) -> Facts {
     /// IPTC, the resources of Photoshop, the colour profile, and pointers.
     const NO_NOTES: [u16; 5] = [33723, 34377, 34675, EXIF_DIRECTORY, GPS_DIRECTORY];
     let (first, mut notes) = (directories(tiff)[0], Notes::default());
-    for tag in first.iter().flat_map(Directory::tags).filter(|tag| *tag >= 1 << 15 && !NO_NOTES.contains(tag)).take(32)
+    for tag in first
+        .iter()
+        .flat_map(Directory::tags)
+        .filter(|tag| *tag >= 1 << 15 && !NO_NOTES.contains(tag))
+        .take(32)
     {
-        notes.add(&format!("TIFF tag {tag}"), first.and_then(|first| first.bytes(tag)).unwrap_or_default());
+        notes.add(
+            &format!("TIFF tag {tag}"),
+            first.and_then(|first| first.bytes(tag)).unwrap_or_default(),
+        );
     }
     notes.into_facts()
 }

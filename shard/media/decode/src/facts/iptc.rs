@@ -15,7 +15,9 @@ const MAX_DATA_SETS: usize = 1024;
 pub(super) fn find(bytes: &[u8]) -> Option<&[u8]> {
     let named = &bytes[memchr::memmem::find(bytes, b"8BIM\x04\x04")? + 6..];
     // The name has its length before it, and fills an even number of bytes.
-    let (length, rest) = named.get((usize::from(*named.first()?) + 2) & !1..)?.split_first_chunk()?;
+    let (length, rest) = named
+        .get((usize::from(*named.first()?) + 2) & !1..)?
+        .split_first_chunk()?;
     Some(&rest[..rest.len().min(u32::from_be_bytes(*length) as usize)])
 }
 
@@ -28,12 +30,21 @@ pub(super) fn read(mut record: &[u8]) -> Facts {
         sets.extend((part == 2).then(|| (tag, decoded(value))));
         record = rest;
     }
-    let all = |wanted: u8| sets.iter().filter(move |(tag, _)| *tag == wanted).map(|(_, text)| text.as_str());
+    let all = |wanted: u8| {
+        sets.iter()
+            .filter(move |(tag, _)| *tag == wanted)
+            .map(|(_, text)| text.as_str())
+    };
     // "20240501" and "123000+0200"
     let [taking, creating] = TIMES.map(|(day, clock)| {
         let (day, clock) = (all(day).next()?, all(clock).next().unwrap_or_default());
         let [hour, minute, second] = [0, 2, 4].map(|at| clock.get(at..at + 2).unwrap_or("0"));
-        time(&format!("{}:{}:{} {hour}:{minute}:{second}", day.get(..4)?, day.get(4..6)?, day.get(6..8)?))
+        time(&format!(
+            "{}:{}:{} {hour}:{minute}:{second}",
+            day.get(..4)?,
+            day.get(4..6)?,
+            day.get(6..8)?
+        ))
     });
     let mut facts = words(all(TITLE).next(), all(CAPTION).next(), all(KEYWORD));
     facts.extend(taken(taking, creating));

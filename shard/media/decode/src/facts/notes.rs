@@ -20,14 +20,22 @@ impl Notes {
     /// The order of the values does not count.
     pub fn add(&mut self, name: &str, value: &[u8]) {
         let name = &name[..name.floor_char_boundary(MAX_NAME_BYTES)];
-        let name = if self.0.len() < MAX_NAMES || self.0.contains_key(name) { name } else { "metadata" };
+        let name = if self.0.len() < MAX_NAMES || self.0.contains_key(name) {
+            name
+        } else {
+            "metadata"
+        };
         let digest = self.0.entry(name.to_owned()).or_default();
         *digest = digest.wrapping_add(xxh3_64(value));
     }
 
     /// Empty if there are none.
     pub fn into_facts(self) -> Facts {
-        let items = Vec::from_iter(self.0.iter().map(|(name, digest)| format!("{name}={:08x}", *digest as u32)));
+        let items = Vec::from_iter(
+            self.0
+                .iter()
+                .map(|(name, digest)| format!("{name}={:08x}", *digest as u32)),
+        );
         named([(NOTES, (!items.is_empty()).then(|| items.into()))])
     }
 }

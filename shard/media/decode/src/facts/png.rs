@@ -17,7 +17,11 @@ pub(super) fn unpacked(png: &[u8]) -> Vec<u8> {
         data.starts_with(b"XML:com.adobe.xmp\0") || (data.starts_with(DUMP) && !data[DUMP.len()..].starts_with(b"ic"))
     };
     let of = |(kind, data): (&[u8], &[u8])| {
-        if kind == b"eXIf" { Some([b"Exif\0\0", data].concat()) } else { text(kind, data) }
+        if kind == b"eXIf" {
+            Some([b"Exif\0\0", data].concat())
+        } else {
+            text(kind, data)
+        }
     };
     chunks(png)
         .filter(|(kind, data)| *kind == b"eXIf" || is_wanted(data))
@@ -29,9 +33,19 @@ pub(super) fn unpacked(png: &[u8]) -> Vec<u8> {
 
 /// The other texts, such as the author, or the prompt of a generated picture.
 pub(super) fn notes(png: &[u8]) -> Facts {
-    const NO_NOTES: [&[u8]; 7] = [b"XML:", DUMP, b"Software", b"Creation Time", b"date:", b"exif:", b"Thumb::"];
+    const NO_NOTES: [&[u8]; 7] = [
+        b"XML:",
+        DUMP,
+        b"Software",
+        b"Creation Time",
+        b"date:",
+        b"exif:",
+        b"Thumb::",
+    ];
     let (texts, mut notes) = (chunks(png).filter(|(kind, _)| kind.ends_with(b"Xt")), Notes::default());
-    for (kind, data) in texts.filter(|(_, data)| !NO_NOTES.iter().any(|start| data.starts_with(start))).take(MAX_TEXTS)
+    for (kind, data) in texts
+        .filter(|(_, data)| !NO_NOTES.iter().any(|start| data.starts_with(start)))
+        .take(MAX_TEXTS)
     {
         let name = data.split(|byte| *byte == 0).next().unwrap_or_default();
         notes.add(&String::from_utf8_lossy(name), &text(kind, data).unwrap_or_default());
@@ -50,20 +64,40 @@ fn text(kind: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     let (is_packed, rest) = match kind {
         b"zTXt" => (true, rest.get(1..)?),
         // A language and a translated name follow the two bytes about compression.
-        b"iTXt" => (rest.first() == Some(&1), rest.get(2..)?.splitn(3, |byte| *byte == 0).nth(2)?),
+        b"iTXt" => (
+            rest.first() == Some(&1),
+            rest.get(2..)?.splitn(3, |byte| *byte == 0).nth(2)?,
+        ),
         _ => (false, rest),
     };
     let mut text = Vec::new();
-    let reader: Box<dyn Read> = if is_packed { Box::new(flate2::read::ZlibDecoder::new(rest)) } else { Box::new(rest) };
+    let reader: Box<dyn Read> = if is_packed {
+        Box::new(flate2::read::ZlibDecoder::new(rest))
+    } else {
+        Box::new(rest)
+    };
     reader.take(MAX_BYTES).read_to_end(&mut text).ok()?;
-    if name.starts_with(DUMP) { from_dump(&text) } else { Some(text) }
+    if name.starts_with(DUMP) {
+        from_dump(&text)
+    } else {
+        Some(text)
+    }
 }
 
 /// An empty line, the name, the length, and lines of hex.
 fn from_dump(text: &[u8]) -> Option<Vec<u8>> {
-    let digits =
-        text.splitn(4, |byte| *byte == b'\n').nth(3)?.iter().filter_map(|digit| char::from(*digit).to_digit(16));
-    let bytes = Vec::from_iter(Vec::from_iter(digits).as_chunks().0.iter().map(|[high, low]| (high << 4 | low) as u8));
+    let digits = text
+        .splitn(4, |byte| *byte == b'\n')
+        .nth(3)?
+        .iter()
+        .filter_map(|digit| char::from(*digit).to_digit(16));
+    let bytes = Vec::from_iter(
+        Vec::from_iter(digits)
+            .as_chunks()
+            .0
+            .iter()
+            .map(|[high, low]| (high << 4 | low) as u8),
+    );
     Some(match bytes[..] {
         [b'I', b'I', ..] | [b'M', b'M', ..] => [b"Exif\0\0", &bytes[..]].concat(),
         [0x1C, ..] => [b"8BIM\x04\x04\0\0", &(bytes.len() as u32).to_be_bytes()[..], &bytes].concat(),
@@ -77,7 +111,10 @@ mod tests {
 
     #[test]
     fn a_dump_is_as_a_jpeg_has_it() {
-        assert_eq!(text(b"tEXt", b"Raw profile type exif\0\nexif\n   3\n4d4d\n00\n").unwrap(), b"Exif\0\0MM\0");
+        assert_eq!(
+            text(b"tEXt", b"Raw profile type exif\0\nexif\n   3\n4d4d\n00\n").unwrap(),
+            b"Exif\0\0MM\0"
+        );
         assert_eq!(text(b"iTXt", b"XML:com.adobe.xmp\0\0\0\0\0<rdf").unwrap(), b"<rdf");
         assert_eq!(text(b"zTXt", b"XML:com.adobe.xmp\0\0junk"), None);
     }

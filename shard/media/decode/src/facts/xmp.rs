@@ -12,8 +12,11 @@ use super::{Facts, MAX_TEXT_BYTES, Notes, camera, degrees, named, place, taken, 
 const TAKEN: [&str; 2] = ["exif:DateTimeOriginal", "photoshop:DateCreated"];
 const CREATED: [&str; 3] = ["xmp:CreateDate", "xap:CreateDate", "exif:DateTimeDigitized"];
 /// Lists of keywords with the keywords above them, and what separates these.
-const HIERARCHIES: [(&str, char); 3] =
-    [("digiKam:TagsList", '/'), ("lr:hierarchicalSubject", '|'), ("MicrosoftPhoto:LastKeywordXMP", '/')];
+const HIERARCHIES: [(&str, char); 3] = [
+    ("digiKam:TagsList", '/'),
+    ("lr:hierarchicalSubject", '|'),
+    ("MicrosoftPhoto:LastKeywordXMP", '/'),
+];
 /// Beginnings of the names of properties that are read here, or that say nothing which anybody would miss.
 const NO_NOTES: [&str; 30] = [
     "xmlns",
@@ -74,18 +77,33 @@ pub fn read_xmp(bytes: &[u8]) -> Facts {
     let long = |name: &str| values.get(name).map(String::as_str);
     let get = |name: &str| long(name).filter(|text| text.len() <= MAX_TEXT_BYTES);
     // -1 is "rejected", and 0 "not rated".
-    let rating = get("xmp:Rating").or_else(|| get("xap:Rating")).and_then(|text| text.parse::<f64>().ok());
+    let rating = get("xmp:Rating")
+        .or_else(|| get("xap:Rating"))
+        .and_then(|text| text.parse::<f64>().ok());
     // "48,8.4N" by the standard. Apple Photos writes "48.14", and the direction in a property of its own.
     let angle = |name| {
         let numbers = get(name)?.trim_end_matches(char::is_alphabetic);
         let direction = Some(&get(name)?[numbers.len()..]).filter(|own| !own.is_empty());
         let parts = numbers.split(',').map_while(|part| part.trim().parse().ok());
-        degrees(parts, direction.or_else(|| get(&format!("{name}Ref"))).unwrap_or_default())
+        degrees(
+            parts,
+            direction.or_else(|| get(&format!("{name}Ref"))).unwrap_or_default(),
+        )
     };
     let mut facts = named([
         ("camera", camera(get("tiff:Make"), get("tiff:Model"))),
-        ("software", get("xmp:CreatorTool").or_else(|| get("xap:CreatorTool")).map(Into::into)),
-        ("rating", rating.filter(|stars| (-1.0..=5.0).contains(stars)).map(|stars| (stars.round() as i64).into())),
+        (
+            "software",
+            get("xmp:CreatorTool")
+                .or_else(|| get("xap:CreatorTool"))
+                .map(Into::into),
+        ),
+        (
+            "rating",
+            rating
+                .filter(|stars| (-1.0..=5.0).contains(stars))
+                .map(|stars| (stars.round() as i64).into()),
+        ),
     ]);
     let first = |names: &[&str]| names.iter().find_map(|name| time(get(name)?));
     facts.extend(taken(first(&TAKEN), first(&CREATED)));
@@ -99,8 +117,10 @@ pub fn read_xmp(bytes: &[u8]) -> Facts {
 /// freely, but all programs write the usual ones.
 fn each_property(packet: &str, mut each: impl FnMut(&str, String)) {
     let mut tell = |name: &[u8], text: &[u8]| {
-        if let (Ok(name), Ok(Ok(text))) = (str::from_utf8(name), str::from_utf8(text).map(|text| unescape(text.trim())))
-            && !text.is_empty()
+        if let (Ok(name), Ok(Ok(text))) = (
+            str::from_utf8(name),
+            str::from_utf8(text).map(|text| unescape(text.trim())),
+        ) && !text.is_empty()
         {
             each(name, text.into_owned());
         }
@@ -111,7 +131,11 @@ fn each_property(packet: &str, mut each: impl FnMut(&str, String)) {
         let before = reader.buffer_position() as usize;
         match reader.read_event() {
             Ok(Event::Start(element) | Event::Empty(element)) => {
-                element.attributes().with_checks(false).flatten().for_each(|one| tell(one.key.as_ref(), &one.value));
+                element
+                    .attributes()
+                    .with_checks(false)
+                    .flatten()
+                    .for_each(|one| tell(one.key.as_ref(), &one.value));
                 if !element.name().as_ref().starts_with(b"rdf:") {
                     property = element.name().as_ref().to_vec();
                 }
@@ -120,7 +144,10 @@ fn each_property(packet: &str, mut each: impl FnMut(&str, String)) {
             Ok(Event::End(_)) => {
                 tell(
                     &property,
-                    content.take().and_then(|start| packet.as_bytes().get(start..before)).unwrap_or_default(),
+                    content
+                        .take()
+                        .and_then(|start| packet.as_bytes().get(start..before))
+                        .unwrap_or_default(),
                 );
             }
             Ok(Event::Eof) | Err(_) => return,

@@ -30,7 +30,12 @@ pub(crate) fn confine() -> Result<(), String> {
 fn filter() -> Result<BpfProgram, seccompiler::BackendError> {
     let masked = |argument, mask: c_int, value: c_int| {
         let operation = SeccompCmpOp::MaskedEq(mask as u64);
-        SeccompRule::new(vec![SeccompCondition::new(argument, SeccompCmpArgLen::Dword, operation, value as u64)?])
+        SeccompRule::new(vec![SeccompCondition::new(
+            argument,
+            SeccompCmpArgLen::Dword,
+            operation,
+            value as u64,
+        )?])
     };
     let mut rules: BTreeMap<_, _> = ALLOWED.iter().map(|call| (*call, Vec::new())).collect();
     // No new code, and no new processes.

@@ -26,12 +26,16 @@ pub(crate) struct Fit {
 }
 
 pub(super) fn fit(matches: &[Match]) -> Option<Fit> {
-    let count = |map| Fit { map, matches: matches.iter().filter(|one| agrees(one, map)).count() };
-    let guesses = matches
-        .iter()
-        .enumerate()
-        .take(TRIES.0)
-        .flat_map(|(i, one)| matches[i + 1..].iter().filter_map(move |other| through(one, other)).take(TRIES.1));
+    let count = |map| Fit {
+        map,
+        matches: matches.iter().filter(|one| agrees(one, map)).count(),
+    };
+    let guesses = matches.iter().enumerate().take(TRIES.0).flat_map(|(i, one)| {
+        matches[i + 1..]
+            .iter()
+            .filter_map(move |other| through(one, other))
+            .take(TRIES.1)
+    });
     let best = guesses.map(count).max_by_key(|fit| fit.matches)?;
     let better = count(refit(matches, refit(matches, best.map)));
     SCALES.contains(&better.map.scale()).then_some(better)
@@ -75,8 +79,16 @@ mod tests {
         let truth = similarity([0.6, 0.3], [20.0, -5.0]);
         let one = |i: usize| {
             let from = [(i * 37 % 200) as f32, (i * 91 % 170) as f32];
-            let to = if i % 4 == 3 { truth.apply(from) } else { [(i * i * 13 % 211) as f32, (i * i * 7 % 190) as f32] };
-            Match { from, to, turn: [0.6, 0.3] }
+            let to = if i % 4 == 3 {
+                truth.apply(from)
+            } else {
+                [(i * i * 13 % 211) as f32, (i * i * 7 % 190) as f32]
+            };
+            Match {
+                from,
+                to,
+                turn: [0.6, 0.3],
+            }
         };
         let found = fit(&(0..40).map(one).collect::<Vec<_>>()).unwrap();
         assert_eq!(found.matches, 10);

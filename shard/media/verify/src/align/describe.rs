@@ -53,7 +53,12 @@ impl Feature {
             let opposite = cells[(CELLS - 1 - i / CELLS) * CELLS + i % CELLS];
             *cell = from_fn(|direction| opposite[(DIRECTIONS - direction) % DIRECTIONS]);
         }
-        Self { place: [self.place[0], -self.place[1]], axis: [self.axis[0], -self.axis[1]], descriptor, ..*self }
+        Self {
+            place: [self.place[0], -self.place[1]],
+            axis: [self.axis[0], -self.axis[1]],
+            descriptor,
+            ..*self
+        }
     }
 }
 
@@ -67,7 +72,12 @@ pub(crate) fn features(grey: &Plane) -> Vec<Feature> {
         let axis = axis(level, blob).map(|part| part * blob.sigma);
         let descriptor = descriptor(level, blob.place, axis);
         let axis = axis.map(|part| part * blob.step());
-        Feature { place: blob.in_picture(), axis, is_bright: blob.response < 0.0, descriptor }
+        Feature {
+            place: blob.in_picture(),
+            axis,
+            is_bright: blob.response < 0.0,
+            descriptor,
+        }
     };
     chosen.iter().map(feature).collect()
 }
@@ -96,7 +106,11 @@ fn square<const N: usize>(level: &Plane, centre: Point, [dx, dy]: Point) -> [[f3
     let mut samples = [[0.0; N]; N];
     for (row, samples) in samples.iter_mut().enumerate() {
         let (u, v) = (-(N as f32 - 1.0) / 2.0, row as f32 - (N as f32 - 1.0) / 2.0);
-        level.sample_line([centre[0] + u * dx - v * dy, centre[1] + u * dy + v * dx], [dx, dy], samples);
+        level.sample_line(
+            [centre[0] + u * dx - v * dy, centre[1] + u * dy + v * dx],
+            [dx, dy],
+            samples,
+        );
     }
     samples
 }
@@ -104,7 +118,10 @@ fn square<const N: usize>(level: &Plane, centre: Point, [dx, dy]: Point) -> [[f3
 /// How much of the gradient at a sample goes in each of `D` directions; one gets nothing from 45 degrees away.
 #[inline]
 fn votes<const N: usize, const D: usize>(samples: &[[f32; N]; N], x: usize, y: usize, turns: &Turns<D>) -> [f32; D] {
-    let (gx, gy) = (samples[y][x + 1] - samples[y][x - 1], samples[y + 1][x] - samples[y - 1][x]);
+    let (gx, gy) = (
+        samples[y][x + 1] - samples[y][x - 1],
+        samples[y + 1][x] - samples[y - 1][x],
+    );
     let floor = (gx * gx + gy * gy).sqrt() * FRAC_1_SQRT_2;
     let mut votes = [0.0; D];
     for (i, vote) in votes.iter_mut().enumerate() {
@@ -116,13 +133,18 @@ fn votes<const N: usize, const D: usize>(samples: &[[f32; N]; N], x: usize, y: u
 
 #[inline]
 fn add<const D: usize>(sums: &mut [f32; D], values: &[f32; D], weight: f32) {
-    sums.iter_mut().zip(values).for_each(|(sum, value)| *sum += weight * value);
+    sums.iter_mut()
+        .zip(values)
+        .for_each(|(sum, value)| *sum += weight * value);
 }
 
 /// The main direction of the gradients around a blob.
 fn axis(level: &Plane, blob: &Blob) -> Point {
     const N: usize = AXIS_SAMPLES.0;
-    let (samples, turns) = (square::<N>(level, blob.place, [blob.sigma * AXIS_SAMPLES.1, 0.0]), TURNS.0);
+    let (samples, turns) = (
+        square::<N>(level, blob.place, [blob.sigma * AXIS_SAMPLES.1, 0.0]),
+        TURNS.0,
+    );
     let (mut sums, middle) = ([0.0; AXES], (N / 2) as f32);
     for y in 1..N - 1 {
         for x in 1..N - 1 {
@@ -160,6 +182,9 @@ fn descriptor(level: &Plane, place: Point, axis: Point) -> [u8; CELLS * CELLS * 
     let inner = inner.as_flattened().as_flattened();
     let factor = TO_BYTES.powi(2) / inner.iter().sum::<f32>().max(f32::EPSILON);
     let mut descriptor = [0; CELLS * CELLS * DIRECTIONS];
-    descriptor.iter_mut().zip(inner).for_each(|(byte, sum)| *byte = (sum * factor).sqrt() as u8);
+    descriptor
+        .iter_mut()
+        .zip(inner)
+        .for_each(|(byte, sum)| *byte = (sum * factor).sqrt() as u8);
     descriptor
 }

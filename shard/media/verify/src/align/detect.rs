@@ -51,7 +51,9 @@ pub(super) fn blobs(grey: &Plane) -> (Vec<Vec<Plane>>, Vec<Blob>) {
         }
         (1..=LAYERS).for_each(|level| search(&levels, octaves.len(), level, &mut blobs));
         let twice = &levels[LAYERS];
-        first = Plane::from_fn(twice.width.div_ceil(2), twice.height.div_ceil(2), |x, y| twice.at(2 * x, 2 * y));
+        first = Plane::from_fn(twice.width.div_ceil(2), twice.height.div_ceil(2), |x, y| {
+            twice.at(2 * x, 2 * y)
+        });
         levels.truncate(LAYERS + 1);
         octaves.push(levels);
     }
@@ -65,14 +67,28 @@ fn sigma(level: f32) -> f32 {
 /// Adds the blobs of one level.
 fn search(levels: &[Plane], octave: usize, level: usize, blobs: &mut Vec<Blob>) {
     let (sharp, soft) = (&levels[level], &levels[level + 1]);
-    let values = soft.values.iter().zip(&sharp.values).map(|(soft, sharp)| soft - sharp).collect();
+    let values = soft
+        .values
+        .iter()
+        .zip(&sharp.values)
+        .map(|(soft, sharp)| soft - sharp)
+        .collect();
     let differences = Plane { values, ..*sharp };
     let count = sharp.width - 2 * MARGIN;
     let mut is_peak = vec![false; count];
     for y in MARGIN..sharp.height - MARGIN {
         // Without branches, so that the compiler takes several pixels at once.
         let line = |dx: usize, dy: usize| &differences.row(y + dy - 1)[MARGIN + dx - 1..][..count];
-        let around = [line(0, 0), line(1, 0), line(2, 0), line(0, 1), line(2, 1), line(0, 2), line(1, 2), line(2, 2)];
+        let around = [
+            line(0, 0),
+            line(1, 0),
+            line(2, 0),
+            line(0, 1),
+            line(2, 1),
+            line(0, 2),
+            line(1, 2),
+            line(2, 2),
+        ];
         for (i, (is_peak, &value)) in is_peak.iter_mut().zip(line(1, 1)).enumerate() {
             let (mut low, mut high) = (-WEAKEST, WEAKEST);
             for line in around {
@@ -89,14 +105,20 @@ fn search(levels: &[Plane], octave: usize, level: usize, blobs: &mut Vec<Blob>) 
 /// The blob at a peak of one level, if that is a peak in scale too, and no edge.
 fn locate(levels: &[Plane], octave: usize, level: usize, x: usize, y: usize) -> Option<Blob> {
     let difference = |level: usize, x: usize, y: usize| levels[level + 1].at(x, y) - levels[level].at(x, y);
-    let (response, finer, coarser) =
-        (difference(level, x, y), difference(level - 1, x, y), difference(level + 1, x, y));
+    let (response, finer, coarser) = (
+        difference(level, x, y),
+        difference(level - 1, x, y),
+        difference(level + 1, x, y),
+    );
     if (response - finer) * response <= 0.0 || (response - coarser) * response <= 0.0 {
         return None;
     }
     let at = |x, y| difference(level, x, y);
     let (gx, gy) = ((at(x + 1, y) - at(x - 1, y)) / 2.0, (at(x, y + 1) - at(x, y - 1)) / 2.0);
-    let (xx, yy) = (at(x + 1, y) + at(x - 1, y) - 2.0 * response, at(x, y + 1) + at(x, y - 1) - 2.0 * response);
+    let (xx, yy) = (
+        at(x + 1, y) + at(x - 1, y) - 2.0 * response,
+        at(x, y + 1) + at(x, y - 1) - 2.0 * response,
+    );
     let xy = (at(x + 1, y + 1) + at(x - 1, y - 1) - at(x + 1, y - 1) - at(x - 1, y + 1)) / 4.0;
     let determinant = xx * yy - xy * xy;
     if (xx + yy).powi(2) * LONGEST >= (LONGEST + 1.0).powi(2) * determinant {
@@ -105,7 +127,13 @@ fn locate(levels: &[Plane], octave: usize, level: usize, x: usize, y: usize) -> 
     let [dx, dy] = [xy * gy - yy * gx, xy * gx - xx * gy].map(|offset| (offset / determinant).clamp(-1.0, 1.0));
     let between = (finer - coarser) / (2.0 * (finer + coarser - 2.0 * response));
     let place = [x as f32 + 0.5 + dx, y as f32 + 0.5 + dy];
-    Some(Blob { octave, level, place, sigma: sigma(level as f32 + between), response })
+    Some(Blob {
+        octave,
+        level,
+        place,
+        sigma: sigma(level as f32 + between),
+        response,
+    })
 }
 
 #[cfg(test)]
@@ -120,7 +148,11 @@ mod tests {
                 |x, y| 200.0 * (-0.5 * (distance([x as f32 + 0.5, y as f32 + 0.5], [50.3, 41.8]) / size).powi(2)).exp();
             let (_, blobs) = blobs(&Plane::from_fn(100, 90, spot));
             let blob = blobs.iter().min_by(|a, b| a.response.total_cmp(&b.response)).unwrap();
-            assert!(distance(blob.in_picture(), [50.3, 41.8]) < 0.3, "{:?}", blob.in_picture());
+            assert!(
+                distance(blob.in_picture(), [50.3, 41.8]) < 0.3,
+                "{:?}",
+                blob.in_picture()
+            );
             assert!((blob.sigma * blob.step() / size - 0.9).abs() < 0.1, "{}", blob.sigma);
         }
     }

@@ -22,7 +22,10 @@ pub(crate) fn glance(first: &Picture, second: &Picture) -> Option<Affine> {
     let (ours, theirs) = (normalised(first), normalised(second));
     let mut best: Option<(f32, Affine)> = None;
     for orientation in orientations() {
-        let mut map = Affine::scaling(first.size()).inverse().then(orientation).then(Affine::scaling(second.size()));
+        let mut map = Affine::scaling(first.size())
+            .inverse()
+            .then(orientation)
+            .then(Affine::scaling(second.size()));
         if map.largest_move(first.size()) < ROUNDING {
             map = Affine::IDENTITY;
         }
@@ -32,7 +35,11 @@ pub(crate) fn glance(first: &Picture, second: &Picture) -> Option<Affine> {
             theirs[(y * side) as usize * MINIATURE + (x * side) as usize]
         };
         let correlation: f32 = ours.iter().enumerate().map(|(at, value)| value * there(at)).sum();
-        let needed = if map.distortion() < SAME_SHAPE { ALIKE } else { ALIKE_IF_SQUASHED };
+        let needed = if map.distortion() < SAME_SHAPE {
+            ALIKE
+        } else {
+            ALIKE_IF_SQUASHED
+        };
         if correlation > needed && best.is_none_or(|(best, _)| correlation > best + CLEARLY_BETTER) {
             best = Some((correlation, map));
         }
@@ -43,8 +50,19 @@ pub(crate) fn glance(first: &Picture, second: &Picture) -> Option<Affine> {
 /// The miniature with mean 0 and length 1.
 fn normalised(picture: &Picture) -> Vec<f32> {
     let mean = picture.miniature.mean();
-    let length = picture.miniature.values.iter().map(|value| (value - mean).powi(2)).sum::<f32>().sqrt();
-    picture.miniature.values.iter().map(|value| (value - mean) / length.max(f32::EPSILON)).collect()
+    let length = picture
+        .miniature
+        .values
+        .iter()
+        .map(|value| (value - mean).powi(2))
+        .sum::<f32>()
+        .sqrt();
+    picture
+        .miniature
+        .values
+        .iter()
+        .map(|value| (value - mean) / length.max(f32::EPSILON))
+        .collect()
 }
 
 /// The maps of the unit square onto itself, the identity first.

@@ -34,7 +34,11 @@ pub(super) fn matches(first: &[Feature], second: &[Feature]) -> Vec<Match> {
     for (ours, (theirs, _)) in pairs {
         let is_known = |old: &Match| distance(old.from, ours.place).min(distance(old.to, theirs.place)) < SAME_PLACE;
         if !matches.iter().any(is_known) {
-            matches.push(Match { from: ours.place, to: theirs.place, turn: divide(theirs.axis, ours.axis) });
+            matches.push(Match {
+                from: ours.place,
+                to: theirs.place,
+                turn: divide(theirs.axis, ours.axis),
+            });
         }
     }
     matches

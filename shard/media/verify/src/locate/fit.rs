@@ -45,7 +45,10 @@ pub(super) fn fitted(part: &Picture, whole: &Picture, mut map: Affine, cells: f3
             break;
         }
     }
-    Some(Place { map, score: agreement(&ours, &view(map)) })
+    Some(Place {
+        map,
+        score: agreement(&ours, &view(map)),
+    })
 }
 
 /// The cells that have a gradient.
@@ -55,13 +58,24 @@ fn inner(plane: &Plane) -> impl Iterator<Item = (usize, usize)> {
 
 /// The shift, growth and turn that take our cells to theirs, whatever the brightness and contrast.
 fn step(ours: &Plane, theirs: &Plane) -> Affine {
-    let (centre, mean, mut fit) = (ours.size().map(|side| side / 2.0), ours.mean(), LeastSquares::new([1.0; 6]));
+    let (centre, mean, mut fit) = (
+        ours.size().map(|side| side / 2.0),
+        ours.mean(),
+        LeastSquares::new([1.0; 6]),
+    );
     inner(ours).for_each(|(x, y)| {
         let ([a, b], [c, d]) = (ours.gradient(x, y), theirs.gradient(x, y));
         let (across, down) = ((a + c) / 2.0, (b + d) / 2.0);
         let (u, v) = (x as f32 + 0.5 - centre[0], y as f32 + 0.5 - centre[1]);
         // The last two unknowns take up contrast and brightness.
-        let factors = [across, down, across * u + down * v, down * u - across * v, ours.at(x, y) - mean, 1.0];
+        let factors = [
+            across,
+            down,
+            across * u + down * v,
+            down * u - across * v,
+            ours.at(x, y) - mean,
+            1.0,
+        ];
         fit.add(factors, ours.at(x, y) - theirs.at(x, y), 1.0);
     });
     let [x, y, growth, turn, ..] = fit.solve();
@@ -79,7 +93,11 @@ fn agreement(ours: &Plane, theirs: &Plane) -> f32 {
             [across / length, down / length]
         });
         shared = [shared[0] + a * c, shared[1] + a * d + b * c, shared[2] + b * d];
-        all = [all[0] + a * a + c * c, all[1] + 2.0 * (a * b + c * d), all[2] + b * b + d * d];
+        all = [
+            all[0] + a * a + c * c,
+            all[1] + 2.0 * (a * b + c * d),
+            all[2] + b * b + d * d,
+        ];
     });
     let correlation = |direction: u8| {
         let (sin, cos) = (PI * f32::from(direction) / f32::from(DIRECTIONS)).sin_cos();

@@ -30,12 +30,20 @@ pub(super) fn places(part: &Picture, whole: &Picture) -> Vec<Place> {
         let cells = [0, 1].map(|i| ((size[i] / cell[i]).round() as usize).max(grid.size[i]));
         let scores = correlations(&miniature, &whole.pyramid().view(Affine::scaling(cell), cells));
         let near = |at: usize, side: usize| at.saturating_sub(1)..(at + 2).min(side);
-        for (i, &score) in scores.values.iter().enumerate().filter(|(_, score)| **score > LEAST_CORRELATION) {
+        for (i, &score) in scores
+            .values
+            .iter()
+            .enumerate()
+            .filter(|(_, score)| **score > LEAST_CORRELATION)
+        {
             let (x, y) = (i % scores.width, i / scores.width);
             if near(y, scores.height).all(|y| scores.row(y)[near(x, scores.width)].iter().all(|&other| other <= score))
             {
                 let map = Affine([scale, 0.0, 0.0, scale, x as f32 * cell[0], y as f32 * cell[1]]);
-                places.push(Place { map, score: score + BONUS_OF_SIZE * scale.ln() });
+                places.push(Place {
+                    map,
+                    score: score + BONUS_OF_SIZE * scale.ln(),
+                });
             }
         }
     }
@@ -53,11 +61,18 @@ fn correlations(miniature: &Plane, view: &Plane) -> Plane {
     let mut products = vec![0.0; length];
     for (i, weight) in miniature.values.iter().enumerate() {
         let shifted = &view.values[i / miniature.width * view.width + i % miniature.width..];
-        products.iter_mut().zip(shifted).for_each(|(sum, level)| *sum += weight * level);
+        products
+            .iter_mut()
+            .zip(shifted)
+            .for_each(|(sum, level)| *sum += weight * level);
     }
     let summed = |values: &[f32], terms: usize, step: usize| {
         let mut sums = values[(terms - 1) * step..].to_vec();
-        (0..terms - 1).for_each(|i| sums.iter_mut().zip(&values[i * step..]).for_each(|(sum, value)| *sum += value));
+        (0..terms - 1).for_each(|i| {
+            sums.iter_mut()
+                .zip(&values[i * step..])
+                .for_each(|(sum, value)| *sum += value)
+        });
         sums
     };
     let [sums, squares] = [view, &view.map(|level| level * level)]

@@ -59,9 +59,14 @@ pub(super) fn measure(overlap: &Overlap) -> Vec<Block> {
     let starts = |side: usize| ((side.saturating_sub(SIDE) % SIDE + SIDE) / 2 % SIDE..side).step_by(SIDE);
     let corners = starts(overlap.planes[0].height).flat_map(|y| starts(overlap.planes[0].width).map(move |x| [x, y]));
     let is_inside = |&[x, y]: &[usize; 2]| {
-        [y, y + SIDE - 1].into_iter().all(|y| overlap.contains(x, y) && overlap.contains(x + SIDE - 1, y))
+        [y, y + SIDE - 1]
+            .into_iter()
+            .all(|y| overlap.contains(x, y) && overlap.contains(x + SIDE - 1, y))
     };
-    corners.filter(is_inside).map(|corner| block(&overlap.planes, corner)).collect()
+    corners
+        .filter(is_inside)
+        .map(|corner| block(&overlap.planes, corner))
+        .collect()
 }
 
 /// The correlation of the details, along the axis where it is worse: lines of other words agree from top to bottom.
@@ -124,7 +129,12 @@ struct Side {
 }
 
 fn side(plane: &Plane, [x, y]: [usize; 2]) -> Side {
-    let mut side = Side { mean: 0.0, values: [0.0; AREA], gradient: [[0.0; AREA]; 2], curvature: [0.0; AREA] };
+    let mut side = Side {
+        mean: 0.0,
+        values: [0.0; AREA],
+        gradient: [[0.0; AREA]; 2],
+        curvature: [0.0; AREA],
+    };
     for row in 0..SIDE {
         let line = |dy: usize| &plane.values[(y + row + dy - 1) * plane.width + x - 1..][..SIDE + 2];
         let (above, here, below) = (line(0), line(1), line(2));
@@ -144,10 +154,18 @@ fn side(plane: &Plane, [x, y]: [usize; 2]) -> Side {
 fn block(planes: &[Plane; 2], corner: [usize; 2]) -> Block {
     let (a, b) = (side(&planes[0], corner), side(&planes[1], corner));
     // Both are brought to the contrast that lies between theirs.
-    let gain = ((dot(&b.values, &b.values) + FAINT) / (dot(&a.values, &a.values) + FAINT)).sqrt().sqrt();
+    let gain = ((dot(&b.values, &b.values) + FAINT) / (dot(&a.values, &a.values) + FAINT))
+        .sqrt()
+        .sqrt();
     let shared = |a, b| mix(a, gain / 2.0, b, 0.5 / gain);
-    let (difference, values) = (mix(&a.values, gain, &b.values, -1.0 / gain), shared(&a.values, &b.values));
-    let (gx, gy) = (shared(&a.gradient[0], &b.gradient[0]), shared(&a.gradient[1], &b.gradient[1]));
+    let (difference, values) = (
+        mix(&a.values, gain, &b.values, -1.0 / gain),
+        shared(&a.values, &b.values),
+    );
+    let (gx, gy) = (
+        shared(&a.gradient[0], &b.gradient[0]),
+        shared(&a.gradient[1], &b.gradient[1]),
+    );
     let (mean_x, mean_y) = (mean(&gx), mean(&gy));
     let squares = [&a, &b].map(|side| side.gradient.each_ref().map(|gradient| dot(gradient, gradient)));
     let agreement = [0, 1].map(|axis| {
@@ -163,7 +181,11 @@ fn block(planes: &[Plane; 2], corner: [usize; 2]) -> Block {
         means: [a.mean, b.mean],
         energies: squares.map(|[x, y]| x + y),
         agreement,
-        tensor: [dot(&gx, &gx) - mean_x * mean_x, dot(&gx, &gy) - mean_x * mean_y, dot(&gy, &gy) - mean_y * mean_y],
+        tensor: [
+            dot(&gx, &gx) - mean_x * mean_x,
+            dot(&gx, &gy) - mean_x * mean_y,
+            dot(&gy, &gy) - mean_y * mean_y,
+        ],
         pull: [dot(&gx, &difference), dot(&gy, &difference)],
         residual: dot(&difference, &difference),
         blur: (2.0 * dot(&curvature, &difference) / own, own.sqrt()),

@@ -39,8 +39,11 @@ pub(super) fn noise(overlap: &Overlap, blocks: &[Block]) -> f32 {
     // Compression leaves a white ground as it is, but not the thing on it.
     let is_shaded = |block: &&Block| SHADED.contains(&energy(block)) && block.means.iter().all(|mean| *mean < WHITE);
     let shaded: Vec<f32> = blocks.iter().filter(is_shaded).map(difference).collect();
-    let in_shades =
-        if shaded.len() as f32 > ENOUGH_SHADED * blocks.len() as f32 { median(shaded.into_iter()) } else { 0.0 };
+    let in_shades = if shaded.len() as f32 > ENOUGH_SHADED * blocks.len() as f32 {
+        median(shaded.into_iter())
+    } else {
+        0.0
+    };
     let usual = median(blocks.iter().map(energy));
     median(blocks.iter().filter(|block| energy(block) <= usual).map(difference)).max(in_shades)
 }
@@ -52,9 +55,15 @@ pub(super) fn regions(overlap: &Overlap, noise: f32, leeway: &Plane) -> Vec<Regi
     let mut cells = vec![Vec::new(); columns * ours.height.div_ceil(CELL)];
     let (base, per_edge) = (BASE + PER_NOISE * noise, PER_EDGE.0 + PER_EDGE.1 * noise);
     for (y, span) in overlap.spans.iter().enumerate() {
-        let differences =
-            ours.row(y)[span.clone()].iter().zip(&theirs.row(y)[span.clone()]).map(|(a, b)| (a - b).abs());
-        for (x, difference) in span.clone().zip(differences).filter(|(_, difference)| *difference > base) {
+        let differences = ours.row(y)[span.clone()]
+            .iter()
+            .zip(&theirs.row(y)[span.clone()])
+            .map(|(a, b)| (a - b).abs());
+        for (x, difference) in span
+            .clone()
+            .zip(differences)
+            .filter(|(_, difference)| *difference > base)
+        {
             let excess =
                 difference - base - leeway.at(x / STEP, y / STEP) - per_edge * edge(ours, x, y).min(edge(theirs, x, y));
             if excess > 0.0 {
@@ -69,21 +78,37 @@ pub(super) fn regions(overlap: &Overlap, noise: f32, leeway: &Plane) -> Vec<Regi
 
 /// How much a small shift or blur changes this pixel.
 fn edge(plane: &Plane, x: usize, y: usize) -> f32 {
-    let around = [plane.at(x - 1, y), plane.at(x + 1, y), plane.at(x, y - 1), plane.at(x, y + 1)];
+    let around = [
+        plane.at(x - 1, y),
+        plane.at(x + 1, y),
+        plane.at(x, y - 1),
+        plane.at(x, y + 1),
+    ];
     around.iter().map(|level| (level - plane.at(x, y)).abs()).sum::<f32>() / 2.0
 }
 
 /// Empties the cell `start` and all that hang together with it.
 fn gather(cells: &mut [Vec<([usize; 2], f32)>], columns: usize, start: usize, least: f32) -> Region {
-    let mut region = Region { pixels: Vec::new(), bounds: [[usize::MAX; 2], [0; 2]], weight: 0.0 };
-    let mut open = if cells[start].is_empty() { Vec::new() } else { vec![start] };
+    let mut region = Region {
+        pixels: Vec::new(),
+        bounds: [[usize::MAX; 2], [0; 2]],
+        weight: 0.0,
+    };
+    let mut open = if cells[start].is_empty() {
+        Vec::new()
+    } else {
+        vec![start]
+    };
     while let Some(cell) = open.pop() {
         if cells[cell].is_empty() {
             continue;
         }
         for (pixel, excess) in std::mem::take(&mut cells[cell]) {
             let [low, high] = region.bounds;
-            region.bounds = [[0, 1].map(|i| low[i].min(pixel[i])), [0, 1].map(|i| high[i].max(pixel[i]))];
+            region.bounds = [
+                [0, 1].map(|i| low[i].min(pixel[i])),
+                [0, 1].map(|i| high[i].max(pixel[i])),
+            ];
             region.weight += excess / least;
             region.pixels.push(pixel);
         }

@@ -63,12 +63,20 @@ fn centre(cell: [usize; 2]) -> [usize; 2] {
 
 impl<'a> Colours<'a> {
     pub(super) fn new(overlap: &'a Overlap<'a>) -> Self {
-        let (columns, rows) = (overlap.planes[0].width.div_ceil(STEP), overlap.planes[0].height.div_ceil(STEP));
+        let (columns, rows) = (
+            overlap.planes[0].width.div_ceil(STEP),
+            overlap.planes[0].height.div_ceil(STEP),
+        );
         let planes = [0, 1].map(|side| {
             let (picture, map) = (overlap.pictures[side], overlap.maps[side]);
             let sigma = map.scale() * STEP as f32 / COLOUR_STEP as f32 / 2.0;
-            let channels = picture.colour.each_ref().map(|channel| channel.map(f32::from).blurred(sigma));
-            let map = map.then(Affine::scaling(picture.size()).inverse()).then(Affine::scaling(channels[0].size()));
+            let channels = picture
+                .colour
+                .each_ref()
+                .map(|channel| channel.map(f32::from).blurred(sigma));
+            let map = map
+                .then(Affine::scaling(picture.size()).inverse())
+                .then(Affine::scaling(channels[0].size()));
             Plane::from_fn(columns, rows, |x, y| {
                 let place = map.apply(centre([x, y]).map(|at| at as f32));
                 channels.each_ref().map(|channel| channel.sample(place))
@@ -77,11 +85,17 @@ impl<'a> Colours<'a> {
         // Colour bleeds further than levels do.
         let is_inside = |&cell: &[usize; 2]| {
             let ([x, y], reach) = (centre(cell), STEP / 2);
-            [y - reach, y + reach].into_iter().all(|y| overlap.contains(x - reach, y) && overlap.contains(x + reach, y))
+            [y - reach, y + reach]
+                .into_iter()
+                .all(|y| overlap.contains(x - reach, y) && overlap.contains(x + reach, y))
         };
-        let cells: Vec<_> = (0..rows).flat_map(|y| (0..columns).map(move |x| [x, y])).filter(is_inside).collect();
-        let [ours, theirs] =
-            planes.each_ref().map(|plane| cells.iter().map(|&[x, y]| strength(plane.at(x, y))).fold(0.0, f32::max));
+        let cells: Vec<_> = (0..rows)
+            .flat_map(|y| (0..columns).map(move |x| [x, y]))
+            .filter(is_inside)
+            .collect();
+        let [ours, theirs] = planes
+            .each_ref()
+            .map(|plane| cells.iter().map(|&[x, y]| strength(plane.at(x, y))).fold(0.0, f32::max));
         Self {
             overlap,
             planes,
@@ -94,8 +108,12 @@ impl<'a> Colours<'a> {
     /// Whether each picture has one hue at most.
     pub(super) fn are_of_one_hue(&self) -> bool {
         self.planes.iter().all(|plane| {
-            let colours =
-                || self.cells.iter().map(|&[x, y]| plane.at(x, y)).filter(|&colour| strength(colour) > GREY.1);
+            let colours = || {
+                self.cells
+                    .iter()
+                    .map(|&[x, y]| plane.at(x, y))
+                    .filter(|&colour| strength(colour) > GREY.1)
+            };
             let sum = colours().fold([0.0; 2], |sum, colour| [sum[0] + colour[0], sum[1] + colour[1]]);
             strength(sum) >= ONE_HUE * colours().map(strength).sum::<f32>()
         })
@@ -105,9 +123,18 @@ impl<'a> Colours<'a> {
     /// `change` is that of the brightness.
     pub(super) fn leeway(&self, change: f32) -> Plane {
         let [ours, theirs] = &self.planes;
-        let per_colour = LEAK * if self.one_is_grey { 1.0 } else { (change / STRONG_CHANGE).min(1.0) };
+        let per_colour = LEAK
+            * if self.one_is_grey {
+                1.0
+            } else {
+                (change / STRONG_CHANGE).min(1.0)
+            };
         Plane::from_fn(ours.width, ours.height, |x, y| {
-            let per_change = if change > 0.0 && self.is_clipped([x, y]) { PER_CHANGE.1 } else { PER_CHANGE.0 };
+            let per_change = if change > 0.0 && self.is_clipped([x, y]) {
+                PER_CHANGE.1
+            } else {
+                PER_CHANGE.0
+            };
             per_colour * strength(ours.at(x, y)).max(strength(theirs.at(x, y))) + per_change * change
         })
     }
@@ -120,13 +147,19 @@ impl<'a> Colours<'a> {
         }
         let is_free = |&cell: &[usize; 2]| {
             let at = centre(cell);
-            let covers = |Region { bounds: [low, high], .. }: &Region| {
+            let covers = |Region {
+                              bounds: [low, high], ..
+                          }: &Region| {
                 (0..2).all(|i| at[i] + 2 * STEP > low[i] && at[i] < high[i] + 2 * STEP)
             };
             !regions.iter().any(covers)
         };
-        let (clipped, cells): (Vec<_>, Vec<_>) =
-            self.cells.iter().copied().filter(is_free).partition(|&cell| other_brightness && self.is_clipped(cell));
+        let (clipped, cells): (Vec<_>, Vec<_>) = self
+            .cells
+            .iter()
+            .copied()
+            .filter(is_free)
+            .partition(|&cell| other_brightness && self.is_clipped(cell));
         let [ours, theirs] = &self.planes;
         let pairs = || cells.iter().map(|&[x, y]| (ours.at(x, y), theirs.at(x, y)));
         let ratios = pairs().map(|(a, b)| ((strength(b) + 1.0) / (strength(a) + 1.0), strength(a).min(strength(b))));
@@ -141,7 +174,10 @@ impl<'a> Colours<'a> {
                 .filter(|&&cell| is_off(&ours, theirs, cell, least) || is_off(theirs, &ours, cell, least))
                 .count()
         };
-        let of_other_hue = clipped.iter().filter(|&&[x, y]| is_other_hue(ours.at(x, y), theirs.at(x, y))).count();
+        let of_other_hue = clipped
+            .iter()
+            .filter(|&&[x, y]| is_other_hue(ours.at(x, y), theirs.at(x, y)))
+            .count();
         let off = off(gain, tint).min(off(1.0, [0.0; 2])) + of_other_hue;
         let more_saturated = !other_brightness && gain.ln().abs() > VISIBLE.1;
         Verdict {
@@ -156,7 +192,9 @@ impl<'a> Colours<'a> {
             let [cb, cr] = self.planes[side].at(cell[0], cell[1]);
             // What red, green and blue have more than the level, as in JPEG.
             let level = self.overlap.planes[side].sample([x as f32, y as f32]);
-            [1.402 * cr, -0.344 * cb - 0.714 * cr, 1.772 * cb].iter().any(|more| !UNCLIPPED.contains(&(level + more)))
+            [1.402 * cr, -0.344 * cb - 0.714 * cr, 1.772 * cb]
+                .iter()
+                .any(|more| !UNCLIPPED.contains(&(level + more)))
         })
     }
 }
@@ -175,7 +213,9 @@ fn is_off(ours: &Plane<Point>, theirs: &Plane<Point>, [x, y]: [usize; 2], least:
     let near = |at: usize, count: usize| at.saturating_sub(1)..(at + 2).min(count);
     let nearest = [0, 1].map(|i| {
         let around = near(y, theirs.height).flat_map(|y| near(x, theirs.width).map(move |x| theirs.at(x, y)[i]));
-        let (low, high) = around.fold((f32::MAX, f32::MIN), |(low, high), value| (low.min(value), high.max(value)));
+        let (low, high) = around.fold((f32::MAX, f32::MIN), |(low, high), value| {
+            (low.min(value), high.max(value))
+        });
         colour[i].max(low).min(high)
     });
     distance(colour, nearest) > tolerance

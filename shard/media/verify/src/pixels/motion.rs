@@ -22,10 +22,17 @@ fn shifts(block: &Block) -> [(Point, f32, f32); 2] {
     let [xx, xy, yy] = block.tensor;
     let (middle, spread) = ((xx + yy) / 2.0, (((xx - yy) / 2.0).powi(2) + xy * xy).sqrt());
     let cosine = ((xx - yy) / 2.0 / spread.max(f32::EPSILON)).clamp(-1.0, 1.0);
-    let (x, y) = (((1.0 + cosine) / 2.0).sqrt(), ((1.0 - cosine) / 2.0).sqrt().copysign(xy));
+    let (x, y) = (
+        ((1.0 + cosine) / 2.0).sqrt(),
+        ((1.0 - cosine) / 2.0).sqrt().copysign(xy),
+    );
     [([x, y], middle + spread), ([-y, x], middle - spread)].map(|(direction, energy)| {
         let energy = energy.max(0.01);
-        (direction, energy, (direction[0] * block.pull[0] + direction[1] * block.pull[1]) / energy)
+        (
+            direction,
+            energy,
+            (direction[0] * block.pull[0] + direction[1] * block.pull[1]) / energy,
+        )
     })
 }
 
@@ -38,21 +45,44 @@ pub(super) fn correction(blocks: &[Block], [width, height]: Point) -> Affine {
             let [x, y] = [block.centre()[0] / width - 0.5, block.centre()[1] / height - 0.5];
             for ([u, v], energy, shift) in shifts(block) {
                 let factors = [u * x, v * x, u * y, v * y, u, v];
-                let miss = shift - factors.iter().zip(terms).map(|(factor, term)| factor * term).sum::<f32>();
-                let doubt = if round == 0 { 1.0 } else { 1.0 + (miss / SHIFTED).powi(2) };
-                fit.add(factors, shift, block.correlation().powi(2) * energy / (block.residual + NOISE) / doubt);
+                let miss = shift
+                    - factors
+                        .iter()
+                        .zip(terms)
+                        .map(|(factor, term)| factor * term)
+                        .sum::<f32>();
+                let doubt = if round == 0 {
+                    1.0
+                } else {
+                    1.0 + (miss / SHIFTED).powi(2)
+                };
+                fit.add(
+                    factors,
+                    shift,
+                    block.correlation().powi(2) * energy / (block.residual + NOISE) / doubt,
+                );
             }
         }
         terms = fit.solve();
     }
     let [a, b, c, d, e, f] = terms;
-    Affine([1.0 + a / width, b / width, c / height, 1.0 + d / height, e - (a + c) / 2.0, f - (b + d) / 2.0])
+    Affine([
+        1.0 + a / width,
+        b / width,
+        c / height,
+        1.0 + d / height,
+        e - (a + c) / 2.0,
+        f - (b + d) / 2.0,
+    ])
 }
 
 /// The share of the blocks with details that have moved, in pictures blurred by `blur` pixels.
 pub(super) fn moved(blocks: &[Block], blur: f32) -> f32 {
     let has_moved = |block: &&Block| {
-        let explained: f32 = shifts(block).iter().map(|(_, energy, shift)| energy * shift * shift).sum();
+        let explained: f32 = shifts(block)
+            .iter()
+            .map(|(_, energy, shift)| energy * shift * shift)
+            .sum();
         let least = (SHIFTED * (1.0 + blur / 2.0)).powi(2) * (block.tensor[0] + block.tensor[2]);
         explained > least.max(EXPLAINED * (block.residual + NOISE))
     };

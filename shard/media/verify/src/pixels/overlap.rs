@@ -29,18 +29,32 @@ impl<'a> Overlap<'a> {
     /// `map` takes pixels of `first` to pixels of `second`. `None` if they do not overlap.
     pub(crate) fn new(first: &'a Picture, second: &'a Picture, map: Affine) -> Option<Self> {
         let first_is_finer = map.scale() < 1.0;
-        let (pictures, map) = if first_is_finer { ([second, first], map.inverse()) } else { ([first, second], map) };
+        let (pictures, map) = if first_is_finer {
+            ([second, first], map.inverse())
+        } else {
+            ([first, second], map)
+        };
         let reached = corners(pictures[1].size()).map(|corner| map.inverse().apply(corner));
         let [columns, rows] = [0, 1].map(|axis| {
-            let (low, high) = reached.iter().fold((f32::MAX, 0.0_f32), |(l, h), p| (l.min(p[axis]), h.max(p[axis])));
+            let (low, high) = reached
+                .iter()
+                .fold((f32::MAX, 0.0_f32), |(l, h), p| (l.min(p[axis]), h.max(p[axis])));
             low as usize..high.ceil().min(pictures[0].size()[axis]) as usize
         });
         if columns.is_empty() || rows.is_empty() {
             return None;
         }
-        let mut coarser = Plane { width: columns.len(), height: rows.len(), values: Vec::new() };
+        let mut coarser = Plane {
+            width: columns.len(),
+            height: rows.len(),
+            values: Vec::new(),
+        };
         for y in rows.clone() {
-            coarser.values.extend(pictures[0].grey.row(y)[columns.clone()].iter().map(|&level| f32::from(level)));
+            coarser.values.extend(
+                pictures[0].grey.row(y)[columns.clone()]
+                    .iter()
+                    .map(|&level| f32::from(level)),
+            );
         }
         let coarser = coarser.blurred(SMOOTHING);
         // A pixel is a blur of about half its side by itself.
@@ -48,14 +62,25 @@ impl<'a> Overlap<'a> {
         let finer = pictures[1].grey.map(f32::from).blurred(sigma);
         let origin = Affine::shift([columns.start as f32, rows.start as f32]);
         let (maps, planes) = ([origin, origin.then(map)], [coarser.clone(), coarser]);
-        let mut overlap = Self { pictures, maps, planes, spans: Vec::new(), finer, first_is_finer };
+        let mut overlap = Self {
+            pictures,
+            maps,
+            planes,
+            spans: Vec::new(),
+            finer,
+            first_is_finer,
+        };
         overlap.correct(Affine::IDENTITY);
         Some(overlap)
     }
 
     /// Turns the values of the coarser and the finer picture into those of the first and the second.
     pub(super) fn in_order<T>(&self, [coarser, finer]: [T; 2]) -> [T; 2] {
-        if self.first_is_finer { [finer, coarser] } else { [coarser, finer] }
+        if self.first_is_finer {
+            [finer, coarser]
+        } else {
+            [coarser, finer]
+        }
     }
 
     /// From pixels of the first picture to pixels of the second.
@@ -79,7 +104,8 @@ impl<'a> Overlap<'a> {
             }
             // In pieces, since only those near the edge take the slow way.
             for (x, piece) in (0..).step_by(32).zip(row.chunks_mut(32)) {
-                self.finer.sample_line(map.apply([x as f32 + 0.5, y as f32 + 0.5]), [map.0[0], map.0[1]], piece);
+                self.finer
+                    .sample_line(map.apply([x as f32 + 0.5, y as f32 + 0.5]), [map.0[0], map.0[1]], piece);
             }
         }
         self.maps[1] = map;
@@ -95,10 +121,17 @@ impl<'a> Overlap<'a> {
                 let (start, step, inset) = (map.apply([0.0, y])[axis], map.0[axis], margin * map.scale());
                 let step = if step.abs() < f32::EPSILON { f32::EPSILON } else { step };
                 let ends = [inset, self.finer.size()[axis] - inset].map(|edge| (edge - start) / step);
-                (low, high) = (low.max(ends[usize::from(step < 0.0)]), high.min(ends[usize::from(step > 0.0)]));
+                (low, high) = (
+                    low.max(ends[usize::from(step < 0.0)]),
+                    high.min(ends[usize::from(step > 0.0)]),
+                );
             }
             let is_inside = low < high && (margin..=height - margin).contains(&y);
-            if is_inside { low.round() as usize..high.round() as usize } else { 0..0 }
+            if is_inside {
+                low.round() as usize..high.round() as usize
+            } else {
+                0..0
+            }
         };
         self.spans = (0..self.planes[0].height).map(span).collect();
     }

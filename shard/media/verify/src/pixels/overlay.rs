@@ -62,7 +62,11 @@ pub(super) fn explain(overlap: &Overlap, regions: &[Region], has_plain_ground: b
         && !is_written_in
         && main.is_mark(overlap.size())
         && regions.iter().all(|region| lies_on(overlap, region, side));
-    if is_overlay { Changed::Overlay(side) } else { Changed::Content }
+    if is_overlay {
+        Changed::Overlay(side)
+    } else {
+        Changed::Content
+    }
 }
 
 /// Whether a region was laid on picture `side`.
@@ -115,12 +119,19 @@ fn hidden(overlap: &Overlap, region: &Region, side: usize) -> f32 {
         |[x, y]: [usize; 2]| [side, 1 - side].map(|side| distance(overlap.planes[side].gradient(x, y), [0.0; 2]));
     let [low, high] = region.bounds;
     let around = |i: usize| (low[i].saturating_sub(SURROUNDINGS)..=high[i] + SURROUNDINGS).step_by(2);
-    let places = around(1).flat_map(|y| around(0).map(move |x| [x, y])).filter(|&[x, y]| overlap.contains(x, y));
-    let shared = places.map(steepness).filter(|[ours, theirs]| !is_own(*theirs, *ours + PLAIN));
+    let places = around(1)
+        .flat_map(|y| around(0).map(move |x| [x, y]))
+        .filter(|&[x, y]| overlap.contains(x, y));
+    let shared = places
+        .map(steepness)
+        .filter(|[ours, theirs]| !is_own(*theirs, *ours + PLAIN));
     let shared = shared.map(|[ours, theirs]| ours.min(theirs));
     let legible = (quantile(shared, STANDS_OUT) + LEGIBLE.0).min(LEGIBLE.1);
     let edges = region.pixels.iter().map(|&pixel| steepness(pixel));
-    edges.filter(|&[ours, theirs]| ours > legible && is_own(ours, theirs)).count() as f32 / region.pixels.len() as f32
+    edges
+        .filter(|&[ours, theirs]| ours > legible && is_own(ours, theirs))
+        .count() as f32
+        / region.pixels.len() as f32
 }
 
 fn is_own(edge: f32, in_the_other: f32) -> bool {

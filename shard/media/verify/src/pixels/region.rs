@@ -39,7 +39,12 @@ impl Region {
     /// The solid band on which a caption is written.
     pub(super) fn is_plate(&self) -> bool {
         let [width, height] = self.size();
-        let long = || self.runs().into_iter().filter(|&length| length as f32 >= PLATE.1 * width).count();
+        let long = || {
+            self.runs()
+                .into_iter()
+                .filter(|&length| length as f32 >= PLATE.1 * width)
+                .count()
+        };
         width >= SMALLEST_PLATE[0].max(LINE * height)
             && height >= SMALLEST_PLATE[1]
             && long() as f32 >= PLATE.0 * height
@@ -53,6 +58,9 @@ impl Region {
     fn runs(&self) -> Vec<usize> {
         let mut pixels: Vec<_> = self.pixels.iter().map(|&[x, y]| y << 16 | x).collect();
         pixels.sort_unstable();
-        pixels.chunk_by(|left, right| left + 1 == *right).map(<[_]>::len).collect()
+        pixels
+            .chunk_by(|left, right| left + 1 == *right)
+            .map(<[_]>::len)
+            .collect()
     }
 }

@@ -14,7 +14,11 @@ const STRONGEST: f32 = 16.0;
 /// Returns the blur that was added, in pixels, the index of the picture that had it already, and the blocks after it.
 pub(super) fn equalise(overlap: &mut Overlap, mut blocks: Vec<Block>) -> (f32, usize, Vec<Block>) {
     let estimate = |blocks: &[Block]| {
-        weighted_median(blocks.iter().map(|block| (block.blur.0, block.blur.1 * block.correlation().max(0.0))))
+        weighted_median(
+            blocks
+                .iter()
+                .map(|block| (block.blur.0, block.blur.1 * block.correlation().max(0.0))),
+        )
     };
     let finer_is_sharper = estimate(&blocks) > 0.0;
     let (sharper, sign) = (usize::from(finer_is_sharper), if finer_is_sharper { 1.0 } else { -1.0 });

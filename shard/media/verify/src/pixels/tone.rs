@@ -52,8 +52,16 @@ impl Curve {
 
 /// Brings one picture to the tones of the other.
 pub(super) fn equalise(overlap: &mut Overlap, blocks: &[Block]) -> Tone {
-    let levels = |[x, y]: [usize; 2]| overlap.planes.each_ref().map(|plane| plane.at(x + SIDE / 2, y + SIDE / 2));
-    let mut pairs: Vec<[f32; 2]> = blocks.iter().flat_map(|block| [block.means, levels(block.corner)]).collect();
+    let levels = |[x, y]: [usize; 2]| {
+        overlap
+            .planes
+            .each_ref()
+            .map(|plane| plane.at(x + SIDE / 2, y + SIDE / 2))
+    };
+    let mut pairs: Vec<[f32; 2]> = blocks
+        .iter()
+        .flat_map(|block| [block.means, levels(block.corner)])
+        .collect();
     // What was clipped cannot be brought back, so the other picture is clipped too.
     let clipped = |side: usize| pairs.iter().filter(|pair| !UNCLIPPED.contains(&pair[side])).count();
     let changed = usize::from(clipped(1) < clipped(0));
@@ -65,16 +73,23 @@ pub(super) fn equalise(overlap: &mut Overlap, blocks: &[Block]) -> Tone {
     if left(curve) >= MOST_LEFT * left(Curve([0.0; 4])) {
         return Tone::default();
     }
-    overlap.planes[changed].values.iter_mut().for_each(|level| *level = curve.apply(*level));
+    overlap.planes[changed]
+        .values
+        .iter_mut()
+        .for_each(|level| *level = curve.apply(*level));
     let mean = |of: &dyn Fn(f32) -> f32| pairs.iter().map(|[from, _]| of(*from)).sum::<f32>() / pairs.len() as f32;
     let middle = mean(&|level| level);
     let spread = |of: &dyn Fn(f32) -> f32| mean(&|level| (of(level) - of(middle)).abs()) + VISIBLE;
     let contrast = spread(&|level| curve.apply(level)) / spread(&|level| level);
     let change = mean(&|level| (curve.apply(level) - level).abs());
     let is_reversed = curve.apply(middle + 16.0) < curve.apply(middle - 16.0);
-    let steps =
-        blocks.iter().map(|block| block.means).filter(|means| means.iter().any(|mean| UNCLIPPED.contains(mean)));
-    let (sum, count) = steps.fold((0.0, 0.0), |(sum, count), [ours, theirs]| (sum + ours - theirs, count + 1.0_f32));
+    let steps = blocks
+        .iter()
+        .map(|block| block.means)
+        .filter(|means| means.iter().any(|mean| UNCLIPPED.contains(mean)));
+    let (sum, count) = steps.fold((0.0, 0.0), |(sum, count), [ours, theirs]| {
+        (sum + ours - theirs, count + 1.0_f32)
+    });
     Tone {
         burnt: burnt.filter(|_| change > VISIBLE),
         shade: sum.abs() / count.max(1.0),
@@ -85,7 +100,12 @@ pub(super) fn equalise(overlap: &mut Overlap, blocks: &[Block]) -> Tone {
 
 /// A darkened copy has fewer clipped places, too, but no shades in them.
 fn is_burnt(pairs: &[[f32; 2]], side: usize) -> bool {
-    let others = || pairs.iter().filter(|pair| pair[side] > BURNT.1).map(|pair| pair[1 - side]);
+    let others = || {
+        pairs
+            .iter()
+            .filter(|pair| pair[side] > BURNT.1)
+            .map(|pair| pair[1 - side])
+    };
     others().count() >= BURNT.0 && quantile(others(), 0.9) - quantile(others(), 0.1) > BURNT.2
 }
 

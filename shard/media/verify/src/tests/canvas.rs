@@ -16,7 +16,9 @@ pub(super) struct Canvas([Plane; 3]);
 pub(super) fn dice(seed: u64) -> impl FnMut() -> f32 {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     move || {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        state = state
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (state >> 40) as f32 / (1 << 24) as f32
     }
 }
@@ -37,7 +39,11 @@ impl Canvas {
         for i in 0..500 {
             let level = 50.0 + 110.0 * roll();
             let colour = [0; 3].map(|_| level + 50.0 * roll() - 25.0);
-            canvas = canvas.disc([240.0 * roll(), 180.0 * roll()], 2.0 + 600.0 / (i as f32 + 12.0), colour);
+            canvas = canvas.disc(
+                [240.0 * roll(), 180.0 * roll()],
+                2.0 + 600.0 / (i as f32 + 12.0),
+                colour,
+            );
         }
         canvas.blurred(0.8)
     }
@@ -70,7 +76,10 @@ impl Canvas {
     }
 
     fn set(&mut self, x: usize, y: usize, colour: Colour) {
-        self.0.iter_mut().zip(colour).for_each(|(plane, value)| plane.values[y * plane.width + x] = value);
+        self.0
+            .iter_mut()
+            .zip(colour)
+            .for_each(|(plane, value)| plane.values[y * plane.width + x] = value);
     }
 
     pub(super) fn at(&self, point: Point) -> Colour {
@@ -82,7 +91,11 @@ impl Canvas {
         let (back, size) = (map.inverse(), self.0[0].size());
         Self::from_fn(ground.0[0].width, ground.0[0].height, |point| {
             let ours = back.apply(point);
-            if (0..2).all(|i| (0.0..size[i]).contains(&ours[i])) { self.at(ours) } else { ground.at(point) }
+            if (0..2).all(|i| (0.0..size[i]).contains(&ours[i])) {
+                self.at(ours)
+            } else {
+                ground.at(point)
+            }
         })
     }
 

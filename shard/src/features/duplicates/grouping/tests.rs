@@ -13,7 +13,10 @@ fn truth(a: Identity, b: Identity) -> Option<Relation> {
         3..=4 => DuplicateKind::AnotherShot,
         _ => return None,
     };
-    Some(Relation { kind: kind.into(), ..identical() })
+    Some(Relation {
+        kind: kind.into(),
+        ..identical()
+    })
 }
 
 fn image(id: usize, place: u8, pixels: u64, linked: impl Iterator<Item = u8>) -> Entry {
@@ -22,10 +25,19 @@ fn image(id: usize, place: u8, pixels: u64, linked: impl Iterator<Item = u8>) ->
         relation: truth([place; 16], [other; 16]),
         ..Match::default()
     };
-    let mut entry = Entry { id: id.to_string(), identity: [place; 16], ..Entry::default() };
+    let mut entry = Entry {
+        id: id.to_string(),
+        identity: [place; 16],
+        ..Entry::default()
+    };
     entry.merits.is_sound = true;
-    (entry.merits.pixels, entry.matches) =
-        (pixels, Matches { matches: linked.map(found).collect(), ..Matches::default() });
+    (entry.merits.pixels, entry.matches) = (
+        pixels,
+        Matches {
+            matches: linked.map(found).collect(),
+            ..Matches::default()
+        },
+    );
     entry
 }
 
@@ -33,7 +45,10 @@ fn image(id: usize, place: u8, pixels: u64, linked: impl Iterator<Item = u8>) ->
 fn grouped(images: Vec<Entry>) -> BTreeMap<usize, usize> {
     let mut graph = Graph::new(images);
     loop {
-        let Groups { representatives, in_doubt } = graph.groups();
+        let Groups {
+            representatives,
+            in_doubt,
+        } = graph.groups();
         if in_doubt.is_empty() {
             let id = |at: usize| graph.images[at].id.parse().unwrap();
             return representatives
@@ -42,8 +57,10 @@ fn grouped(images: Vec<Entry>) -> BTreeMap<usize, usize> {
                 .filter_map(|(at, representative)| Some((id(at), id((*representative)?))))
                 .collect();
         }
-        for (a, b) in
-            in_doubt.into_iter().map(|(a, b)| (graph.images[a].identity, graph.images[b].identity)).collect::<Vec<_>>()
+        for (a, b) in in_doubt
+            .into_iter()
+            .map(|(a, b)| (graph.images[a].identity, graph.images[b].identity))
+            .collect::<Vec<_>>()
         {
             graph.relations.insert(pair(a, b), truth(a, b));
         }
@@ -68,15 +85,26 @@ fn separated_images_are_in_different_groups_even_if_they_are_identical() {
 
 #[test]
 fn a_crowd_is_split_and_nobody_is_left_over() {
-    let groups = grouped((0..MAX_GROUP_IMAGES + 2).map(|id| image(id, 1, 1, [].into_iter())).collect());
-    assert_eq!((groups.len(), groups[&(MAX_GROUP_IMAGES + 1)]), (MAX_GROUP_IMAGES + 2, MAX_GROUP_IMAGES));
+    let groups = grouped(
+        (0..MAX_GROUP_IMAGES + 2)
+            .map(|id| image(id, 1, 1, [].into_iter()))
+            .collect(),
+    );
+    assert_eq!(
+        (groups.len(), groups[&(MAX_GROUP_IMAGES + 1)]),
+        (MAX_GROUP_IMAGES + 2, MAX_GROUP_IMAGES)
+    );
 }
 
 #[test]
 fn a_part_is_the_centre_only_if_it_has_more_pixels_than_the_whole() {
     for (pixels, representative) in [(100, 1), (101, 0)] {
         let mut part = image(0, 1, pixels, [2].into_iter());
-        part.matches.matches[0].relation.as_mut().unwrap().set_kind(DuplicateKind::PartOf);
+        part.matches.matches[0]
+            .relation
+            .as_mut()
+            .unwrap()
+            .set_kind(DuplicateKind::PartOf);
         assert_eq!(
             grouped(vec![part, image(1, 2, 100, [].into_iter())]),
             [(0, representative), (1, representative)].into()

@@ -45,11 +45,16 @@ impl StoreBuilder<Config, LogStore, StateMachineAdapter, Guard> for Builder {
 #[test]
 fn openrafts_suite() {
     // The suite runs each test on a runtime of its own.
-    tokio::runtime::Runtime::new().unwrap().block_on(async { Suite::test_all(Builder).await.unwrap() });
+    tokio::runtime::Runtime::new()
+        .unwrap()
+        .block_on(async { Suite::test_all(Builder).await.unwrap() });
 }
 
 fn entry(index: u64, bytes: usize) -> Entry {
-    let log_id = LogId { leader_id: Leader { term: 1, node_id: 1 }, index };
+    let log_id = LogId {
+        leader_id: Leader { term: 1, node_id: 1 },
+        index,
+    };
     Entry {
         log_id,
         payload: EntryPayload::Normal(Command(Bytes::from(vec![index as u8; bytes]), ProposalTrace::default())),
@@ -62,7 +67,9 @@ fn id(index: u64) -> LogId {
 
 async fn open(folder: &Path) -> Arc<LogDb> {
     let folder = folder.to_owned();
-    tokio::task::spawn_blocking(move || LogDb::open(&folder, DiskSpace::unchecked()).unwrap()).await.unwrap()
+    tokio::task::spawn_blocking(move || LogDb::open(&folder, DiskSpace::unchecked()).unwrap())
+        .await
+        .unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -89,12 +96,22 @@ async fn a_restart_keeps_the_whole_log() {
         assert_eq!(state.last_purged_log_id, Some(id(9 * u64::from(group))));
         assert_eq!(state.last_log_id, Some(id(91)));
         assert_eq!(log.read_vote().await.unwrap(), Some(vote));
-        assert_eq!(log.read_committed().await.unwrap(), Some(id(85)), "written with the entries after it");
+        assert_eq!(
+            log.read_committed().await.unwrap(),
+            Some(id(85)),
+            "written with the entries after it"
+        );
         let entries = log.try_get_log_entries(..).await.unwrap();
-        let expected: Vec<_> = (9 * u64::from(group) + 1..91).map(|i| entry(i, 50)).chain([entry(91, 10)]).collect();
+        let expected: Vec<_> = (9 * u64::from(group) + 1..91)
+            .map(|i| entry(i, 50))
+            .chain([entry(91, 10)])
+            .collect();
         assert_eq!(entries, expected);
     }
-    assert_eq!(LogStore::open(&db, 3).unwrap().get_log_state().await.unwrap(), LogState::default());
+    assert_eq!(
+        LogStore::open(&db, 3).unwrap().get_log_state().await.unwrap(),
+        LogState::default()
+    );
     db.close().await;
 }
 
@@ -153,16 +170,38 @@ async fn damage_names_group_and_index_and_spares_other_groups() {
     db.close().await;
     flip_last(dir.path(), &[1; 50]);
     let db = open(dir.path()).await;
-    assert_eq!(db.damage.0.lock().keys().copied().collect::<Vec<_>>(), [5], "known before it is read");
-    let error = LogStore::open(&db, 5).unwrap().try_get_log_entries(0..3).await.unwrap_err();
-    assert!(error.to_string().contains("the log of group 5 is damaged at entry 1"), "{error}");
-    assert_eq!(LogStore::open(&db, 4).unwrap().try_get_log_entries(0..3).await.unwrap().len(), 3);
+    assert_eq!(
+        db.damage.0.lock().keys().copied().collect::<Vec<_>>(),
+        [5],
+        "known before it is read"
+    );
+    let error = LogStore::open(&db, 5)
+        .unwrap()
+        .try_get_log_entries(0..3)
+        .await
+        .unwrap_err();
+    assert!(
+        error.to_string().contains("the log of group 5 is damaged at entry 1"),
+        "{error}"
+    );
+    assert_eq!(
+        LogStore::open(&db, 4)
+            .unwrap()
+            .try_get_log_entries(0..3)
+            .await
+            .unwrap()
+            .len(),
+        3
+    );
     db.close().await;
 }
 
 /// Flips a bit in the last occurrence of `bytes` in the log in `folder`.
 fn flip_last(folder: &Path, bytes: &[u8]) {
-    let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|file| file.unwrap().path()).collect();
+    let mut files: Vec<_> = std::fs::read_dir(folder)
+        .unwrap()
+        .map(|file| file.unwrap().path())
+        .collect();
     files.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
     files.sort();
     for path in files.into_iter().rev() {

@@ -30,10 +30,19 @@ impl Group {
         let replica = self.replica(i);
         let after = replica.applied();
         let commands = self.log.iter().skip(after as usize).take(most);
-        let entries: Vec<_> =
-            (after + 1..).zip(commands).map(|(index, c)| CommittedEntry { index, command: Some(c.clone()) }).collect();
+        let entries: Vec<_> = (after + 1..)
+            .zip(commands)
+            .map(|(index, c)| CommittedEntry {
+                index,
+                command: Some(c.clone()),
+            })
+            .collect();
         let last = entries.last()?.index;
-        replica.state.apply(entries, Bytes::from(last.to_be_bytes().to_vec())).unwrap().pop()
+        replica
+            .state
+            .apply(entries, Bytes::from(last.to_be_bytes().to_vec()))
+            .unwrap()
+            .pop()
     }
 
     pub(super) fn propose(&mut self, command: Bytes) -> ImageOutcome {
@@ -55,7 +64,10 @@ impl Group {
                     self.transfer = Some((raft, at, chunks, read));
                 }
                 None if at > self.replica(other).applied() => {
-                    self.replica(other).state.install(raft, Box::new(read.into_iter().map(Ok))).unwrap();
+                    self.replica(other)
+                        .state
+                        .install(raft, Box::new(read.into_iter().map(Ok)))
+                        .unwrap();
                 }
                 None => {}
             },

@@ -36,8 +36,9 @@ impl World {
         let up = self.up();
         let views = self.groups.iter().filter_map(|(id, m)| {
             let members = m.voters.iter().chain(&m.learners).copied();
-            let ready: BTreeSet<_> =
-                members.filter(|n| up.contains(n) && m.copies.get(n) == Some(&GroupModel::FULL)).collect();
+            let ready: BTreeSet<_> = members
+                .filter(|n| up.contains(n) && m.copies.get(n) == Some(&GroupModel::FULL))
+                .collect();
             let all = m.old.iter().flatten().chain(&m.voters).copied().collect();
             Some((
                 *id,
@@ -60,7 +61,12 @@ impl World {
 
     pub(super) fn plan(&self) -> Vec<Step> {
         let (nodes, groups) = self.observed();
-        plan(&ClusterView { metadata: &self.metadata, nodes: &nodes, groups: &groups, may_transfer: true })
+        plan(&ClusterView {
+            metadata: &self.metadata,
+            nodes: &nodes,
+            groups: &groups,
+            may_transfer: true,
+        })
     }
 
     /// Carries out a step like the real leader. `epoch` is that of the plan.
@@ -73,19 +79,39 @@ impl World {
                 let id = self.metadata.groups.iter().map(|g| g.group_id).max().unwrap();
                 let copies = replicas.iter().map(|n| (*n, GroupModel::FULL)).collect();
                 assert!(
-                    self.groups.insert(id, GroupModel { voters, copies, ..GroupModel::default() }).is_none(),
+                    self.groups
+                        .insert(
+                            id,
+                            GroupModel {
+                                voters,
+                                copies,
+                                ..GroupModel::default()
+                            }
+                        )
+                        .is_none(),
                     "{id} again"
                 );
             }
             return;
         }
         let cut_off = self.rng.random_bool(0.2);
-        let Step::ChangeMembers(ChangeMembersRequest { group_id, members_index, change: Some(change) }) = step else {
+        let Step::ChangeMembers(ChangeMembersRequest {
+            group_id,
+            members_index,
+            change: Some(change),
+        }) = step
+        else {
             panic!("{step:?} is neither of the map nor of the members");
         };
         let up = self.up();
         // A retired group no longer exists.
-        let Some(model) = self.groups.get_mut(group_id).filter(|m| m.members_index == *members_index) else { return };
+        let Some(model) = self
+            .groups
+            .get_mut(group_id)
+            .filter(|m| m.members_index == *members_index)
+        else {
+            return;
+        };
         if model.leader.is_none() || !model.has_quorum(&up) {
             return;
         }
@@ -190,6 +216,11 @@ impl World {
                 return;
             }
         }
-        panic!("steps never end: {:?}\n{:#?}\n{:#?}", self.plan(), self.metadata, self.groups);
+        panic!(
+            "steps never end: {:?}\n{:#?}\n{:#?}",
+            self.plan(),
+            self.metadata,
+            self.groups
+        );
     }
 }

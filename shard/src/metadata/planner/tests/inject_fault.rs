@@ -21,9 +21,10 @@ impl World {
     pub(super) fn can_lose(&self, lost: NodeId) -> bool {
         // A late step may make the node a voter, in some group even the only one.
         let chosen = |(step, _): &(Step, u64)| match step {
-            Step::ChangeMembers(ChangeMembersRequest { change: Some(Change::SetVoters(voters)), .. }) => {
-                voters.node_ids.contains(&lost)
-            }
+            Step::ChangeMembers(ChangeMembersRequest {
+                change: Some(Change::SetVoters(voters)),
+                ..
+            }) => voters.node_ids.contains(&lost),
             _ => false,
         };
         if self.late.iter().any(chosen) {
@@ -34,7 +35,8 @@ impl World {
         let gone: BTreeSet<_> = self.nodes.iter().filter(|(_, n)| n.dead).map(|(id, _)| *id).collect();
         let intact = |m: &GroupModel| {
             let all = |set: &BTreeSet<NodeId>| {
-                set.iter().all(|v| !gone.contains(v) && m.copies.get(v) == Some(&GroupModel::FULL))
+                set.iter()
+                    .all(|v| !gone.contains(v) && m.copies.get(v) == Some(&GroupModel::FULL))
             };
             all(&m.voters) && m.old.is_none() && m.has_quorum(&up)
         };
@@ -43,11 +45,17 @@ impl World {
 
     pub(super) fn inject_fault(&mut self) {
         let ids: Vec<NodeId> = self.nodes.iter().filter(|(_, n)| !n.dead).map(|(id, _)| *id).collect();
-        let Some(id) = ids.choose(&mut self.rng).copied() else { return };
+        let Some(id) = ids.choose(&mut self.rng).copied() else {
+            return;
+        };
         match self.rng.random_range(0..19) {
             17 | 18 => {
-                let disk_space =
-                    [DiskSpaceLevel::None, DiskSpaceLevel::None, DiskSpaceLevel::Little, DiskSpaceLevel::Ample];
+                let disk_space = [
+                    DiskSpaceLevel::None,
+                    DiskSpaceLevel::None,
+                    DiskSpaceLevel::Little,
+                    DiskSpaceLevel::Ample,
+                ];
                 self.nodes.get_mut(&id).unwrap().disk_space = *disk_space.choose(&mut self.rng).unwrap();
             }
             16 => {
@@ -87,7 +95,10 @@ impl World {
     }
 
     pub(super) fn die(&mut self, id: NodeId) {
-        *self.nodes.get_mut(&id).unwrap() = SimNode { dead: true, ..SimNode::default() };
+        *self.nodes.get_mut(&id).unwrap() = SimNode {
+            dead: true,
+            ..SimNode::default()
+        };
         for model in self.groups.values_mut() {
             model.copies.remove(&id);
         }
@@ -98,10 +109,21 @@ impl World {
         self.next_node += 1;
         let zone = self.rng.random_range(0..3);
         let node = match instead_of {
-            Some(old) => Node { node_id: id, address: old.address, zone: old.zone, ..Node::default() },
+            Some(old) => Node {
+                node_id: id,
+                address: old.address,
+                zone: old.zone,
+                ..Node::default()
+            },
             None => node(id, zone),
         };
-        self.nodes.insert(id, SimNode { up: true, ..SimNode::default() });
+        self.nodes.insert(
+            id,
+            SimNode {
+                up: true,
+                ..SimNode::default()
+            },
+        );
         assert!(self.command(Command::PutNode(PutNode { node: Some(node) })));
     }
 }

@@ -15,16 +15,29 @@ use crate::metadata::planner::{MAX_MOVES, first};
 impl World {
     /// Checks what must always hold.
     pub(super) fn check(&self) {
-        let mut owned: Vec<_> =
-            self.metadata.groups.iter().flat_map(|g| g.slots.iter().map(|r| (r.first, r.last))).collect();
+        let mut owned: Vec<_> = self
+            .metadata
+            .groups
+            .iter()
+            .flat_map(|g| g.slots.iter().map(|r| (r.first, r.last)))
+            .collect();
         owned.sort_unstable();
         let ends = owned.iter().map(|(_, last)| last + 1);
-        let whole = std::iter::once(0).chain(ends).eq(owned.iter().map(|(first, _)| *first).chain([4096]));
+        let whole = std::iter::once(0)
+            .chain(ends)
+            .eq(owned.iter().map(|(first, _)| *first).chain([4096]));
         assert!(whole, "each slot has one owner: {owned:?}");
-        let mut moving: Vec<_> =
-            self.metadata.slot_moves.iter().flat_map(|m| [m.from_group_id, m.to_group_id]).collect();
+        let mut moving: Vec<_> = self
+            .metadata
+            .slot_moves
+            .iter()
+            .flat_map(|m| [m.from_group_id, m.to_group_id])
+            .collect();
         moving.sort_unstable();
-        assert!(moving.windows(2).all(|w| w[0] != w[1]), "a group is in two moves: {moving:?}");
+        assert!(
+            moving.windows(2).all(|w| w[0] != w[1]),
+            "a group is in two moves: {moving:?}"
+        );
         for group in &self.metadata.groups {
             let model = &self.groups[&group.group_id];
             let distinct: BTreeSet<_> = group.replicas.iter().collect();
@@ -39,7 +52,12 @@ impl World {
     }
 
     pub(super) fn active(&self) -> Vec<NodeId> {
-        self.metadata.nodes.iter().filter(|n| is_active(n)).map(|n| n.node_id).collect()
+        self.metadata
+            .nodes
+            .iter()
+            .filter(|n| is_active(n))
+            .map(|n| n.node_id)
+            .collect()
     }
 
     /// Checks what must hold once the cluster has had time to recover from all faults.
@@ -47,7 +65,15 @@ impl World {
         let up = self.up();
         let usable: BTreeSet<NodeId> = self.active().into_iter().filter(|id| up.contains(id)).collect();
         let enough = usable.len() >= self.replication;
-        let zone = |id: &NodeId| self.metadata.nodes.iter().find(|n| n.node_id == *id).unwrap().zone.clone();
+        let zone = |id: &NodeId| {
+            self.metadata
+                .nodes
+                .iter()
+                .find(|n| n.node_id == *id)
+                .unwrap()
+                .zone
+                .clone()
+        };
         let zones: BTreeSet<_> = usable.iter().map(zone).collect();
         let mut load: BTreeMap<NodeId, usize> = usable.iter().map(|id| (*id, 0)).collect();
         for group in &self.metadata.groups {
@@ -57,7 +83,10 @@ impl World {
             assert!(group.r#move.is_none());
             if enough {
                 assert!(replicas.is_subset(&usable), "{group:?} on {usable:?}");
-                assert_eq!(replicas.iter().map(zone).collect::<BTreeSet<_>>().len(), zones.len().min(self.replication));
+                assert_eq!(
+                    replicas.iter().map(zone).collect::<BTreeSet<_>>().len(),
+                    zones.len().min(self.replication)
+                );
                 let disk_space = |id: &NodeId| self.nodes[id].disk_space;
                 let (leader, ample) = (model.leader.unwrap(), |id: &NodeId| {
                     [DiskSpaceLevel::Ample, DiskSpaceLevel::Unspecified].contains(&disk_space(id))
@@ -79,14 +108,24 @@ impl World {
             }
         }
         if enough && zones.len() == 1 {
-            assert!(load.values().max().unwrap() - load.values().min().unwrap() <= 1, "{load:?}");
+            assert!(
+                load.values().max().unwrap() - load.values().min().unwrap() <= 1,
+                "{load:?}"
+            );
         }
         if self.metadata.wanted_groups != 0
             && (enough || self.metadata.groups.len() >= target_group_count(&self.metadata))
         {
-            assert_eq!(self.metadata.groups.len(), target_group_count(&self.metadata), "{usable:?}");
+            assert_eq!(
+                self.metadata.groups.len(),
+                target_group_count(&self.metadata),
+                "{usable:?}"
+            );
             let shares: Vec<_> = self.metadata.groups.iter().map(|g| slot_set(&g.slots).len()).collect();
-            assert!(shares.iter().max().unwrap() - shares.iter().min().unwrap() <= 1, "{shares:?}");
+            assert!(
+                shares.iter().max().unwrap() - shares.iter().min().unwrap() <= 1,
+                "{shares:?}"
+            );
         }
         let size = first::metadata_size(self.active().len());
         let voters = &self.groups[&METADATA_GROUP].voters;

@@ -9,7 +9,12 @@ use super::LOST_AFTER;
 use super::world::{World, node};
 
 fn even(nodes: u64, groups: u32) -> World {
-    World::formed(StdRng::seed_from_u64(1), (1..=nodes).map(|id| node(id, 0)).collect(), groups, 3)
+    World::formed(
+        StdRng::seed_from_u64(1),
+        (1..=nodes).map(|id| node(id, 0)).collect(),
+        groups,
+        3,
+    )
 }
 
 #[test]
@@ -116,22 +121,33 @@ fn leaders_with_full_disks_hand_over_and_return() {
     let mut world = even(3, 6);
     world.settle();
     let led = |w: &World, node: NodeId| {
-        w.groups.iter().filter(|(id, m)| **id != METADATA_GROUP && m.leader == Some(node)).count()
+        w.groups
+            .iter()
+            .filter(|(id, m)| **id != METADATA_GROUP && m.leader == Some(node))
+            .count()
     };
     assert_eq!([1, 2, 3].map(|n| led(&world, n)), [2, 2, 2]);
     assert!(world.command(Command::SetMovesPaused(SetMovesPaused { paused: true })));
-    for (disk_space, then) in
-        [(DiskSpaceLevel::Little, [2, 2, 2]), (DiskSpaceLevel::None, [0, 3, 3]), (DiskSpaceLevel::Little, [0, 3, 3])]
-    {
+    for (disk_space, then) in [
+        (DiskSpaceLevel::Little, [2, 2, 2]),
+        (DiskSpaceLevel::None, [0, 3, 3]),
+        (DiskSpaceLevel::Little, [0, 3, 3]),
+    ] {
         world.nodes.get_mut(&1).unwrap().disk_space = disk_space;
         world.settle();
         assert_eq!([1, 2, 3].map(|n| led(&world, n)), then, "{disk_space:?}");
     }
     // No node has free space, so leaders stay where they are.
-    world.nodes.values_mut().for_each(|n| n.disk_space = DiskSpaceLevel::None);
+    world
+        .nodes
+        .values_mut()
+        .for_each(|n| n.disk_space = DiskSpaceLevel::None);
     world.settle();
     assert_eq!([1, 2, 3].map(|n| led(&world, n)), [0, 3, 3]);
-    world.nodes.values_mut().for_each(|n| n.disk_space = DiskSpaceLevel::Ample);
+    world
+        .nodes
+        .values_mut()
+        .for_each(|n| n.disk_space = DiskSpaceLevel::Ample);
     assert!(world.command(Command::SetMovesPaused(SetMovesPaused { paused: false })));
     world.settle();
     assert_eq!(([1, 2, 3].map(|n| led(&world, n)), world.moves_begun), ([2, 2, 2], 0));
@@ -150,10 +166,16 @@ fn no_more_slots_move_than_needed() {
     set_groups(&mut world, 6);
     // Of 1365, 1365 and 1366 slots each group keeps 683; the rest moves.
     assert_eq!((world.slots_moved, world.moves_begun), (2047, 0));
-    assert_eq!(world.metadata.groups.iter().map(|g| g.slots.len()).collect::<Vec<_>>(), [1; 6]);
+    assert_eq!(
+        world.metadata.groups.iter().map(|g| g.slots.len()).collect::<Vec<_>>(),
+        [1; 6]
+    );
     set_groups(&mut world, 3);
     assert_eq!(world.slots_moved, 2047 + 2047);
-    assert_eq!(world.metadata.groups.iter().map(|g| g.group_id).collect::<Vec<_>>(), [1, 2, 3]);
+    assert_eq!(
+        world.metadata.groups.iter().map(|g| g.group_id).collect::<Vec<_>>(),
+        [1, 2, 3]
+    );
     set_groups(&mut world, 4);
     assert_eq!(world.metadata.groups[3].group_id, 7, "no id is used again");
     assert_eq!(world.slots_moved, 4094 + 1024);

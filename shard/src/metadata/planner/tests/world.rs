@@ -44,15 +44,49 @@ impl World {
         let placed = first_placement(&nodes, groups, replication as u32).unwrap();
         let mut models: BTreeMap<GroupId, GroupModel> = placed
             .iter()
-            .map(|g| (g.group_id, GroupModel { voters: g.replicas.iter().copied().collect(), ..GroupModel::default() }))
+            .map(|g| {
+                (
+                    g.group_id,
+                    GroupModel {
+                        voters: g.replicas.iter().copied().collect(),
+                        ..GroupModel::default()
+                    },
+                )
+            })
             .collect();
         let voters: BTreeSet<_> = metadata_members(&nodes).iter().map(|n| n.node_id).collect();
-        let learners = nodes.iter().map(|n| n.node_id).filter(|id| !voters.contains(id)).collect();
-        models.insert(METADATA_GROUP, GroupModel { voters, learners, ..GroupModel::default() });
-        let mut sim_nodes: BTreeMap<NodeId, SimNode> =
-            nodes.iter().map(|n| (n.node_id, SimNode { up: true, ..SimNode::default() })).collect();
+        let learners = nodes
+            .iter()
+            .map(|n| n.node_id)
+            .filter(|id| !voters.contains(id))
+            .collect();
+        models.insert(
+            METADATA_GROUP,
+            GroupModel {
+                voters,
+                learners,
+                ..GroupModel::default()
+            },
+        );
+        let mut sim_nodes: BTreeMap<NodeId, SimNode> = nodes
+            .iter()
+            .map(|n| {
+                (
+                    n.node_id,
+                    SimNode {
+                        up: true,
+                        ..SimNode::default()
+                    },
+                )
+            })
+            .collect();
         for (id, model) in &mut models {
-            model.copies = model.voters.iter().chain(&model.learners).map(|n| (*n, GroupModel::FULL)).collect();
+            model.copies = model
+                .voters
+                .iter()
+                .chain(&model.learners)
+                .map(|n| (*n, GroupModel::FULL))
+                .collect();
             model.voters.iter().filter(|_| *id != METADATA_GROUP).for_each(|n| {
                 sim_nodes.get_mut(n).unwrap().groups_on_disk.insert(*id);
             });
@@ -85,8 +119,14 @@ impl World {
     /// Applies a metadata command; returns whether it was accepted.
     pub(super) fn command(&mut self, command: Command) -> bool {
         self.index += 1;
-        let outcome =
-            state::apply(&mut self.metadata, self.index, MetadataCommand { command: Some(command), request: None });
+        let outcome = state::apply(
+            &mut self.metadata,
+            self.index,
+            MetadataCommand {
+                command: Some(command),
+                request: None,
+            },
+        );
         matches!(outcome.outcome, Some(Outcome::Done(_)))
     }
 
@@ -144,15 +184,27 @@ impl World {
             }
             let move_id = moving.move_id;
             let command = match moving.switched {
-                false => Command::SwitchSlots(SwitchSlots { move_id, slots_index: self.index }),
+                false => Command::SwitchSlots(SwitchSlots {
+                    move_id,
+                    slots_index: self.index,
+                }),
                 true => Command::EndSlotMove(EndSlotMove { move_id }),
             };
-            self.slots_moved += if moving.switched { 0 } else { slot_set(&moving.slots).len() };
+            self.slots_moved += if moving.switched {
+                0
+            } else {
+                slot_set(&moving.slots).len()
+            };
             assert!(self.command(command));
         }
     }
 }
 
 pub(super) fn node(node_id: NodeId, zone: u64) -> Node {
-    Node { node_id, address: format!("n{node_id}"), zone: zone.to_string(), ..Node::default() }
+    Node {
+        node_id,
+        address: format!("n{node_id}"),
+        zone: zone.to_string(),
+        ..Node::default()
+    }
 }

@@ -40,8 +40,11 @@ fn tokenizer() -> TextTokenizer {
     let mut tokens: Vec<String> = bytes.clone().chain(bytes.map(|byte| byte + "</w>")).collect();
     tokens.extend(merges.iter().map(|pair| pair.replace(' ', "")));
     tokens.extend(["<|startoftext|>", "<|endoftext|>"].map(String::from));
-    let vocabulary: serde_json::Map<_, _> =
-        tokens.into_iter().enumerate().map(|(id, token)| (token, id.into())).collect();
+    let vocabulary: serde_json::Map<_, _> = tokens
+        .into_iter()
+        .enumerate()
+        .map(|(id, token)| (token, id.into()))
+        .collect();
     let words = r"'s|'t|'re|'ve|'m|'ll|'d|[\p{L}]+|[\p{N}]|[^\s\p{L}\p{N}]+";
     let json = json!({
         "version": "1.0", "truncation": null, "padding": null, "added_tokens": [], "decoder": null,
@@ -66,18 +69,39 @@ fn tokenizer() -> TextTokenizer {
 fn token_ids_are_those_of_clips_own_tokenizer() {
     let tokenizer = tokenizer();
     let ids = |text: &str| tokenizer.tokens(&tokenizer.settings.cleaning.apply(text)).unwrap().ids;
-    assert_eq!(ids("a photo of a red bicycle"), [49406, 320, 1125, 539, 320, 736, 11652, 49407]);
+    assert_eq!(
+        ids("a photo of a red bicycle"),
+        [49406, 320, 1125, 539, 320, 736, 11652, 49407]
+    );
     let quotes = ids("The old man’s boat, at SUNSET!");
     assert_eq!(quotes, [49406, 518, 896, 786, 568, 4440, 267, 536, 3424, 256, 49407]);
     let letters = ids("2 dogs & a cat: naïve 写真 🚀");
-    assert_eq!(letters, [49406, 273, 3255, 261, 320, 2368, 281, 1097, 35689, 563, 44653, 33440, 509, 13542, 49407]);
+    assert_eq!(
+        letters,
+        [
+            49406, 273, 3255, 261, 320, 2368, 281, 1097, 35689, 563, 44653, 33440, 509, 13542, 49407
+        ]
+    );
     let cut = ids(&"so ".repeat(100));
-    assert_eq!((cut.len(), cut[0], cut[75], cut[76]), (77, 49406, 706, 49407), "the end token stays");
+    assert_eq!(
+        (cut.len(), cut[0], cut[75], cut[76]),
+        (77, 49406, 706, 49407),
+        "the end token stays"
+    );
 
-    let Some(captions) = omma_test_support::shared_data("captions.csv") else { return };
+    let Some(captions) = omma_test_support::shared_data("captions.csv") else {
+        return;
+    };
     let captions = std::fs::read_to_string(captions).unwrap();
     let captions: Vec<Vec<String>> = captions.lines().skip(1).map(fields).collect();
-    let line = |caption: &Vec<String>| ids(&caption[3]).iter().map(i64::to_string).collect::<Vec<_>>().join(" ") + "\n";
+    let line = |caption: &Vec<String>| {
+        ids(&caption[3])
+            .iter()
+            .map(i64::to_string)
+            .collect::<Vec<_>>()
+            .join(" ")
+            + "\n"
+    };
     let all: String = captions.iter().map(line).collect();
     let digest: String = Sha256::digest(all).iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(

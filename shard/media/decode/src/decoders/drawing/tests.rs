@@ -2,7 +2,13 @@ use crate::decode::{Decode, Picture};
 use crate::error::DecodeError;
 
 fn decode(file: &[u8], page: u32) -> Result<Picture, DecodeError> {
-    Decode { max_pixels: 40_000, needed: 1, page, reserve: &mut |_| Ok(()) }.run(file)
+    Decode {
+        max_pixels: 40_000,
+        needed: 1,
+        page,
+        reserve: &mut |_| Ok(()),
+    }
+    .run(file)
 }
 
 fn svg(content: &str) -> Vec<u8> {
@@ -17,10 +23,19 @@ fn each_page_of_a_pdf_has_its_own_pixels_and_words() {
     let words = "BT /F 20 Tf 10 60 Td [(In) 20 (voice) -300 (4711)] TJ 0 -30 Td (Total) Tj 3 Tr ( scanned) Tj ET";
     let file = omma_test_support::documents::pdf(&["1 0 0 rg 0 0 100 100 re f", words]);
     let [first, second] = [0, 1].map(|page| decode(&file, page).unwrap());
-    assert_eq!([first.pixels[(20, 20)].0, first.pixels[(200, 20)].0], [[255, 0, 0], [255; 3]]);
-    assert!(second.pixels.pixels().filter(|pixel| pixel.0[1] < 100).count() > 200, "no letters are drawn");
+    assert_eq!(
+        [first.pixels[(20, 20)].0, first.pixels[(200, 20)].0],
+        [[255, 0, 0], [255; 3]]
+    );
+    assert!(
+        second.pixels.pixels().filter(|pixel| pixel.0[1] < 100).count() > 200,
+        "no letters are drawn"
+    );
     assert!(!first.facts.contains_key("page_text") && first.facts["format"] == "PDF" && first.facts["pages"] == 2);
-    assert_eq!([&second.facts["page_text"], &second.facts["title"]], ["Invoice 4711\nTotal scanned", "Bills"]);
+    assert_eq!(
+        [&second.facts["page_text"], &second.facts["title"]],
+        ["Invoice 4711\nTotal scanned", "Bills"]
+    );
     assert!(decode(&file, 2).is_err() && decode(b"%PDF-1.7 and nothing", 0).is_err());
 }
 
@@ -31,8 +46,14 @@ fn an_svg_has_its_shapes_and_words() {
         0,
     )
     .unwrap();
-    assert_eq!((picture.pixels[(20, 20)].0, &picture.facts["page_text"]), ([0, 0, 255], &"Café".into()));
-    assert!(picture.pixels.pixels().filter(|pixel| pixel.0 == [0; 3]).count() > 100, "no letters are drawn");
+    assert_eq!(
+        (picture.pixels[(20, 20)].0, &picture.facts["page_text"]),
+        ([0, 0, 255], &"Café".into())
+    );
+    assert!(
+        picture.pixels.pixels().filter(|pixel| pixel.0 == [0; 3]).count() > 100,
+        "no letters are drawn"
+    );
 }
 
 #[test]
@@ -40,7 +61,9 @@ fn nothing_that_an_svg_names_is_opened() {
     let own = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/page-sentence.jpg");
     assert!(std::path::Path::new(own).is_file());
     for name in [own, "http://127.0.0.1:1/a.png"] {
-        let error = decode(&svg(&format!("<image width='200' height='100' href='{name}'/>")), 0).err().unwrap();
+        let error = decode(&svg(&format!("<image width='200' height='100' href='{name}'/>")), 0)
+            .err()
+            .unwrap();
         assert!(error.to_string().contains("never opened"), "{error}");
     }
 }

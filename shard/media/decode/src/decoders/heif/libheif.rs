@@ -9,8 +9,12 @@ use std::sync::LazyLock;
 
 use libloading::Library;
 
-const NAMES: [&str; 4] =
-    ["libheif.so.1", "libheif.1.dylib", "/opt/homebrew/lib/libheif.1.dylib", "/usr/local/lib/libheif.1.dylib"];
+const NAMES: [&str; 4] = [
+    "libheif.so.1",
+    "libheif.1.dylib",
+    "/opt/homebrew/lib/libheif.1.dylib",
+    "/usr/local/lib/libheif.1.dylib",
+];
 const COLOURSPACE_RGB: c_int = 1;
 const COLOURSPACE_GRAY: c_int = 2;
 const AS_CODED: c_int = 99;
@@ -131,10 +135,20 @@ impl<'file> Primary<'file> {
         let heif = LIBHEIF.as_ref().ok_or(Error::NotInstalled)?;
         unsafe {
             let context = (heif.context_alloc)();
-            let mut primary = Self { heif, context, handle: null_mut(), file: PhantomData };
+            let mut primary = Self {
+                heif,
+                context,
+                handle: null_mut(),
+                file: PhantomData,
+            };
             // Each picture has one core.
             heif.set_threads.inspect(|set| set(context, 0));
-            primary.check((heif.context_read_from_memory_without_copy)(context, file.as_ptr(), file.len(), null()))?;
+            primary.check((heif.context_read_from_memory_without_copy)(
+                context,
+                file.as_ptr(),
+                file.len(),
+                null(),
+            ))?;
             let status = (heif.context_get_primary_image_handle)(context, &mut primary.handle);
             primary.check(status).map(|()| primary)
         }
@@ -146,13 +160,20 @@ impl<'file> Primary<'file> {
             (0, _) => Ok(()),
             (PLUGIN_LOADING, _) | (_, UNSUPPORTED_CODEC) => Err(Error::NoDecoder),
             (_, END_OF_DATA) => Err(Error::Truncated),
-            _ => Err(Error::Other { version: text(unsafe { (self.heif.get_version)() }), message: text(message) }),
+            _ => Err(Error::Other {
+                version: text(unsafe { (self.heif.get_version)() }),
+                message: text(message),
+            }),
         }
     }
 
     /// Width and height, upright.
     pub(super) fn size(&self) -> (u32, u32) {
-        let Functions { image_handle_get_width: width, image_handle_get_height: height, .. } = self.heif;
+        let Functions {
+            image_handle_get_width: width,
+            image_handle_get_height: height,
+            ..
+        } = self.heif;
         unsafe { (width(self.handle).max(0) as u32, height(self.handle).max(0) as u32) }
     }
 
@@ -175,7 +196,9 @@ impl<'file> Primary<'file> {
         let mut codes = null_mut();
         unsafe {
             (self.heif.image_handle_get_nclx_color_profile)(self.handle, &mut codes);
-            let found = codes.as_ref().map(|codes| (codes.primaries as u8, codes.transfer as u8))?;
+            let found = codes
+                .as_ref()
+                .map(|codes| (codes.primaries as u8, codes.transfer as u8))?;
             (self.heif.nclx_color_profile_free)(codes);
             Some(found)
         }
@@ -185,8 +208,11 @@ impl<'file> Primary<'file> {
     pub(super) fn exif(&self) -> Option<Vec<u8>> {
         let (heif, handle, mut id) = (self.heif, self.handle, 0);
         let count = unsafe { (heif.image_handle_get_list_of_metadata_block_IDs)(handle, c"Exif".as_ptr(), &mut id, 1) };
-        let mut block =
-            buffer(if count > 0 { unsafe { (heif.image_handle_get_metadata_size)(handle, id) } } else { 0 })?;
+        let mut block = buffer(if count > 0 {
+            unsafe { (heif.image_handle_get_metadata_size)(handle, id) }
+        } else {
+            0
+        })?;
         unsafe { (heif.image_handle_get_metadata)(handle, id, block.as_mut_ptr()) };
         let (offset, rest) = block.split_first_chunk()?;
         rest.get(u32::from_be_bytes(*offset) as usize..).map(<[u8]>::to_vec)
@@ -212,10 +238,20 @@ impl<'file> Primary<'file> {
 
     /// Width, height and the upright pixels: three bytes each, or four if it has alpha.
     pub(super) fn decode(&self) -> Result<((u32, u32), Vec<u8>), Error> {
-        let (layout, channels) = if self.has_alpha() { (INTERLEAVED_RGBA, 4) } else { (INTERLEAVED_RGB, 3) };
+        let (layout, channels) = if self.has_alpha() {
+            (INTERLEAVED_RGBA, 4)
+        } else {
+            (INTERLEAVED_RGB, 3)
+        };
         let (heif, mut image, mut stride, mut pixels) = (self.heif, null_mut(), 0, Vec::new());
         unsafe {
-            self.check((heif.decode_image)(self.handle, &mut image, COLOURSPACE_RGB, layout, null()))?;
+            self.check((heif.decode_image)(
+                self.handle,
+                &mut image,
+                COLOURSPACE_RGB,
+                layout,
+                null(),
+            ))?;
             let sides = [heif.image_get_width, heif.image_get_height];
             let [width, height] = sides.map(|side| side(image, CHANNEL_INTERLEAVED).max(0) as usize);
             let plane = (heif.image_get_plane_readonly)(image, CHANNEL_INTERLEAVED, &mut stride);

@@ -11,7 +11,9 @@ pub fn strip_metadata(jpeg: &[u8]) -> Option<Vec<u8>> {
     let mut rest = jpeg.strip_prefix(b"\xFF\xD8")?;
     let mut stripped = b"\xFF\xD8".to_vec();
     loop {
-        let &[0xFF, marker, ref behind @ ..] = rest else { return None };
+        let &[0xFF, marker, ref behind @ ..] = rest else {
+            return None;
+        };
         match marker {
             0xFF => {
                 rest = &rest[1..];
@@ -71,7 +73,13 @@ mod tests {
 
     /// An Exif directory that only has an orientation.
     fn exif(orientation: u8) -> Vec<u8> {
-        [EXIF, b"MM\0*\0\0\0\x08\0\x01\x01\x12\0\x03\0\0\0\x01\0", &[orientation], b"\0\0\0\0\0\0"].concat()
+        [
+            EXIF,
+            b"MM\0*\0\0\0\x08\0\x01\x01\x12\0\x03\0\0\0\x01\0",
+            &[orientation],
+            b"\0\0\0\0\0\0",
+        ]
+        .concat()
     }
 
     #[test]
@@ -79,8 +87,12 @@ mod tests {
         let plain = strip_metadata(PROGRESSIVE).unwrap();
         let pixels = |jpeg: &[u8]| image::load_from_memory(jpeg).unwrap().into_rgb8();
         assert!(plain.len() <= PROGRESSIVE.len() && pixels(&plain) == pixels(PROGRESSIVE));
-        for tagged in [with(0xE1, &exif(1)), with(0xFE, b"at home"), with(0xED, b"Photoshop 3.0"), with(0xE0, &[0; 99])]
-        {
+        for tagged in [
+            with(0xE1, &exif(1)),
+            with(0xFE, b"at home"),
+            with(0xED, b"Photoshop 3.0"),
+            with(0xE0, &[0; 99]),
+        ] {
             assert!(strip_metadata(&tagged).as_ref() == Some(&plain));
         }
         assert!(strip_metadata(&[PROGRESSIVE, b"a film"].concat()).as_ref() == Some(&plain));
@@ -89,7 +101,11 @@ mod tests {
     #[test]
     fn unusual_jpegs_are_refused() {
         assert!(strip_metadata(&with(0xE1, &exif(6))).is_none(), "it is to be rotated");
-        let components = PROGRESSIVE.windows(2).position(|marker| marker == [0xFF, 0xC2]).unwrap() + 9;
+        let components = PROGRESSIVE
+            .windows(2)
+            .position(|marker| marker == [0xFF, 0xC2])
+            .unwrap()
+            + 9;
         let mut four_components = PROGRESSIVE.to_vec();
         four_components[components] = 4;
         assert!(strip_metadata(&four_components).is_none() && strip_metadata(b"\x89PNG").is_none());

@@ -21,14 +21,20 @@ impl<'a> JpegDecoder<'a> {
     /// Reads the header of `jpeg`.
     pub(crate) fn new(jpeg: &'a [u8]) -> ImageResult<Self> {
         let reader = JpegReader::new(jpeg).map_err(refusal)?;
-        let cmyk = reader.cmyk_profile().and_then(|profile| colours::cmyk_to_srgb(&profile));
+        let cmyk = reader
+            .cmyk_profile()
+            .and_then(|profile| colours::cmyk_to_srgb(&profile));
         Ok(Self { reader, cmyk })
     }
 
     /// Memory that the decoder holds beside its output, in bytes.
     pub(crate) fn extra_bytes(&self) -> u64 {
         let (width, height) = self.reader.size;
-        if self.cmyk.is_some() { u64::from(width) * u64::from(height) * 4 } else { 0 }
+        if self.cmyk.is_some() {
+            u64::from(width) * u64::from(height) * 4
+        } else {
+            0
+        }
     }
 }
 
@@ -38,7 +44,11 @@ impl ImageDecoder for JpegDecoder<'_> {
     }
 
     fn color_type(&self) -> ColorType {
-        if self.reader.gray { ColorType::L8 } else { ColorType::Rgb8 }
+        if self.reader.gray {
+            ColorType::L8
+        } else {
+            ColorType::Rgb8
+        }
     }
 
     fn icc_profile(&mut self) -> ImageResult<Option<Vec<u8>>> {
@@ -50,7 +60,9 @@ impl ImageDecoder for JpegDecoder<'_> {
     }
 
     fn read_image(self, into: &mut [u8]) -> ImageResult<()> {
-        let Some(transform) = self.cmyk else { return self.reader.read(into).map_err(refusal) };
+        let Some(transform) = self.cmyk else {
+            return self.reader.read(into).map_err(refusal);
+        };
         let mut inks = vec![0; into.len() / 3 * 4];
         let is_ycbcr = self.reader.read_cmyk(&mut inks).map_err(refusal)?;
         for pixel in inks.as_chunks_mut().0 {
@@ -61,7 +73,9 @@ impl ImageDecoder for JpegDecoder<'_> {
             };
             *pixel = [cyan, magenta, yellow, 255 - black];
         }
-        transform.transform(&inks, into).map_err(|error| refusal(JpegError::Damaged(error.to_string())))
+        transform
+            .transform(&inks, into)
+            .map_err(|error| refusal(JpegError::Damaged(error.to_string())))
     }
 
     fn read_image_boxed(self: Box<Self>, into: &mut [u8]) -> ImageResult<()> {

@@ -53,13 +53,19 @@ pub(super) struct Scans {
 
 impl Scans {
     pub(super) fn new(progressive: bool, components: u8) -> Self {
-        Self { progressive, components: components.into(), ..Self::default() }
+        Self {
+            progressive,
+            components: components.into(),
+            ..Self::default()
+        }
     }
 
     /// Adds a scan; `header` starts at its length. `None` if it is invalid.
     pub(super) fn add(&mut self, header: &[u8]) -> Option<()> {
         let names = 3..3 + 2 * usize::from(*header.get(2)?);
-        let &[first, last, bits] = header.get(names.end..names.end + 3)? else { return None };
+        let &[first, last, bits] = header.get(names.end..names.end + 3)? else {
+            return None;
+        };
         let (above, below) = (bits >> 4, bits & 15);
         self.raw_bits = self.progressive && first == 0 && above > 0;
         let seen = match self.progressive {
@@ -80,7 +86,10 @@ impl Scans {
     fn complete(&self) -> bool {
         !self.raw_bits
             && self.finished.len() == self.components
-            && self.finished.iter().all(|(_, coefficients)| *coefficients == ALL_COEFFICIENTS)
+            && self
+                .finished
+                .iter()
+                .all(|(_, coefficients)| *coefficients == ALL_COEFFICIENTS)
     }
 }
 
@@ -117,7 +126,9 @@ pub(super) fn find_end(jpeg: &[u8], mut rest: &[u8], mut scans: Scans) -> End {
             continue;
         }
         let Some(&[high, low]) = rest.get(1..3) else { break };
-        let Some(next) = rest.get(1 + usize::from(u16::from_be_bytes([high, low]))..) else { break };
+        let Some(next) = rest.get(1 + usize::from(u16::from_be_bytes([high, low]))..) else {
+            break;
+        };
         if rest[0] == 0xDA && after_scans.is_none() && scans.add(&rest[1..]).is_none() {
             return End::Truncated;
         }

@@ -32,7 +32,10 @@ impl Decode<'_> {
 
     fn intact_jpeg(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
         let (format, markers) = (Format::Jpeg, Markers::of(picture));
-        let (whole, lacks_end) = markers.end.terminated(picture).ok_or_else(|| damaged(format.name(), TRUNCATED))?;
+        let (whole, lacks_end) = markers
+            .end
+            .terminated(picture)
+            .ok_or_else(|| damaged(format.name(), TRUNCATED))?;
         let mut decoder = JpegDecoder::new(&whole).map_err(|e| from_image(format, e))?;
         let extra_bytes = markers.extra_bytes(decoder.dimensions());
         if !lacks_end && let Some(decoded) = self.reduced_jpeg(&whole, &mut decoder, extra_bytes)? {
@@ -56,18 +59,29 @@ impl Decode<'_> {
         let mut refusal = None;
         let allow = |size| {
             let checked = self.check_size(Format::Jpeg, size);
-            refusal = checked.and_then(|()| (self.reserve)(area(size) * MAX_DECODE_BYTES_PER_PIXEL)).err();
+            refusal = checked
+                .and_then(|()| (self.reserve)(area(size) * MAX_DECODE_BYTES_PER_PIXEL))
+                .err();
             refusal.is_none()
         };
-        let read = catch_panic(|| has_end.then(|| read_around_damage(picture, allow))).flatten().flatten();
-        let Some(read) = read else { return refusal.map_or(Ok(None), Err) };
-        let Some(pixels) = RgbImage::from_raw(read.size.0, read.size.1, read.pixels) else { return Ok(None) };
+        let read = catch_panic(|| has_end.then(|| read_around_damage(picture, allow)))
+            .flatten()
+            .flatten();
+        let Some(read) = read else {
+            return refusal.map_or(Ok(None), Err);
+        };
+        let Some(pixels) = RgbImage::from_raw(read.size.0, read.size.1, read.pixels) else {
+            return Ok(None);
+        };
         let percent = 100 * pixels.pixels().filter(|pixel| pixel.0 == FILLING).count() as u64 / area(read.size);
         let is_damaged = read.is_damaged || mended.is_some();
         if is_damaged && percent > MAX_LOST_PERCENT {
             return Err(damaged("JPEG", format!("{percent} % of its pixels are lost")));
         }
-        let decoded = Decoded { pixels, ..Decoded::described(read.exif, read.profile.as_deref(), false) };
+        let decoded = Decoded {
+            pixels,
+            ..Decoded::described(read.exif, read.profile.as_deref(), false)
+        };
         Ok(Some((decoded.with("damage", is_damaged), is_damaged)))
     }
 
@@ -83,7 +97,10 @@ impl Decode<'_> {
         let (width, height) = decoder.dimensions();
         // A sixth more than needed keeps embeddings close enough to those of the full picture.
         let min_side = self.needed.saturating_add(self.needed / 6);
-        let Some(divisor) = [8, 4].into_iter().find(|divisor| width.min(height) / divisor >= min_side) else {
+        let Some(divisor) = [8, 4]
+            .into_iter()
+            .find(|divisor| width.min(height) / divisor >= min_side)
+        else {
             return Ok(None);
         };
         self.check_size(Format::Jpeg, (width, height))?;
@@ -92,7 +109,11 @@ impl Decode<'_> {
         let reduced = catch_panic(|| read_reduced(jpeg, divisor)).flatten();
         Ok(reduced.and_then(|((reduced_width, reduced_height), rgb)| {
             let pixels = RgbImage::from_raw(reduced_width, reduced_height, rgb)?;
-            Some(Decoded { pixels, reduced: Some(((width, height), divisor)), ..Decoded::header(decoder) })
+            Some(Decoded {
+                pixels,
+                reduced: Some(((width, height), divisor)),
+                ..Decoded::header(decoder)
+            })
         }))
     }
 }

@@ -20,11 +20,19 @@ pub(super) fn mend(jpeg: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     let is_marker = |at: &usize| data.get(at + 1).is_some_and(|next| !matches!(next, 0x00 | 0xFF));
-    let mut markers = memchr::memchr_iter(0xFF, data).filter(is_marker).map(|at| (at, data[at + 1])).peekable();
+    let mut markers = memchr::memchr_iter(0xFF, data)
+        .filter(is_marker)
+        .map(|at| (at, data[at + 1]))
+        .peekable();
     let (mut mended, mut start, mut expected) = (jpeg[..jpeg.len() - data.len()].to_vec(), 0, 0u8);
     while let Some((at, marker)) = markers.next() {
         let between = &data[start..at];
-        mended.extend(&between[..between.iter().rposition(|byte| *byte != 0xFF).map_or(0, |last| last + 1)]);
+        mended.extend(
+            &between[..between
+                .iter()
+                .rposition(|byte| *byte != 0xFF)
+                .map_or(0, |last| last + 1)],
+        );
         start = at + 2;
         let lost = |marker: u8| (marker & 0xF8 == FIRST_RESTART).then(|| marker.wrapping_sub(expected) % 8);
         let next = markers.peek().and_then(|(_, next)| lost(*next));
@@ -51,8 +59,21 @@ mod tests {
 
     #[test]
     fn false_markers_go_and_lost_ones_return() {
-        let plain = jpeg(Pixels { width: 8, height: 8, bytes: &[9; 192] }, 90).unwrap();
-        let header = [&plain[..2], b"\xFF\xDD\0\x04\0\x01", &plain[2..Markers::header_bytes(&plain)]].concat();
+        let plain = jpeg(
+            Pixels {
+                width: 8,
+                height: 8,
+                bytes: &[9; 192],
+            },
+            90,
+        )
+        .unwrap();
+        let header = [
+            &plain[..2],
+            b"\xFF\xDD\0\x04\0\x01",
+            &plain[2..Markers::header_bytes(&plain)],
+        ]
+        .concat();
         let mend = |data: &[u8]| mend(&[&header, data].concat()).map(|mended| mended[header.len()..].to_vec());
         let whole = b"a\xFF\0\xFF\xD0b\xFF\xD1c\xFF\xD9";
         assert_eq!([mend(whole), mend(&whole[..9])], [None, None]);

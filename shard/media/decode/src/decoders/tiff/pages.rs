@@ -18,7 +18,11 @@ pub(crate) fn page(tiff: &[u8], number: u32) -> Option<(Cow<'_, [u8]>, u32)> {
     };
     let (pages, width) = (layout.pages(), layout.width);
     let count = pages.len().max(1) as u32;
-    if number == 0 && pages.first().is_none_or(|first| layout.number(width, width) == Some(*first)) {
+    if number == 0
+        && pages
+            .first()
+            .is_none_or(|first| layout.number(width, width) == Some(*first))
+    {
         // The decoder reports what is wrong with it.
         return Some((Cow::Borrowed(tiff), count));
     }
@@ -26,7 +30,10 @@ pub(crate) fn page(tiff: &[u8], number: u32) -> Option<(Cow<'_, [u8]>, u32)> {
     if layout.is_big_endian {
         offset.reverse();
     }
-    Some((Cow::Owned([&tiff[..width], &offset, &tiff[2 * width..]].concat()), count))
+    Some((
+        Cow::Owned([&tiff[..width], &offset, &tiff[2 * width..]].concat()),
+        count,
+    ))
 }
 
 struct Layout<'a> {
@@ -38,9 +45,14 @@ struct Layout<'a> {
 
 impl Layout<'_> {
     fn number(&self, at: usize, bytes: usize) -> Option<u64> {
-        let (bytes, add) =
-            (self.tiff.get(at..)?.get(..bytes)?.iter(), |sum: u64, byte: &u8| sum << 8 | u64::from(*byte));
-        Some(if self.is_big_endian { bytes.fold(0, add) } else { bytes.rev().fold(0, add) })
+        let (bytes, add) = (self.tiff.get(at..)?.get(..bytes)?.iter(), |sum: u64, byte: &u8| {
+            sum << 8 | u64::from(*byte)
+        });
+        Some(if self.is_big_endian {
+            bytes.fold(0, add)
+        } else {
+            bytes.rev().fold(0, add)
+        })
     }
 
     /// The offsets of their directories; at most one more than [`MAX_PAGES`].
@@ -57,14 +69,23 @@ impl Layout<'_> {
 
     /// Whether it is a page, and the offset of the next one.
     fn directory(&self, at: u64) -> Option<(bool, Option<u64>)> {
-        let (at, count_bytes, entry_bytes) =
-            (usize::try_from(at).ok()?, if self.width == 8 { 8 } else { 2 }, 4 + 2 * self.width);
+        let (at, count_bytes, entry_bytes) = (
+            usize::try_from(at).ok()?,
+            if self.width == 8 { 8 } else { 2 },
+            4 + 2 * self.width,
+        );
         let count = usize::try_from(self.number(at, count_bytes)?).ok()?;
         let first = at + count_bytes;
-        let end = count.checked_mul(entry_bytes)?.checked_add(first).filter(|end| *end <= self.tiff.len())?;
+        let end = count
+            .checked_mul(entry_bytes)?
+            .checked_add(first)
+            .filter(|end| *end <= self.tiff.len())?;
         // Tags ascend, and this is the least one.
-        let kind =
-            if self.number(first, 2) == Some(SUBFILE_TYPE) { self.number(first + 4 + self.width, 4)? } else { 0 };
+        let kind = if self.number(first, 2) == Some(SUBFILE_TYPE) {
+            self.number(first + 4 + self.width, 4)?
+        } else {
+            0
+        };
         Some((count > 0 && kind & NO_PAGE == 0, self.number(end, self.width)))
     }
 }

@@ -42,14 +42,20 @@ impl<'a> Samples<'a> {
     pub(crate) fn of(picture: &'a [u8]) -> Option<ImageResult<Self>> {
         let directory = *Tiff::of(picture)?.directories().first()?;
         let bits = u8::try_from(directory.number(BITS).unwrap_or(1)).ok()?;
-        let kind = match (directory.number(PHOTOMETRIC)?, directory.number(SAMPLES).unwrap_or(1), bits) {
+        let kind = match (
+            directory.number(PHOTOMETRIC)?,
+            directory.number(SAMPLES).unwrap_or(1),
+            bits,
+        ) {
             (3, 1, 1 | 2 | 4 | 8) => Kind::Palette(Vec::new()),
             (0 | 1, 1, 2 | 4) => Kind::Gray,
             (1, 2, 8) => Kind::GrayAlpha,
             (6, 3, 8) => Kind::YCbCr,
             _ => return None,
         };
-        let orientation = directory.number(ORIENTATION).and_then(|n| Orientation::from_exif(n.try_into().ok()?));
+        let orientation = directory
+            .number(ORIENTATION)
+            .and_then(|n| Orientation::from_exif(n.try_into().ok()?));
         let orientation = orientation.unwrap_or(Orientation::NoTransforms);
         Some(Self::open(picture, directory, kind, bits, orientation).map_err(refusal))
     }
@@ -77,7 +83,14 @@ impl<'a> Samples<'a> {
             colours.extend((0..count).map(colour));
         }
         let size = decoder.dimensions()?;
-        Ok(Self { decoder, kind, size, bits, orientation, limits: Limits::default() })
+        Ok(Self {
+            decoder,
+            kind,
+            size,
+            bits,
+            orientation,
+            limits: Limits::default(),
+        })
     }
 
     /// Memory that is held beside the output, in bytes: the samples, and a copy of the file if there is one.
@@ -105,7 +118,10 @@ fn samples(mut decoder: Decoder<Cursor<Cow<'_, [u8]>>>) -> ImageResult<Vec<u8>> 
     let layout = decoder.read_image_to_buffer(&mut samples).map_err(refusal)?;
     match samples {
         DecodingResult::U8(samples) if layout.planes == 1 => Ok(samples),
-        _ => Err(unsupported_feature(ImageFormat::Tiff.into(), "samples in planes of their own".to_owned())),
+        _ => Err(unsupported_feature(
+            ImageFormat::Tiff.into(),
+            "samples in planes of their own".to_owned(),
+        )),
     }
 }
 
@@ -127,7 +143,10 @@ impl ImageDecoder for Samples<'_> {
     }
 
     fn set_limits(&mut self, limits: image::Limits) -> ImageResult<()> {
-        let most = limits.max_alloc.and_then(|most| usize::try_from(most).ok()).unwrap_or(usize::MAX);
+        let most = limits
+            .max_alloc
+            .and_then(|most| usize::try_from(most).ok())
+            .unwrap_or(usize::MAX);
         (self.limits.decoding_buffer_size, self.limits.intermediate_buffer_size) = (most, most);
         Ok(())
     }
@@ -137,7 +156,10 @@ impl ImageDecoder for Samples<'_> {
         let samples = samples(self.decoder.with_limits(self.limits))?;
         let (width, bits) = (self.size.0 as usize, self.bits);
         let row_bytes = output.len() / (self.size.1 as usize).max(1);
-        for (row, output) in samples.chunks_exact(row.max(1)).zip(output.chunks_exact_mut(row_bytes.max(1))) {
+        for (row, output) in samples
+            .chunks_exact(row.max(1))
+            .zip(output.chunks_exact_mut(row_bytes.max(1)))
+        {
             match &self.kind {
                 Kind::GrayAlpha => output.copy_from_slice(row),
                 Kind::Gray => {
@@ -146,7 +168,10 @@ impl ImageDecoder for Samples<'_> {
                 }
                 Kind::Palette(colours) => {
                     for (x, output) in output.as_chunks_mut().0.iter_mut().enumerate() {
-                        *output = colours.get(usize::from(sample_at(row, x, bits))).copied().unwrap_or_default();
+                        *output = colours
+                            .get(usize::from(sample_at(row, x, bits)))
+                            .copied()
+                            .unwrap_or_default();
                     }
                 }
                 Kind::YCbCr => {

@@ -11,7 +11,9 @@ const TRAILER: &[u8] = b"\0\0\0\x18ftypmp42\0\0\0\0isommp42\xFF\xE1\x12\x34\xFF\
 fn baseline() -> Vec<u8> {
     let mut bytes = Vec::new();
     let image = RgbImage::from_fn(64, 48, |x, y| Rgb([(x * 4) as u8, (y * 5) as u8, (x * y) as u8]));
-    image.write_with_encoder(JpegEncoder::new_with_quality(&mut bytes, 90)).unwrap();
+    image
+        .write_with_encoder(JpegEncoder::new_with_quality(&mut bytes, 90))
+        .unwrap();
     bytes
 }
 
@@ -49,9 +51,14 @@ fn difference(a: &[u8], b: &[u8]) -> f64 {
 fn trailing_data_is_ignored() {
     for whole in [baseline(), PROGRESSIVE.to_vec()] {
         let (all, data) = (pixels(&whole), &whole[..whole.len() - 2]);
-        for trailer in
-            [TRAILER, b"SEFT", &baseline(), &baseline()[..300], PROGRESSIVE, &[0xFF, 0xE1, 0, 4, 1, 2, 0xFF, 0xD9]]
-        {
+        for trailer in [
+            TRAILER,
+            b"SEFT",
+            &baseline(),
+            &baseline()[..300],
+            PROGRESSIVE,
+            &[0xFF, 0xE1, 0, 4, 1, 2, 0xFF, 0xD9],
+        ] {
             assert!(pixels(&[data, trailer].concat()) == all, "{trailer:?}");
             assert!(pixels(&[&whole, trailer].concat()) == all, "{trailer:?}");
         }
@@ -76,7 +83,10 @@ fn scans_are_complete_once_each_component_has_its_last_bits() {
     let (colours, rest) = (scan(&[1, 2], 0, 0, 0), [scan(&[1], 1, 63, 0), scan(&[2], 1, 63, 1)]);
     let refined = scan(&[2], 1, 63, 0x10);
     assert!(!complete(true, &[&[colours.clone()][..], &rest].concat()));
-    assert!(complete(true, &[&[colours.clone()][..], &rest, std::slice::from_ref(&refined)].concat()));
+    assert!(complete(
+        true,
+        &[&[colours.clone()][..], &rest, std::slice::from_ref(&refined)].concat()
+    ));
     // The end of a scan of raw bits cannot be detected.
     let raw_bits = [scan(&[1, 2], 0, 0, 1), refined, scan(&[1, 2], 0, 0, 0x10)];
     assert!(!complete(true, &[&rest[..], &raw_bits].concat()));
