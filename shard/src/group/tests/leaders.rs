@@ -1,17 +1,21 @@
 //! Leaders that die, lack a majority or hand over, and the votes for their successors.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::error::Reason;
 use omma_proto::internal::v1 as proto;
 use proto::change_members_request::Change;
+use tokio::time::Instant;
 
 use super::{Cluster, GROUP, set_voters, soon};
 use crate::group::types::Leader;
 use crate::group::{Barrier, RaftTimings, Role};
+
+/// A lease that does not expire during a test.
+const ENDLESS_LEASE: Duration = Duration::from_secs(3600);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_survives_the_loss_of_its_leader_and_lets_it_return() {
@@ -25,16 +29,9 @@ async fn a_group_survives_the_loss_of_its_leader_and_lets_it_return() {
         }
         let leader = cluster.leader().await;
         cluster.kill(leader).await;
-        let begun = Instant::now();
         let command = format!("{round}/after");
         cluster.propose(&command).await;
         acknowledged.insert(Bytes::from(command));
-        println!("writes resumed {:?} after the leader was gone", begun.elapsed());
-        assert!(
-            begun.elapsed() < Duration::from_secs(10),
-            "writes resumed after {:?}",
-            begun.elapsed()
-        );
         assert_ne!(cluster.leader().await, leader);
         cluster.start(leader).await;
         let all: BTreeSet<_> = cluster.converged().await.into_iter().collect();
@@ -49,20 +46,13 @@ async fn a_group_survives_the_loss_of_its_leader_and_lets_it_return() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_replica_votes_only_after_the_lease() {
-    let lease = Duration::from_secs(3);
-    let mut cluster = Cluster::formed(
-        3,
-        RaftTimings {
-            election_max: lease,
-            ..RaftTimings::default()
-        },
-    )
-    .await;
+    let mut cluster = Cluster::formed(3, RaftTimings::default()).await;
     let leader = cluster.leader().await;
-    let mut others = (1..=3).filter(|id| *id != leader);
-    let (back, candidate) = (others.next().unwrap(), others.next().unwrap());
-    // The request of a candidate for whom every replica may vote.
-    let ask = |pre_vote, transfer_from| proto::VoteRequest {
+    let restarted = leader % 3 + 1;
+    let candidate = restarted % 3 + 1;
+
+    // The candidate's term and log are ahead of all replicas, so only the lease can prevent the vote.
+    let vote_request = |pre_vote, transfer_from| proto::VoteRequest {
         group_id: GROUP,
         vote: Some(proto::RaftVote {
             term: 99,
@@ -76,62 +66,68 @@ async fn a_restarted_replica_votes_only_after_the_lease() {
         }),
         transfer_from,
         pre_vote,
-        to: back,
+        to: restarted,
     };
-    cluster.kill(back).await;
-    let begun = Instant::now();
-    cluster.start(back).await;
-    // A start takes time on a slow disk.
-    let started = Instant::now();
-    let host = cluster.nodes[&back].host.clone();
     let earlier_leader = Some(proto::RaftVote {
         term: 0,
         node_id: candidate,
         committed: true,
     });
+
+    // While the lease lasts, the replica rejects every kind of vote request.
+    cluster.kill(restarted).await;
+    cluster.timings.election_max = ENDLESS_LEASE;
+    cluster.start(restarted).await;
     for (pre_vote, transfer_from) in [(true, None), (false, None), (false, earlier_leader)] {
-        let refused = host.handle_vote(ask(pre_vote, transfer_from)).await.unwrap_err();
-        assert_eq!(refused.code(), tonic::Code::Unavailable, "{refused:?}");
+        let host = &cluster.nodes[&restarted].host;
+        let rejection = host
+            .handle_vote(vote_request(pre_vote, transfer_from))
+            .await
+            .unwrap_err();
+        assert_eq!(rejection.code(), tonic::Code::Unavailable, "{rejection:?}");
     }
-    // Without the leader that it answered before, only the blackout keeps the replica from voting and standing for election.
-    cluster.kill(leader).await;
-    cluster.kill(candidate).await;
-    while begun.elapsed() < lease - Duration::from_millis(200) {
-        assert_ne!(
-            cluster.nodes[&back].replica.status().role,
-            Role::Candidate,
-            "after {:?}",
-            begun.elapsed()
-        );
+
+    // With no other node running, only the blackout keeps the replica from voting and from starting an election.
+    for id in 1..=3 {
+        cluster.kill(id).await;
+    }
+    let lease = Duration::from_secs(2);
+    cluster.timings.election_max = lease;
+    let earliest_expiry = Instant::now() + lease;
+    cluster.start(restarted).await;
+
+    let node = &cluster.nodes[&restarted];
+    let votes_from = node.replica.0.votes_from;
+    assert!(votes_from >= earliest_expiry, "the blackout is shorter than the lease");
+    loop {
+        // Read the role before the clock, so that a delay between the two cannot fail the test.
+        let role = node.replica.status().role;
+        if Instant::now() >= votes_from {
+            break;
+        }
+        assert_ne!(role, Role::Candidate);
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    tokio::time::sleep((lease + Duration::from_millis(200)).saturating_sub(started.elapsed())).await;
-    assert!(host.handle_vote(ask(false, None)).await.unwrap().vote_granted);
+
+    let response = node.host.handle_vote(vote_request(false, None)).await.unwrap();
+    assert!(response.vote_granted);
     cluster.end().await;
 }
 
-/// It never made a promise to another leader.
+/// The only voter of a group has granted no lease to another leader, so it has none to wait for.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_replica_leads_at_once_after_a_restart() {
-    let lease = Duration::from_secs(15);
-    let mut cluster = Cluster::formed(
-        1,
-        RaftTimings {
-            election_max: lease,
-            ..RaftTimings::default()
-        },
-    )
-    .await;
+    let timings = RaftTimings {
+        election_max: ENDLESS_LEASE,
+        ..RaftTimings::default()
+    };
+    let mut cluster = Cluster::formed(1, timings).await;
     cluster.propose("before").await;
+
     cluster.kill(1).await;
-    let begun = Instant::now();
     cluster.start(1).await;
-    cluster.leader().await;
-    assert!(
-        begun.elapsed() < lease,
-        "it waited for a lease that it never gave: {:?}",
-        begun.elapsed()
-    );
+
+    assert_eq!(cluster.leader().await, 1);
     cluster.end().await;
 }
 

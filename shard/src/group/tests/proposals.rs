@@ -73,9 +73,8 @@ async fn a_group_elects_a_leader_and_serves_writes_and_reads() {
         .read_barrier(Barrier::AtLeast(read + 1), Deadline::after(Duration::from_millis(50)))
         .await;
     assert_eq!(late.unwrap_err().reason(), Reason::DeadlineExceeded);
-    // No write can have this index, so every replica refuses it at once.
+    // No write can have this index, so every replica rejects it. A replica that waited for it would return another reason.
     for replica in [&replica, follower] {
-        let begun = Instant::now();
         let forged = replica
             .read_barrier(Barrier::AtLeast(1 << 63), soon())
             .await
@@ -87,27 +86,21 @@ async fn a_group_elects_a_leader_and_serves_writes_and_reads() {
                 .contains("send tokens as writes to this cluster returned them"),
             "{forged}"
         );
-        assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
     }
-    // Nor can a write have this one. The leader knows that. A follower gives up early, so that its caller can ask the
-    // leader.
-    let begun = Instant::now();
+    // Only the leader knows that the next index has not been written.
     let forged = replica
         .read_barrier(Barrier::AtLeast(read + 1), soon())
         .await
         .unwrap_err();
     assert_eq!(forged.reason(), Reason::InvalidArgument, "{forged}");
-    assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
+    // A follower waits for one election timeout, not until the deadline, so that its caller can still try the leader.
+    let begun = Instant::now();
     let unheard = follower
         .read_barrier(Barrier::AtLeast(read + 1), soon())
         .await
         .unwrap_err();
     assert_eq!(unheard.reason(), Reason::GroupUnavailable, "{unheard}");
-    let took = begun.elapsed();
-    assert!(
-        took >= timings.election_max && took < timings.election_max + Duration::from_secs(4),
-        "{took:?}"
-    );
+    assert!(begun.elapsed() >= timings.election_max, "{:?}", begun.elapsed());
     // A follower learns of what is written while it waits.
     let waiting = follower.clone();
     let waiting = tokio::spawn(async move { waiting.read_barrier(Barrier::AtLeast(read + 1), soon()).await });

@@ -75,7 +75,7 @@ fn report(what: &str) {
 
 /// The process that is killed. The test below starts it.
 #[test]
-#[ignore = "started by the test below"]
+#[ignore = "helper: the test below runs it as a child process"]
 fn victim() {
     // Run without that test, it would never end.
     let Ok(folder) = std::env::var(FOLDER) else { return };
