@@ -194,7 +194,6 @@ async fn full_disks_end_it_at_once() {
     .await;
     let folder = tempfile::tempdir().unwrap();
     write_pictures(folder.path());
-    let begun = std::time::Instant::now();
     let output = run(&server.endpoint(), &["index", &folder.path().display().to_string()]).await;
     let (said, error) = (text(&output.stdout), text(&output.stderr));
     assert_eq!(
@@ -206,8 +205,9 @@ async fn full_disks_end_it_at_once() {
         said.contains("Stopped: 0 of 3 pictures are known to be in photos") && !said.contains("failed"),
         "{said}"
     );
-    // Other refusals are tried again for a minute.
-    assert!(begun.elapsed() < std::time::Duration::from_secs(30));
+    // Unlike other temporary errors, a full disk is not retried.
+    let attempts = server.state.lock().tries.clone();
+    assert_eq!(attempts.values().max(), Some(&1), "{attempts:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -107,7 +107,7 @@ mod tests {
     }
 
     /// One request stalls. The latencies of requests that were due meanwhile include their wait.
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    #[tokio::test(start_paused = true)]
     async fn a_rate_omits_nothing() {
         let schedule = Schedule {
             rate: Some(100.0),
@@ -128,6 +128,7 @@ mod tests {
             "{:?}",
             tally.latencies
         );
-        assert!(tally.latest_start >= Duration::from_millis(400) && tally.took >= Duration::from_millis(980));
+        assert_eq!(tally.latest_start.as_millis(), 490);
+        assert_eq!(tally.took.as_millis(), 990);
     }
 }

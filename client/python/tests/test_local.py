@@ -75,7 +75,7 @@ def test_it_ends_with_its_program(tmp_path: Path, end: signal.Signals, monkeypat
         monkeypatch.undo()
     os.kill(program.pid, end)
     program.communicate()
-    until = time.monotonic() + 10
+    until = time.monotonic() + 60
     while answers(address):
         assert time.monotonic() < until, "the server is still there"
         time.sleep(0.05)

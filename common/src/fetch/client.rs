@@ -136,13 +136,13 @@ mod tests {
         assert_eq!(shell("true", long), None);
         let failure = shell("echo why >&2; exit 3", long).unwrap();
         assert!(failure.contains("why") && failure.contains('3'), "{failure}");
-        let start = Instant::now();
+
+        let slow = "for _ in $(seq 600); do sleep 0.1; done; echo finished";
+        let failure = shell(slow, Duration::from_millis(100)).unwrap();
         assert!(
-            shell("exec sleep 30", Duration::from_millis(100))
-                .unwrap()
-                .contains("stopped")
+            failure.contains("stopped") && !failure.contains("finished"),
+            "{failure}"
         );
-        assert!(start.elapsed() < Duration::from_secs(20));
     }
 
     #[test]

@@ -211,18 +211,19 @@ mod tests {
             .unwrap();
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn one_client_cannot_use_all_permits_and_its_refusals_are_paced() {
-        let (limits, begun) = (
-            ClientLimits::new(&Limits {
-                max_requests: 4,
-                ..Limits::default()
-            }),
-            tokio::time::Instant::now(),
-        );
-        let answers = futures::future::join_all((0..60).map(|_| limits.admit(ClientId(1)))).await;
-        assert_eq!(answers.iter().flatten().count(), 3);
-        assert!(begun.elapsed() > Duration::from_millis(50), "{:?}", begun.elapsed());
+        let limits = ClientLimits::new(&Limits {
+            max_requests: 4,
+            ..Limits::default()
+        });
+        let start = tokio::time::Instant::now();
+
+        let results = futures::future::join_all((0..60).map(|_| limits.admit(ClientId(1)))).await;
+
+        assert_eq!(results.iter().flatten().count(), 3);
+        // Each of the 57 rejections delays the next one by about a millisecond.
+        assert!((50..60).contains(&start.elapsed().as_millis()), "{:?}", start.elapsed());
         limits.admit(ClientId(2)).await.unwrap();
     }
 }

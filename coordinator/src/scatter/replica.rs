@@ -125,7 +125,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_damaged_or_busy_replica_is_passed_over() {
         let call = |answer: Result<u32, Reason>| async move { answer.map_err(|r| ApiError::new(r, "x").into()) };
         let (deadline, hedge) = (Deadline::after(Duration::from_secs(10)), HedgeDelay::default());
@@ -155,7 +155,7 @@ mod tests {
         (got.map_err(|e| e.map(|e| e.next)), begun.elapsed())
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_slow_replica_is_hedged_once() {
         let (got, took) = raced(vec![
             (FOR_EVER, Ok(1)),
@@ -164,21 +164,20 @@ mod tests {
         ])
         .await;
         assert_eq!(got, Ok(2));
-        assert!(took >= Duration::from_millis(50), "{took:?}");
+        assert_eq!(took, HedgeDelay::default().now() + Duration::from_millis(5));
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn the_next_is_asked_at_once_when_one_fails() {
         let nodes = vec![
             (Duration::ZERO, Err(RetryAction::OtherReplica)),
             (Duration::ZERO, Err(RetryAction::Unknown)),
             (Duration::ZERO, Ok(3)),
         ];
-        // A hedge would ask only the second.
-        assert_eq!(raced(nodes).await.0, Ok(3));
+        assert_eq!(raced(nodes).await, (Ok(3), Duration::ZERO));
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn moved_slots_take_precedence_over_unreachable_nodes() {
         for nodes in [
             [RetryAction::Moved, RetryAction::Unknown],
@@ -191,7 +190,7 @@ mod tests {
         assert_eq!(raced(nodes).await.0, Ok(2), "one that lags is passed over");
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_final_error_or_a_round_without_nodes_ends_the_race() {
         let nodes = vec![(Duration::ZERO, Err(RetryAction::Stop)), (Duration::ZERO, Ok(2))];
         assert_eq!(raced(nodes).await.0, Err(Some(RetryAction::Stop)));

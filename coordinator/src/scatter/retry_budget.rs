@@ -89,28 +89,25 @@ mod tests {
     }
 
     const A_LITTLE: Duration = Duration::from_millis(300);
-    /// Enough time even on a busy machine.
     const LATE: Duration = Duration::from_secs(2);
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_group_that_nobody_serves_is_asked_while_others_are_slow_and_a_little_longer() {
         let [one, two, three] = RetryBudget::shared(Deadline::after(MAX_RETRY_TIME), 3)
             .try_into()
             .ok()
             .unwrap();
         let (dead, also_dead, ()) = tokio::join!(fails(one), fails(two), answers(three, A_LITTLE));
-        for took in [dead, also_dead] {
-            assert!(took >= A_LITTLE + GRACE && took < LATE, "{took:?}");
-        }
+        assert_eq!([dead, also_dead], [A_LITTLE + GRACE; 2]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn the_deadline_limits_shared_retries() {
         let [one, two] = RetryBudget::shared(Deadline::after(A_LITTLE), 2)
             .try_into()
             .ok()
             .unwrap();
         let (dead, ()) = tokio::join!(fails(one), answers(two, LATE));
-        assert!(dead >= A_LITTLE - Duration::from_millis(20) && dead < LATE, "{dead:?}");
+        assert_eq!(dead, A_LITTLE);
     }
 }

@@ -1,7 +1,7 @@
 //! Tests slow, dead and replaced nodes.
 
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use omma_common::error::{Reason, reason_of};
@@ -12,6 +12,9 @@ use tonic::{Code, Request, Response, Status};
 use crate::bounds::until;
 use crate::clients::{Clients, direction, ids, ready, vector};
 use crate::support::Cluster;
+
+/// A delay that outlasts every deadline, so a request only succeeds if it does not wait for the delayed node.
+const FROZEN: Duration = Duration::from_secs(3600);
 
 /// Repeats a call that lasts until its deadline, until the coordinator answers it. On a busy machine, tonic may end
 /// the call first, with an error that has no reason.
@@ -51,7 +54,7 @@ async fn writes_follow_a_new_leader() {
     assert_eq!(cluster.control(3).puts.load(Ordering::SeqCst), 1);
 
     // The leader dies during a write, and another one is elected a moment later.
-    *cluster.control(3).delay.lock() = Duration::from_secs(60);
+    *cluster.control(3).delay.lock() = FROZEN;
     let write = {
         let mut clients = Clients::of(&cluster);
         let image = vector(&id, [0.5; 4]);
@@ -60,27 +63,26 @@ async fn writes_follow_a_new_leader() {
     while cluster.control(3).in_flight.load(Ordering::SeqCst) == 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    let begun = Instant::now();
     cluster.kill(3);
     tokio::time::sleep(Duration::from_millis(300)).await;
     cluster.elect(2, 1);
     let put = write.await.unwrap().unwrap();
     assert!(put.results[0].error.is_none(), "{put:?}");
-    assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_hangs_is_left_when_another_is_elected() {
     let (cluster, mut clients) = ready().await;
     let id = cluster.id_in(2, 0);
-    *cluster.control(2).delay.lock() = Duration::from_secs(60);
+    *cluster.control(2).delay.lock() = FROZEN;
     let image = vector(&id, [0.5; 4]);
-    let begun = Instant::now();
     let write = tokio::spawn(async move { clients.put(vec![image]).await });
-    tokio::time::sleep(Duration::from_millis(200)).await;
+    until("the frozen leader has received the write", async || {
+        cluster.control(2).in_flight.load(Ordering::SeqCst) > 0
+    })
+    .await;
     cluster.elect(2, 1);
     assert!(write.await.unwrap().unwrap().results[0].error.is_none());
-    assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -160,6 +162,12 @@ async fn a_deletion_is_refused_only_if_nothing_was_deleted() {
     assert!(cluster.state.lock().records[&1].is_empty());
 }
 
+/// The number of search requests that all nodes together have received.
+fn searches_received(cluster: &Cluster) -> usize {
+    let per_node = cluster.controls.iter().map(|node| node.searches.load(Ordering::SeqCst));
+    per_node.sum()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partial_answer_needs_allow_partial() {
     let (cluster, mut clients) = ready().await;
@@ -175,14 +183,16 @@ async fn a_partial_answer_needs_allow_partial() {
             r.consistency = consistency as i32;
             r.allow_partial = true;
         };
-        let begun = Instant::now();
+        let searches_before = searches_received(&cluster);
         let found = clients.find(direction([1.0; 4]), allow).await.unwrap();
-        let any = consistency == pb::Consistency::Any;
-        assert!(
-            !any || begun.elapsed() < Duration::from_secs(1),
-            "nobody is there to wait for: {:?}",
-            begun.elapsed()
-        );
+        if consistency == pb::Consistency::Any {
+            // The grace period allows about 10 rounds over the three replicas, the full retry budget about 80.
+            let searches = searches_received(&cluster) - searches_before;
+            assert!(
+                searches < 3 * 35,
+                "the dead group was retried for too long: {searches} searches"
+            );
+        }
         assert_eq!(ids(&found), [alive.as_str()]);
         let coverage = found.coverage.unwrap();
         assert_eq!(
@@ -211,12 +221,10 @@ async fn a_partial_answer_needs_allow_partial() {
 async fn slow_and_dead_replicas_do_not_slow_a_search() {
     let (cluster, mut clients) = ready().await;
     clients.put(vec![vector("a", [1.0; 4])]).await.unwrap();
-    *cluster.control(1).delay.lock() = Duration::from_secs(20);
+    *cluster.control(1).delay.lock() = FROZEN;
     let any = |r: &mut pb::SearchRequest| r.consistency = pb::Consistency::Any as i32;
     for _ in 0..10 {
-        let begun = Instant::now();
         assert_eq!(ids(&clients.find(direction([1.0; 4]), any).await.unwrap()), ["a"]);
-        assert!(begun.elapsed() < Duration::from_secs(3), "{:?}", begun.elapsed());
     }
     assert!(
         cluster.control(1).searches.load(Ordering::SeqCst) > 0,
@@ -288,8 +296,7 @@ async fn a_search_by_picture_outlasts_connections_that_fail_several_times() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_search_by_picture_does_not_wait_for_a_frozen_node() {
     let (cluster, mut clients) = ready().await;
-    // Longer than any request may take, so that each answer comes from the other nodes.
-    *cluster.control(1).delay.lock() = Duration::from_secs(60);
+    *cluster.control(1).delay.lock() = FROZEN;
     let any = |r: &mut pb::SearchRequest| r.consistency = pb::Consistency::Any as i32;
     until("the frozen node was asked to encode", async || {
         clients

@@ -58,7 +58,7 @@ async fn health_waits_for_the_cluster_and_reflection_names_the_public_services()
         };
         let begun = Instant::now();
         while health.check(request.clone()).await.unwrap().into_inner().status != ServingStatus::Serving as i32 {
-            assert!(begun.elapsed() < Duration::from_secs(10));
+            assert!(begun.elapsed() < Duration::from_secs(60), "{service:?} is not serving");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

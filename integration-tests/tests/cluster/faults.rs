@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use omma_integration_tests::client::{Client, by_vector, ids, request_id, vector_image};
+use omma_integration_tests::client::{Client, by_vector, ids, request_id, retrying, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::image_count;
 use omma_integration_tests::ingest::{Acknowledged, Ingest, IngestOptions, longest_gap};
@@ -16,7 +16,7 @@ use omma_integration_tests::placement::group_of;
 use omma_integration_tests::replicas::{metadata_of, missing};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::internal::v1::Metadata;
-use omma_proto::v1::{GetClusterStatusResponse, GroupStatus, PutImagesRequest};
+use omma_proto::v1::{Consistency, GetClusterStatusResponse, GroupStatus, PutImagesRequest, Query, SearchRequest};
 use rand::seq::SliceRandom;
 use tokio::time::Instant;
 use tonic::Request;
@@ -218,34 +218,45 @@ async fn a_paused_leader_is_replaced_and_serves_nothing_stale() -> Result<()> {
     nothing_is_lost(&cluster, &acknowledged).await
 }
 
+/// Any replica can serve a search at `ANY`, so none may fail. A linearizable search needs the new leader, and may be retried
+/// until that is elected.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: half a minute"]
 async fn searches_go_on_while_a_node_is_down() -> Result<()> {
     let (cluster, client, options) = start("search_while_down", &[]).await?;
     let ingest = Ingest::begin(&client, &options);
-    ingest.wait_for(300, RESUME).await?;
+    ingest.wait_for(40, RESUME).await?;
     let acknowledged = ingest.finish().await?;
+    cluster.wait_converged(CATCH_UP).await?;
+
     for node in 0..cluster.nodes() {
         cluster.kill(node)?;
-        let (begin, mut failures, mut answered) = (Instant::now(), 0, 0);
-        let mut longest = Duration::ZERO;
-        let mut last = Instant::now();
-        while begin.elapsed() < Duration::from_secs(5) {
-            let a = &acknowledged[(answered * 7 + node) % acknowledged.len()];
-            match client.search(COLLECTION, by_vector(&a.vector), 1).await {
-                Ok(found) => {
-                    ensure!(ids(&found) == [a.id.as_str()], "{} is lost: {found:?}", a.id);
-                    (longest, last) = (longest.max(last.elapsed()), Instant::now());
-                    answered += 1;
-                }
-                Err(_) => failures += 1,
-            }
+
+        for image in &acknowledged {
+            let request = SearchRequest {
+                collection: COLLECTION.to_owned(),
+                query: Some(Query {
+                    target: Some(by_vector(&image.vector)),
+                    k: 1,
+                    ..Query::default()
+                }),
+                consistency: Consistency::Any.into(),
+                ..SearchRequest::default()
+            };
+            let response = client.searches().search(request).await;
+            let found = response.with_context(|| format!("a search failed while node {node} was down"))?;
+            ensure!(
+                ids(found.get_ref()) == [image.id.as_str()],
+                "{} is lost: {found:?}",
+                image.id
+            );
         }
-        note!("shard node {node} down: {answered} searches, {failures} failed, longest gap {longest:.2?}");
-        ensure!(
-            answered > 0 && last.elapsed() < Duration::from_secs(1),
-            "searches do not go on"
-        );
+
+        for image in &acknowledged {
+            let search = || client.search(COLLECTION, by_vector(&image.vector), 1);
+            let found = retrying("a linearizable search", RESUME, search).await?;
+            ensure!(ids(&found) == [image.id.as_str()], "{} is lost: {found:?}", image.id);
+        }
+
         cluster.restart(node)?;
         cluster.wait_converged(CATCH_UP).await?;
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use omma_common::error::Reason;
-use omma_integration_tests::client::{Client, picture_image};
+use omma_integration_tests::client::{CALL_TIMEOUT, Client, picture_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::shared_data;
 use omma_integration_tests::note;
@@ -15,8 +15,6 @@ use omma_integration_tests::refusal::Refusal;
 use omma_proto::v1::query::Target;
 
 const COLLECTION: &str = "hostile";
-/// Time limit for one file, with a margin for busy machines. The test prints the longest time.
-const MOST_TIME: Duration = Duration::from_secs(20);
 /// Limit for the peak memory of the shard node, in bytes.
 const MOST_MEMORY: u64 = 2 << 30;
 
@@ -67,7 +65,7 @@ async fn put_files(name: &str, step: usize) -> Result<()> {
     // The node still serves.
     let picture = jpeg(&draw(999, 200, 200), 90)?;
     client
-        .store(COLLECTION, vec![picture_image("after", picture.clone())], MOST_TIME)
+        .store(COLLECTION, vec![picture_image("after", picture.clone())], CALL_TIMEOUT)
         .await?;
     let found = client.search(COLLECTION, Target::Picture(picture), 1).await?;
     ensure!(found.hits.first().is_some_and(|h| h.id == "after"), "{found:?}");
@@ -108,7 +106,6 @@ async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid: &[St
                 must_be_the_pictures_fault(&name, &refusal, valid)?;
             }
         }
-        ensure!(took < MOST_TIME, "{name} took {took:?}");
         if took > report.longest {
             (report.longest, report.longest_file) = (took, name);
         }

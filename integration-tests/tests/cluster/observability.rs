@@ -250,29 +250,39 @@ async fn probes_tell_a_process_from_its_cluster() -> Result<()> {
         ensure!(probes(coordinator).await? == [200, 200, 200], "nor a coordinator");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    // A restarted node is alive at once, but not started, and so not ready.
-    cluster.restart(1)?;
-    let first = until("answering", async || probes(ports[1]).await).await?;
-    ensure!(first == [503, 200, 503], "at its start: {first:?}");
-    let (_, progress) = admin::get(ports[1], "/startupz").await?;
-    note!("at its start a node says: {}", progress.trim());
+    // A starting node is alive, but neither started nor ready. The probes can miss a quick start, so it may be repeated.
+    until("probed during its start", async || {
+        cluster.kill(1)?;
+        cluster.restart(1)?;
+        let first = until("answering", async || probes(ports[1]).await).await?;
+        ensure!(first == [503, 200, 503], "at its start: {first:?}");
+        Ok(())
+    })
+    .await?;
     all_probes(ports[1], [200, 200, 200]).await?;
     cluster.restart(2)?;
     cluster.wait_converged(PATIENCE).await?;
 
-    // During its shutdown a process is alive, but not ready.
-    cluster.shard_process(0)?.signal("TERM")?;
-    let mut last = [0; 3];
-    while let Ok(seen) = probes(ports[0]).await {
-        last = seen;
-    }
-    ensure!(last == [200, 200, 503], "while it shut down: {last:?}");
-    ensure!(
-        until("over", async || cluster.shard_process(0)?.ended().context("it runs"))
-            .await?
-            .success(),
-        "not clean"
-    );
+    // A node that shuts down is alive, but not ready. The probes can miss that, too.
+    let process = cluster.shard_process(0)?;
+    let exit_status = until("probed during its shutdown", async || {
+        process.signal("TERM")?;
+        let mut last = [0; 3];
+        while let Ok(seen) = probes(ports[0]).await {
+            last = seen;
+        }
+        let exit_status = until("ended", async || process.ended().context("it runs")).await?;
+        if last == [200, 200, 503] {
+            return Ok(exit_status);
+        }
+
+        process.kill();
+        process.start()?;
+        all_probes(ports[0], [200, 200, 200]).await?;
+        anyhow::bail!("during its shutdown: {last:?}")
+    })
+    .await?;
+    ensure!(exit_status.success(), "the shutdown ended with {exit_status}");
 
     // A coordinator that reaches no shard node is not ready.
     cluster.kill(1)?;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use omma_common::error::Reason;
 use omma_integration_tests::client::{Client, by_vector, ids};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
@@ -299,6 +299,7 @@ async fn a_node_that_stays_away_is_replaced_and_may_come_back() -> Result<()> {
     ensure!(had > 0);
     cluster.kill(gone)?;
     let begin = Instant::now();
+    ingest.wait_for(50, RESUME).await?;
     cluster
         .wait_until("replaced", REST, async |cluster: &Cluster, status| {
             let left = node_status(cluster, &status, gone)?.replica_count;
@@ -312,11 +313,11 @@ async fn a_node_that_stays_away_is_replaced_and_may_come_back() -> Result<()> {
     );
     let others: Vec<usize> = (0..4).filter(|n| *n != gone).collect();
     at_rest(&cluster, &others).await?;
+    ingest.wait_for(50, RESUME).await?;
+
     cluster.restart(gone)?;
     at_rest(&cluster, &[0, 1, 2, 3]).await?;
+    ingest.wait_for(50, RESUME).await?;
     let acknowledged = ingest.finish().await?;
-    if longest_gap(&acknowledged) > RESUME {
-        bail!("writes stood still for {:?}", longest_gap(&acknowledged));
-    }
     nothing_is_lost(&cluster, &acknowledged).await
 }

@@ -2,7 +2,7 @@
 
 use std::io::Cursor;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use image::{ImageFormat, RgbImage};
 use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
@@ -17,6 +17,7 @@ use parking_lot::RwLock;
 use prost::Message;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
+use rustix::time::{ClockId, clock_gettime};
 
 use super::*;
 use crate::group::state_machine::StateMachine;
@@ -24,8 +25,13 @@ use crate::images::tests::support::{FIRST, attributes_value, embedding_value, on
 use crate::random_attributes::attributes as some_attributes;
 use crate::store::Store;
 
-/// Time limit for one file. The slowest takes a hundredth of it; an attacker could keep threads busy with a slower one.
-const TIME_LIMIT: Duration = Duration::from_secs(5);
+/// CPU time limit for one file. The slowest takes a hundredth of it; an attacker could keep threads busy with a slower one.
+const CPU_TIME_LIMIT: Duration = Duration::from_secs(5);
+
+/// The CPU time that this thread has used. Unlike wall-clock time, it does not grow while other processes run.
+fn thread_cpu_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap()
+}
 
 /// Runs the fuzz target of that name on `bytes`.
 fn run(store: &Store, target: &str, bytes: &[u8]) {
@@ -56,13 +62,16 @@ fn every_file_of_the_corpora_is_harmless() {
         let mut files = 0;
         for entry in std::fs::read_dir(corpora.join(target)).unwrap() {
             let path = entry.unwrap().path();
-            let (bytes, begin) = (std::fs::read(&path).unwrap(), Instant::now());
+            let bytes = std::fs::read(&path).unwrap();
+
+            let cpu_time_before = thread_cpu_time();
             run(&store, target, &bytes);
+            let cpu_time = thread_cpu_time() - cpu_time_before;
+
             assert!(
-                begin.elapsed() < TIME_LIMIT,
-                "{} took {:?}",
-                path.display(),
-                begin.elapsed()
+                cpu_time < CPU_TIME_LIMIT,
+                "{} took {cpu_time:?} of CPU time",
+                path.display()
             );
             files += 1;
         }

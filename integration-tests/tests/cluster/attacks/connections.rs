@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use omma_common::error::{Reason, metadata_of, reason_of};
 use omma_integration_tests::client::{Client, by_vector, picture_image, vector_image};
 use omma_integration_tests::cluster::Cluster;
@@ -17,7 +18,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tonic::transport::Endpoint;
 
-use super::wire::PREFACE;
 use super::{COLLECTION, REQUEST_MEMORY};
 
 /// Most connections of the public port.
@@ -25,6 +25,9 @@ pub(crate) const CONNECTIONS: usize = 500;
 /// Connections that one attack opens at once: in most tests, and in the test with ten thousand.
 pub(crate) const MANY_CONNECTIONS: usize = 2_000;
 pub(crate) const MOST_CONNECTIONS: usize = 10_000;
+
+/// The start of an HTTP/2 connection: the preface and empty settings. RFC 9113, 3.4.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
 /// Time for which a client does not read its answers.
 const UNREAD: Duration = Duration::from_secs(8);
@@ -215,39 +218,36 @@ pub(crate) async fn unread_streams(cluster: &Cluster) -> Result<String> {
     Ok(format!("{} ended with `DEADLINE_EXCEEDED`", streams.len()))
 }
 
-pub(crate) async fn idle_connections(cluster: &Cluster, many: usize) -> Result<String> {
-    let mut open = Vec::new();
-    for _ in 0..many {
-        open.push(TcpStream::connect(cluster.address()?).await?);
-    }
-    // The server sends its settings on each connection, then closes most of them.
-    let ended = open.into_iter().map(|mut tcp| async move {
-        let mut bytes = Vec::new();
-        tokio::time::timeout(Duration::from_secs(5), tcp.read_to_end(&mut bytes))
-            .await
-            .is_ok()
-    });
-    let closed = futures::future::join_all(ended)
-        .await
-        .into_iter()
-        .filter(|ended| *ended)
-        .count();
-    ensure!(closed >= many - CONNECTIONS, "only {closed} were closed");
-    Ok(format!("{closed} closed, to keep to {CONNECTIONS}"))
+/// Waits until the server closes or resets the connection.
+async fn closed_by_server(mut connection: TcpStream) {
+    let _ = connection.read_to_end(&mut Vec::new()).await;
 }
 
+/// Opens `count` connections that send nothing, and waits until the server has closed those above its limit.
+pub(crate) async fn idle_connections(cluster: &Cluster, count: usize) -> Result<String> {
+    let mut open = FuturesUnordered::new();
+    for _ in 0..count {
+        open.push(closed_by_server(TcpStream::connect(cluster.address()?).await?));
+    }
+
+    while open.len() > CONNECTIONS {
+        open.next().await;
+    }
+    Ok(format!("{} closed, to keep to {CONNECTIONS}", count - CONNECTIONS))
+}
+
+/// Opens connections that send garbage instead of the HTTP/2 preface, and waits until the server has closed each.
 pub(crate) async fn random_bytes(cluster: &Cluster) -> Result<String> {
-    let mut closed = 0;
-    for n in 0..5_000u32 {
-        let mut tcp = TcpStream::connect(cluster.address()?).await?;
+    const COUNT: u32 = 5_000;
+
+    for n in 0..COUNT {
+        let mut connection = TcpStream::connect(cluster.address()?).await?;
         let bytes: Vec<u8> = (0..200)
             .map(|i| (n.wrapping_mul(2_654_435_761).wrapping_add(i * 7) >> 8) as u8)
             .collect();
-        let _ = tcp.write_all(&bytes).await;
-        let mut answer = Vec::new();
-        let read = tokio::time::timeout(Duration::from_secs(5), tcp.read_to_end(&mut answer)).await;
-        closed += usize::from(read.is_ok());
+        // The server may have closed the connection already.
+        let _ = connection.write_all(&bytes).await;
+        closed_by_server(connection).await;
     }
-    ensure!(closed == 5_000, "only {closed} were closed");
-    Ok(format!("{closed} closed"))
+    Ok(format!("{COUNT} closed"))
 }

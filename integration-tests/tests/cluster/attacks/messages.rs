@@ -1,7 +1,6 @@
 //! Messages that never end, are too large, nested too deeply, or repeated.
 
 use std::io::ErrorKind;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
@@ -14,8 +13,6 @@ use omma_integration_tests::cluster::Cluster;
 use omma_proto::v1::cluster_service_client::ClusterServiceClient;
 use omma_proto::v1::*;
 use prost::Message;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tonic::body::Body;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Status};
@@ -24,109 +21,73 @@ use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tower::{Service, ServiceExt};
 
-use super::wire::{Ends, PREFACE, call};
 use super::{COLLECTION, REQUEST_MEMORY, REQUEST_TIMEOUT};
 use crate::raw::Raw;
 
-/// Opens connections with one request each, and sends only the first byte of its message.
+/// Starts 100 requests of 16 MiB, and sends only the first byte of each.
 pub(crate) async fn endless_messages(cluster: &Cluster) -> Result<String> {
-    let mut open = Vec::new();
-    for _ in 0..100 {
-        let mut tcp = TcpStream::connect(cluster.address()?).await?;
-        let mut bytes = [PREFACE, &call(1, "/omma.v1.SearchService/Search", &[], Ends::Later)].concat();
-        // The header of a message of 16 MiB, and its first byte: the key of its first field.
-        bytes.extend_from_slice(&[0, 0, 6, 0, 0, 0, 0, 0, 1, 0, 1, 0, 0, 0, 0x0A]);
-        tcp.write_all(&bytes).await?;
-        open.push(tcp);
-    }
-    let begun = Instant::now();
-    let ends = open.into_iter().map(|tcp| async move {
-        let answered = tokio::time::timeout(REQUEST_TIMEOUT * 2, answered(tcp))
-            .await
-            .unwrap_or(false);
-        (answered, begun.elapsed())
-    });
-    let ends = futures::future::join_all(ends).await;
+    const REQUESTS: usize = 100;
+    // The key of the first field.
+    let first_byte = [0x0A];
+    let rejected = send_unfinished(cluster, "SearchService/Search", REQUESTS, 16 << 20, &first_byte).await?;
+
+    // Memory is reserved for the announced length, and one client gets half of it.
+    let admitted = REQUESTS - rejected;
     ensure!(
-        ends.iter().all(|(answered, _)| *answered),
-        "not all were answered: {ends:?}"
-    );
-    // Memory is reserved for the announced length, so most are refused at once. The measurement begins after the requests were sent, so
-    // the others may take less than the limit.
-    let waited = ends.iter().filter(|(_, after)| *after > REQUEST_TIMEOUT / 2).count();
-    ensure!(
-        (1..=REQUEST_MEMORY / 2 / 16 + 1).contains(&waited),
-        "{waited} waited: {ends:?}"
+        (1..=REQUEST_MEMORY / 2 / 16 + 1).contains(&admitted),
+        "{admitted} requests were admitted"
     );
     Ok(format!(
-        "{} refused at once, {waited} ended after {REQUEST_TIMEOUT:?}, the limit here",
-        ends.len() - waited
+        "{rejected} rejected, {admitted} ended after {REQUEST_TIMEOUT:?}, the limit here"
     ))
 }
 
-/// Whether the headers of an answer arrive before the connection ends. RFC 9113, 4.1.
-async fn answered(mut tcp: TcpStream) -> bool {
-    const HEADERS: u8 = 1;
-    let mut head = [0; 9];
-    while tcp.read_exact(&mut head).await.is_ok() {
-        let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
-        if tcp.read_exact(&mut payload).await.is_err() {
-            return false;
-        }
-        if head[3] == HEADERS {
-            return true;
-        }
-    }
-    false
-}
-
-/// Sends 8 MiB of 20 messages of 30 MiB, each on its own connection.
+/// Starts 20 requests of 30 MiB, and sends only 8 MiB of each.
 pub(crate) async fn incomplete_messages(cluster: &Cluster) -> Result<String> {
-    let half = || -> Result<_> {
-        // The beginning of a text of 29 MiB.
-        let mut head = [&[0][..], &(30u32 << 20).to_be_bytes(), &[0x0A]].concat();
-        prost::encoding::encode_varint(29 << 20, &mut head);
-        let parts = [head, vec![0; 8 << 20]].map(|part| Ok::<_, Status>(Frame::data(Bytes::from(part))));
-        let body = Body::new(StreamBody::new(
-            tokio_stream::iter(parts).chain(tokio_stream::pending()),
-        ));
-        let request = http::Request::post(format!("http://{}/omma.v1.ImageService/PutImages", cluster.address()?));
-        let request = request
-            .header("content-type", "application/grpc")
-            .header("te", "trailers")
-            .body(body)?;
-        let mut channel = channel(cluster.address()?)?;
-        Ok(async move {
-            let called = async { channel.ready().await.ok()?.call(request).await.ok() };
-            tokio::time::timeout(Duration::from_secs(4), called)
-                .await
-                .ok()
-                .flatten()
-        })
-    };
-    let calls = (0..20).map(|_| half()).collect::<Result<Vec<_>>>()?;
-    let answers = futures::future::join_all(calls).await;
-    let code = |answer: &http::Response<Body>| {
-        answer
-            .headers()
-            .get("grpc-status")
-            .map(|code| code.to_str().unwrap_or("?").to_owned())
-    };
-    let refused = answers
-        .iter()
-        .flatten()
-        .filter(|answer| code(answer).as_deref() == Some("8"))
-        .count();
+    const REQUESTS: usize = 20;
+    // The first field is a string of 29 MiB.
+    let mut prefix = vec![0x0A];
+    prost::encoding::encode_varint(29 << 20, &mut prefix);
+    prefix.resize(8 << 20, 0);
+    let rejected = send_unfinished(cluster, "ImageService/PutImages", REQUESTS, 30 << 20, &prefix).await?;
+
     // One client gets half of the memory.
     ensure!(
-        refused >= 20 - REQUEST_MEMORY / 2 / 8,
-        "{refused} refused of {}",
-        answers.len()
+        rejected >= REQUESTS - REQUEST_MEMORY / 2 / 8,
+        "only {rejected} requests were rejected"
     );
     Ok(format!(
-        "{refused} refused with `RESOURCE_EXHAUSTED`, to keep to {} MiB",
+        "{rejected} rejected with `RESOURCE_EXHAUSTED`, to keep to {} MiB",
         REQUEST_MEMORY / 2
     ))
+}
+
+/// Sends `count` concurrent requests, each on its own connection. Each announces a message of `length` bytes, but stops after
+/// `prefix`. Returns the number of requests that were rejected for lack of memory. All others must time out at the server.
+async fn send_unfinished(cluster: &Cluster, method: &str, count: usize, length: u32, prefix: &[u8]) -> Result<usize> {
+    let address = cluster.address()?;
+    let bytes = Bytes::from([&[0][..], &length.to_be_bytes(), prefix].concat());
+
+    let send = async |_| {
+        let frame = Ok::<_, Status>(Frame::data(bytes.clone()));
+        let body = StreamBody::new(tokio_stream::iter([frame]).chain(tokio_stream::pending()));
+        let request = http::Request::post(format!("http://{address}/omma.v1.{method}"))
+            .header("content-type", "application/grpc")
+            .header("te", "trailers")
+            .body(Body::new(body))?;
+        let response = channel(address)?.ready().await?.call(request).await?;
+        Status::from_header_map(response.headers()).context("the response has no status")
+    };
+
+    let mut rejected = 0;
+    for status in futures::future::try_join_all((0..count).map(send)).await? {
+        match status.code() {
+            Code::ResourceExhausted => rejected += 1,
+            Code::DeadlineExceeded => {}
+            _ => bail!("{status:?}"),
+        }
+    }
+    Ok(rejected)
 }
 
 /// Sends 40 complete messages of 15 MiB at once, as one client.

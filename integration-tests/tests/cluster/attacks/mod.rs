@@ -10,7 +10,6 @@ mod neighbour;
 mod pictures;
 mod strangers;
 mod tiffs;
-mod wire;
 
 use std::time::Duration;
 

@@ -18,8 +18,8 @@ const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Most memory of the coordinator, in MiB.
 const COORDINATOR_MEMORY: u64 = 512;
-/// Longest search of the neighbour, with a margin for busy machines. The nightly test `overload` measures the usual time.
-const MOST_WAIT: Duration = Duration::from_secs(20);
+/// Time after which an attack counts as hung.
+const ATTACK_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Stores one picture and prints the head of the table. Returns a client of the cluster.
 pub(crate) async fn prepared(cluster: &Cluster) -> Result<Client> {
@@ -36,7 +36,8 @@ pub(crate) async fn prepared(cluster: &Cluster) -> Result<Client> {
     Ok(client)
 }
 
-/// Runs the attack `work` while the neighbour searches, and prints its row.
+/// Runs the attack `work` while the neighbour searches, and prints its row. The searches are not retried, and each must succeed.
+/// Their latency is only reported: the benchmark `overload` sets limits on it.
 pub(crate) async fn attack(
     cluster: &Cluster,
     name: &str,
@@ -50,7 +51,7 @@ pub(crate) async fn attack(
     let stop = AtomicBool::new(false);
     let begin = Instant::now();
     let attacking = async {
-        let outcome = tokio::time::timeout(Duration::from_secs(60), work).await;
+        let outcome = tokio::time::timeout(ATTACK_TIMEOUT, work).await;
         stop.store(true, Ordering::Relaxed);
         outcome
             .with_context(|| format!("{name}: the attack hung"))?
@@ -80,7 +81,6 @@ pub(crate) async fn attack(
         peak.0,
         peak.1
     );
-    ensure!(slowest < MOST_WAIT, "{name}: the neighbour waited {slowest:?}");
     ensure!(
         peak.0 < COORDINATOR_MEMORY && peak.1 < NODE_MEMORY,
         "{name}: {peak:?} MiB"

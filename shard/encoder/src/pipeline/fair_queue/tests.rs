@@ -131,13 +131,15 @@ fn serving_one_client_does_not_hide_the_others() {
 
 #[test]
 fn the_free_thread_is_used_once_the_others_are_inactive() {
+    // The queue blocks threads, so it cannot use a paused clock. Starting before client 2 is served makes the bound exact.
+    let start = Instant::now();
     let queue = FairQueue::new(2);
     queue.push(flow(2), in_seconds(60), 9);
     assert_eq!(next(&queue), 9);
+
     (0..2).for_each(|n| queue.push(flow(1), in_seconds(60), n));
-    let start = Instant::now();
     assert_eq!((one(&queue).1, one(&queue).1), (0, 1), "nothing is done meanwhile");
-    assert!(start.elapsed() > ACTIVE_TIME / 2, "{:?}", start.elapsed());
+    assert!(start.elapsed() >= ACTIVE_TIME, "{:?}", start.elapsed());
 }
 
 #[test]
@@ -270,13 +272,15 @@ fn lanes_that_are_not_ready_are_passed_over() {
 #[test]
 fn waits_for_a_full_batch() {
     let queue = Arc::new(FairQueue::new(ANY));
-    let other = Arc::clone(&queue);
-    let thread = std::thread::spawn(move || other.pop(2, Duration::from_secs(20)).unwrap().len());
+    let consumer = Arc::clone(&queue);
+    let (sender, batch_sizes) = std::sync::mpsc::channel();
+    // The batch window outlasts the test, so only a full batch can end the wait.
+    std::thread::spawn(move || sender.send(consumer.pop(2, Duration::from_secs(3600)).unwrap().len()));
+
     queue.push(flow(1), in_seconds(60), 1);
     queue.push(flow(2), in_seconds(60), 2);
-    let start = Instant::now();
-    assert_eq!(thread.join().unwrap(), 2);
-    assert!(start.elapsed() < Duration::from_secs(10));
+
+    assert_eq!(batch_sizes.recv_timeout(Duration::from_secs(60)), Ok(2));
 }
 
 #[test]
