@@ -255,8 +255,8 @@ async fn after_a_killed_run_the_collection_is_as_the_folder() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: writes 20,000 files"]
-async fn after_interrupted_runs_of_10_000_pictures_the_collection_is_as_the_folder() {
+#[ignore = "nightly: repeats the test above with 10,000 files"]
+async fn nightly_after_interrupted_runs_of_10_000_pictures_the_collection_is_as_the_folder() {
     interrupt(10_000, "-KILL").await;
     interrupt(10_000, "-INT").await;
 }
@@ -414,8 +414,8 @@ async fn urls_are_fetched_and_failures_have_a_line_each_kind() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: writes 100,000 files"]
-async fn ten_changes_in_100_000_files_take_seconds() {
+#[ignore = "nightly: benchmark with 100,000 files"]
+async fn nightly_ten_changes_in_100_000_files_take_seconds() {
     let place = Place::new().await;
     let album = place.disk.path().join("album");
     for folder in 0..100 {

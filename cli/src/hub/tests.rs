@@ -287,8 +287,8 @@ async fn an_invalid_listing_is_an_error_and_writes_nothing() {
 }
 
 #[tokio::test]
-#[ignore = "fetches 88 MB from the real hub"]
-async fn the_real_hub_answers_as_expected() {
+#[ignore = "nightly: downloads 88 MB from the model hub"]
+async fn nightly_the_real_hub_answers_as_expected() {
     let (home, model) = (
         tempdir().unwrap(),
         omma_common::models::recommended("dinov2-small").unwrap(),

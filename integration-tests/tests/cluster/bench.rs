@@ -48,7 +48,7 @@ fn number(report: &Value, path: &str) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow; see CONTRIBUTING.md"]
+#[ignore = "slow: runs omma-bench a dozen times"]
 async fn numbers_agree_with_the_cluster() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("bench")).await?;
     let admin = cluster.admin_ports().join(",");

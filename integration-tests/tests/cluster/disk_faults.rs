@@ -132,7 +132,7 @@ async fn starts_anew(cluster: &Cluster, node: usize, before: u64) -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow; see CONTRIBUTING.md"]
+#[ignore = "slow: rebuilds two nodes"]
 async fn a_node_with_damaged_stores_starts_anew_and_is_rebuilt() -> Result<()> {
     let seed = seed("damaged_stores");
     let mut rng = generator(seed, 0);
@@ -184,7 +184,7 @@ async fn a_node_with_damaged_stores_starts_anew_and_is_rebuilt() -> Result<()> {
 /// A damaged vote is noticed when the logs are opened. A damaged entry is noticed when the metadata replica starts, which is the
 /// first replica to start.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow; see CONTRIBUTING.md"]
+#[ignore = "slow: rebuilds two nodes"]
 async fn a_node_that_cannot_read_its_log_of_the_metadata_group_starts_anew() -> Result<()> {
     let seed = seed("damaged_vote");
     let cluster = Cluster::start(ClusterOptions::named("damaged_vote")).await?;
@@ -231,7 +231,7 @@ async fn a_node_that_cannot_read_its_log_of_the_metadata_group_starts_anew() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow; see CONTRIBUTING.md"]
+#[ignore = "slow: fills and rebuilds a node"]
 async fn a_node_whose_files_are_cut_off_while_it_runs_ends_in_order_and_starts_anew() -> Result<()> {
     /// A collection with more bytes than the store's cache, so that reads of it reach the files.
     const LARGE: &str = "large";

@@ -312,7 +312,7 @@ async fn lead_astray(cluster: &Cluster) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: minutes"]
+#[ignore = "slow: provokes the event behind each metric"]
 async fn every_metric_shows_something_once_it_happens() -> Result<()> {
     let options = ClusterOptions {
         groups: GROUPS,

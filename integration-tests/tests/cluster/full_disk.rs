@@ -145,7 +145,7 @@ async fn nearly_full_refuses_images_and_recovers() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow; see CONTRIBUTING.md"]
+#[ignore = "slow: writes until a disk is full"]
 async fn a_disk_that_is_full_before_anybody_looks_costs_nothing_acknowledged() -> Result<()> {
     if !can_mount() {
         return Ok(());
@@ -238,7 +238,7 @@ async fn a_leader_without_room_hands_over_and_writes_go_on() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow; see CONTRIBUTING.md"]
+#[ignore = "slow: writes until a follower lags"]
 async fn a_follower_without_room_lags_and_catches_up() -> Result<()> {
     if !can_mount() {
         return Ok(());

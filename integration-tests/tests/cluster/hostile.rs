@@ -25,8 +25,8 @@ async fn a_hostile_file_costs_at_most_one_error() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: four times as many files"]
-async fn every_hostile_file_costs_at_most_one_error() -> Result<()> {
+#[ignore = "nightly: repeats the test above with four times as many files"]
+async fn nightly_every_hostile_file_costs_at_most_one_error() -> Result<()> {
     put_files("every_hostile", 1).await
 }
 

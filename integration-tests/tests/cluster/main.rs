@@ -1,6 +1,6 @@
 //! Tests with clusters of real processes. They are one program, because linking one takes as long as running most tests.
 //!
-//! Tests that take minutes are ignored here; `.ci/nightly` runs them, and all of `tests/nightly`.
+//! `.ci/run` also runs the ignored tests, except those whose names start with `nightly_`: see *Test tiers* in CONTRIBUTING.md.
 
 mod accessibility;
 mod acknowledged_means_found;
@@ -42,12 +42,14 @@ mod model_commands;
 mod models;
 mod named_vectors;
 mod nginx;
+mod no_fetching;
 mod observability;
 mod ocr;
 mod page;
 mod peer_bytes;
 mod picture_puts;
 mod placement;
+mod power_loss;
 mod raft_log;
 mod real_models;
 mod recall;

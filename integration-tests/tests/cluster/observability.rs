@@ -230,7 +230,7 @@ async fn all_probes(port: &str, wanted: [u16; 3]) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: half a minute"]
+#[ignore = "slow: waits until a coordinator gives up on its nodes"]
 async fn probes_tell_a_process_from_its_cluster() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("probes")).await?;
     let ports = cluster.admin_ports();

@@ -261,7 +261,7 @@ async fn a_node_joins_another_is_drained_and_can_go() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: like `wiped_node`, but during writes"]
+#[ignore = "slow: rebuilds a node during writes"]
 async fn a_node_with_a_new_disk_is_rebuilt() -> Result<()> {
     let (cluster, _, ingest) = start("wiped_node", 3, &[]).await?;
     let before = node_status(&cluster, &cluster.status().await?, 1)?.node_id;
@@ -290,7 +290,7 @@ async fn a_node_with_a_new_disk_is_rebuilt() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: half a minute"]
+#[ignore = "slow: moves replicas away from a node and back"]
 async fn a_node_that_stays_away_is_replaced_and_may_come_back() -> Result<()> {
     let (cluster, _, ingest) = start("stays_away", 4, &["--replace-after", "8"]).await?;
     let status = cluster.status().await?;

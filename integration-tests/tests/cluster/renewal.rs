@@ -162,7 +162,7 @@ async fn a_coordinator_s_connections_grow_old_without_a_failed_call() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: half a minute"]
+#[ignore = "slow: waits for three certificate reloads"]
 async fn certificates_and_their_authority_are_exchanged_and_only_a_thief_is_refused() -> Result<()> {
     let options = ClusterOptions::named("renewal")
         .secured()

@@ -408,7 +408,7 @@ async fn leave(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> Result<
 
 /// Changes from 3 nodes and 3 groups to 5 nodes and 6 groups, and back.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: minutes"]
+#[ignore = "slow: reshards twice under load"]
 async fn groups_and_nodes_come_and_go_under_load() -> Result<()> {
     let (mut cluster, clients, seed) = start("slots").await?;
     let before = Before::prepare(&cluster, seed).await?;
@@ -437,7 +437,7 @@ async fn groups_and_nodes_come_and_go_under_load() -> Result<()> {
 
 /// Two nodes join while the number of groups changes. The metadata leader, which runs the moves, is killed several times.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "minutes; see the file's head"]
+#[ignore = "slow: reshards under load while nodes are killed"]
 async fn groups_and_nodes_come_while_the_driver_dies() -> Result<()> {
     let (mut cluster, clients, seed) = start("slots_and_nodes").await?;
     let before = Before::prepare(&cluster, seed).await?;

@@ -1,13 +1,14 @@
 //! Runs storms: random faults from a seed, in a cluster of real processes.
 //!
-//! One short storm always runs. These commands run more, for a minute each. Each adds a line to `target/storms.jsonl`:
+//! `.ci/run` runs one short storm of each kind. These commands run more, for a minute each; `many_storms` appends its results to
+//! `target/storms.jsonl`:
 //!
 //! ```text
 //! cargo build --workspace --bins
-//! OMMA_STORMS=10 cargo test --workspace --test cluster storms -- --ignored --nocapture many_storms
-//! OMMA_STORMS=10 cargo test --workspace --test cluster storms -- --ignored --nocapture many_jobs
-//! OMMA_STORMS=10 cargo test --workspace --test cluster storms -- --ignored --nocapture many_subscriptions
-//! OMMA_KILLS=1000 cargo test --workspace --test cluster storms -- --ignored --nocapture many_kills
+//! OMMA_STORMS=10 cargo test --workspace --test cluster -- --ignored --nocapture many_storms
+//! OMMA_STORMS=10 cargo test --workspace --test cluster -- --ignored --nocapture many_jobs
+//! OMMA_STORMS=10 cargo test --workspace --test cluster -- --ignored --nocapture many_subscriptions
+//! OMMA_KILLS=1000 cargo test --workspace --test cluster -- --ignored --nocapture many_kills
 //! ```
 
 use std::io::Write;
@@ -22,6 +23,8 @@ use omma_integration_tests::vectors::seed;
 use serde_json::json;
 
 const CLIENTS: usize = 6;
+/// Few enough clients to leave CPU time for background work, which shortens a storm that waits for it.
+const FEW_CLIENTS: usize = 2;
 
 /// With every other seed, even a small index keeps codes, in several segments.
 fn either_index(name: &str, seed: u64) -> ClusterOptions {
@@ -51,14 +54,36 @@ fn told(seed: u64, report: &Report) -> serde_json::Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn histories_are_linearizable_and_recall_stays() -> Result<()> {
-    let storm = StormOptions {
-        seed: seed("storm"),
-        lasts: Duration::from_secs(10),
-        clients: CLIENTS,
-        only_kills: false,
-    };
+    let storm = short_storm("storm", CLIENTS);
     let report = run(either_index("storm", storm.seed), &storm).await?;
     note!("storm: {}", told(storm.seed, &report));
+    Ok(())
+}
+
+/// A storm of ten seconds, seeded for `test`.
+fn short_storm(test: &str, clients: usize) -> StormOptions {
+    StormOptions {
+        seed: seed(test),
+        lasts: Duration::from_secs(10),
+        clients,
+        only_kills: false,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: a chaos test"]
+async fn backfills_continue_and_store_no_stale_vector() -> Result<()> {
+    let (fills, writes) = filling::run(cluster_options("job_storm"), &short_storm("job_storm", FEW_CLIENTS)).await?;
+    note!("storm with jobs: {fills} fills, {writes} writes");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: a chaos test"]
+async fn each_matching_write_is_one_event() -> Result<()> {
+    let (writes, events) =
+        events::run(cluster_options("event_storm"), &short_storm("event_storm", FEW_CLIENTS)).await?;
+    note!("storm with subscriptions: {writes} writes, {events} events");
     Ok(())
 }
 
@@ -81,8 +106,8 @@ fn long_storms(test: &str) -> impl Iterator<Item = StormOptions> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a minute for each storm; see the file's head"]
-async fn many_jobs() -> Result<()> {
+#[ignore = "nightly: repeats a chaos test with more seeds, for a minute each"]
+async fn nightly_many_jobs() -> Result<()> {
     for storm in long_storms("many_jobs") {
         let (fills, writes) = filling::run(cluster_options("many_jobs"), &storm).await?;
         note!("storm with jobs: seed {}, {fills} fills, {writes} writes", storm.seed);
@@ -91,8 +116,8 @@ async fn many_jobs() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a minute for each storm; see the file's head"]
-async fn many_subscriptions() -> Result<()> {
+#[ignore = "nightly: repeats a chaos test with more seeds, for a minute each"]
+async fn nightly_many_subscriptions() -> Result<()> {
     for storm in long_storms("many_subscriptions") {
         let (writes, events) = events::run(cluster_options("many_subscriptions"), &storm).await?;
         note!(
@@ -104,8 +129,8 @@ async fn many_subscriptions() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a minute for each storm; see the file's head"]
-async fn many_storms() -> Result<()> {
+#[ignore = "nightly: repeats a chaos test with more seeds, for a minute each"]
+async fn nightly_many_storms() -> Result<()> {
     let number = |name: &str, default| std::env::var(name).ok().and_then(|v| v.parse().ok()).unwrap_or(default);
     let (storms, seconds) = (number("OMMA_STORMS", 5), number("OMMA_STORM_SECONDS", 50));
     let first = seed("many_storms");
@@ -135,8 +160,8 @@ async fn many_storms() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a minute for 50 kills; see the file's head"]
-async fn many_kills() -> Result<()> {
+#[ignore = "nightly: repeats a chaos test until 50 processes were killed"]
+async fn nightly_many_kills() -> Result<()> {
     let wanted = std::env::var("OMMA_KILLS")
         .ok()
         .and_then(|v| v.parse().ok())

@@ -74,7 +74,7 @@ async fn pages(omma: &Omma, collection: &str) -> Result<Vec<(String, f32)>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: half a minute"]
+#[ignore = "slow: compares two clusters"]
 async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
     let (three, one) = tokio::try_join!(
         Cluster::start(ClusterOptions::named("texts")),

@@ -170,7 +170,7 @@ fn checked_by_promtool() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs prometheus; takes minutes"]
+#[ignore = "nightly: limits how long real Prometheus alerts take to fire and to clear"]
 async fn alerts_fire_when_a_cluster_breaks() -> Result<()> {
     if !is_installed() {
         return Ok(());

@@ -86,26 +86,26 @@ async fn caught(what: &str, words: &[&str]) -> Result<()> {
 const NO_ORDER: &str = "no order explains";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds and runs broken nodes; see the file's head"]
+#[ignore = "nightly: repeats fault tests with a second build that has deliberate bugs"]
 async fn stale_reads_are_caught() -> Result<()> {
     caught("stale-reads", &[NO_ORDER]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds and runs broken nodes; see the file's head"]
+#[ignore = "nightly: repeats fault tests with a second build that has deliberate bugs"]
 async fn forgotten_answers_are_caught() -> Result<()> {
     caught("forgotten-answers", &["when sent again", NO_ORDER]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds and runs broken nodes; see the file's head"]
+#[ignore = "nightly: repeats fault tests with a second build that has deliberate bugs"]
 async fn stale_vectors_are_caught() -> Result<()> {
     caught("stale-vectors", &["has a stale vector"]).await
 }
 
 /// Storms cannot catch this fault: the kernel keeps what a killed process has written, with or without fsync.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds and runs broken nodes; see the file's head"]
+#[ignore = "nightly: repeats fault tests with a second build that has deliberate bugs"]
 async fn a_log_without_fsync_is_caught_by_power_failures() -> Result<()> {
     if !can_mount() {
         return Ok(());

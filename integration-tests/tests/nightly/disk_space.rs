@@ -21,7 +21,7 @@ const REST: Duration = Duration::from_secs(60);
 const PATIENCE: Duration = Duration::from_secs(600);
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures, for minutes"]
+#[ignore = "nightly: benchmark of disk usage"]
 async fn overwritten_and_deleted_images_free_their_space() -> Result<()> {
     let (seed, cluster) = (
         seed("disk_space"),

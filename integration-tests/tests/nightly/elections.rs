@@ -19,7 +19,7 @@ fn terms(status: &GetClusterStatusResponse) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes a minute; measures"]
+#[ignore = "nightly: benchmark of leader stability under load"]
 async fn leaders_stay_while_nobody_dies() -> Result<()> {
     let watch = Duration::from_mins(std::env::var("OMMA_MINUTES").map_or(Ok(1), |minutes| minutes.parse())?);
     let cluster = Cluster::start(ClusterOptions::named("elections")).await?;

@@ -61,7 +61,7 @@ async fn busy(cluster: &Cluster, what: &str, work: impl Future<Output = Result<(
 }
 
 #[tokio::test]
-#[ignore = "a minute; measures"]
+#[ignore = "nightly: benchmark of encoder throughput"]
 async fn a_gpu_is_kept_busy_by_an_ingest_and_by_a_job() -> Result<()> {
     let environment = vec![("OMMA_SIMULATED_GPU".to_owned(), BATCH_TIME.as_millis().to_string())];
     let options = ClusterOptions {
@@ -89,7 +89,7 @@ async fn a_gpu_is_kept_busy_by_an_ingest_and_by_a_job() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "a minute; measures"]
+#[ignore = "nightly: benchmark of encoder throughput"]
 async fn equal_nodes_keep_their_pictures_until_an_encoder_node_joins() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("offloading")).await?;
     let share = async |collection: &str, count: usize| {

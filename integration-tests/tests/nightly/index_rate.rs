@@ -17,7 +17,7 @@ use omma_integration_tests::note;
 const ROUNDS: usize = 5;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "encodes 3,000 photos several times: minutes; see the file's head"]
+#[ignore = "nightly: benchmark of indexing throughput with 3,000 photos"]
 async fn omma_index_beside_the_bare_encoder() -> Result<()> {
     let Some(photos) = shared_data("photos") else {
         return Ok(());

@@ -72,7 +72,7 @@ async fn beside_searches<T>(
 }
 
 #[tokio::test]
-#[ignore = "two minutes; measures"]
+#[ignore = "nightly: benchmark of job throughput and search latency"]
 async fn a_job_keeps_a_fifth_of_its_rate_and_searches_take_at_most_twice_as_long() -> Result<()> {
     note!(
         "load of the machine before: {}",

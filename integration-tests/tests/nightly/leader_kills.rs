@@ -120,7 +120,7 @@ fn percentile(sorted: &[Duration], percent: usize) -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "some seconds for each kill; see the file's head"]
+#[ignore = "nightly: benchmark of failover time"]
 async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
     let kills: u64 = std::env::var("OMMA_KILLS")
         .ok()

@@ -1,4 +1,5 @@
-//! Slow tests and measurements. `.ci/nightly` runs them before a release. Plain `cargo test` neither builds nor runs them.
+//! Benchmarks and repetitions that `.ci/nightly` runs. Neither `cargo test --workspace` nor `.ci/run` builds them, so no guarantee
+//! may be tested only here.
 
 mod alerts;
 mod broken;
@@ -9,7 +10,6 @@ mod index_rate;
 mod job_share;
 mod leader_kills;
 mod overload;
-mod power_loss;
 mod probes;
 mod quality;
 mod restart_100k;

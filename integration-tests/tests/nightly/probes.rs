@@ -199,7 +199,7 @@ fn check_no_reactions(what: &str, seen: &[Vec<KubeletEvent>], except: &[usize]) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ten minutes; see the file's head"]
+#[ignore = "nightly: benchmark of probe timing with 100,000 vectors"]
 async fn no_healthy_process_is_killed_and_no_useless_one_gets_traffic() -> Result<()> {
     let n = std::env::var("OMMA_TEST_VECTORS")
         .ok()

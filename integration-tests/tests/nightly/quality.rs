@@ -18,7 +18,7 @@ bin=$(python_environment client/python/requirements/{newest,bare}.txt)
 PYTHONPATH=client/python "$bin/python" integration-tests/python/quality.py "$@""#;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "encodes 2,100 photos: minutes; see the file's head"]
+#[ignore = "nightly: benchmark of retrieval quality with 2,100 photos"]
 async fn as_good_as_brute_force() -> Result<()> {
     let Some(labels) = shared_data("labels.csv") else {
         return Ok(());

@@ -29,7 +29,7 @@ const DRAIN: Duration = Duration::from_secs(3600);
 const RESTART: Duration = Duration::from_secs(600);
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds a graph of 100,000 vectors: many minutes; see the file's head"]
+#[ignore = "nightly: benchmark of restart time with 100,000 vectors"]
 async fn restart_with_100_000_vectors() -> Result<()> {
     let n: usize = std::env::var("OMMA_TEST_VECTORS")
         .ok()

@@ -19,7 +19,7 @@ const AT_ONCE: usize = 4;
 const PATIENCE: Duration = Duration::from_secs(900);
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures, for minutes"]
+#[ignore = "nightly: benchmark of the CPU time of updates"]
 async fn an_update_costs_at_most_a_fifth_of_storing_an_embedding() -> Result<()> {
     let (seed, cluster) = (
         seed("update_cost"),

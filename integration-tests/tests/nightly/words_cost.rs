@@ -87,7 +87,7 @@ async fn fill(cluster: &Cluster, omma: &Omma, seed: u64, count: u64) -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures, for a quarter of an hour"]
+#[ignore = "nightly: benchmark of keyword search in a million images"]
 async fn looking_at_titles_costs_at_most_half_as_much_again() -> Result<()> {
     let count = std::env::var("OMMA_IMAGES").map_or(Ok(1_000_000), |count| count.parse())?;
     let (seed, cluster) = (

@@ -62,7 +62,7 @@ async fn start(name: &str) -> Result<Cluster> {
 }
 
 /// The attacks of the default run: slow readers, idle connections, huge messages, many streams and a decompression bomb. The
-/// nightly test `overload` has clients that ignore `RetryInfo`.
+/// benchmark `overload` has clients that ignore `RetryInfo`.
 #[tokio::test(flavor = "multi_thread")]
 async fn attacks_cost_the_attacker_and_not_the_neighbour() -> Result<()> {
     let cluster = start("attacks").await?;
@@ -100,7 +100,7 @@ async fn attacks_cost_the_attacker_and_not_the_neighbour() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: minutes"]
+#[ignore = "slow: runs about 25 attacks in turn"]
 async fn every_attack_costs_the_attacker_and_not_the_neighbour() -> Result<()> {
     let cluster = start("every_attack").await?;
     let client = prepared(&cluster).await?;
@@ -239,8 +239,8 @@ async fn every_attack_costs_the_attacker_and_not_the_neighbour() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "half a minute"]
-async fn ten_thousand_idle_connections_do_not_hurt_the_neighbour() -> Result<()> {
+#[ignore = "nightly: repeats an attack with five times as many connections"]
+async fn nightly_ten_thousand_idle_connections_do_not_hurt_the_neighbour() -> Result<()> {
     allow_many_connections()?;
     let connections = CONNECTIONS.to_string();
     let options = ClusterOptions::single("idle").coordinator_flags(&["--max-connections", &connections]);
@@ -257,7 +257,7 @@ async fn ten_thousand_idle_connections_do_not_hurt_the_neighbour() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: a minute"]
+#[ignore = "slow: sends 40,000 unauthenticated requests"]
 async fn strangers_cost_themselves_and_not_the_neighbour() -> Result<()> {
     let folder = target_folder()?.join("cluster-logs/strangers-jwks");
     std::fs::create_dir_all(&folder)?;

@@ -14,7 +14,7 @@ async fn a_series_in_a_folder_keeps_its_newest_backups() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: needs the object store"]
+#[ignore = "slow: needs a build of integration-tests/object-store"]
 async fn a_series_in_an_object_store_keeps_its_newest_backups() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let store = Some(ObjectStore::start(folder.path(), false).await?);

@@ -157,7 +157,7 @@ async fn a_backup_in_a_folder_is_restored_into_another_cluster() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: needs the object store"]
+#[ignore = "slow: needs a build of integration-tests/object-store"]
 async fn a_backup_in_an_object_store_is_restored_into_another_cluster() -> Result<()> {
     let folder = target_folder()?
         .join("cluster-data")
@@ -373,7 +373,7 @@ async fn changes_are_kept(backups: &Backups, target: &Cluster, restore: &[&str],
 type Case<'a> = (&'a str, &'a ObjectStore, &'a [(&'a str, &'a str)], i32, &'a str);
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: needs the object store"]
+#[ignore = "slow: needs a build of integration-tests/object-store"]
 async fn an_object_store_that_does_not_do_it_is_a_clear_error() -> Result<()> {
     let folder = target_folder()?
         .join("cluster-data")

@@ -191,7 +191,7 @@ async fn inject(cluster: &Cluster, lanes: &[Lane], scenario: &Scenario, killed: 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "scripts/check-clients runs it, with the clients of all languages"]
+#[ignore = "slow: scripts/check-clients runs it with the clients of all languages"]
 async fn no_client_loses_or_doubles_a_write() -> Result<()> {
     let mut run = Run::start().await?;
     run.add("rust", Kind::Rust).await?;

@@ -52,7 +52,7 @@ async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: a minute"]
+#[ignore = "slow: finds duplicates in two clusters"]
 async fn any_cluster_finds_the_same_groups() -> Result<()> {
     let files = (0..SCENES)
         .map(family)

@@ -126,7 +126,7 @@ async fn wait_for_work(cluster: &Cluster, pictures: u64) -> Result<GetClusterSta
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: a minute"]
+#[ignore = "slow: embeds hundreds of images between faults"]
 async fn a_fast_encoder_node_gets_work_and_may_vanish_at_any_moment() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions {
         proxied: true,

@@ -131,7 +131,7 @@ async fn with_full_memory(cluster: &Cluster, omma: &Omma) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: half a minute"]
+#[ignore = "slow: runs each kind of job five times"]
 async fn a_disturbed_job_has_the_undisturbed_result_or_says_why_not() -> Result<()> {
     let (cluster, omma) = start(ClusterOptions {
         groups: 2,

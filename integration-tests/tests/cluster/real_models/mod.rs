@@ -72,7 +72,7 @@ async fn serve(model: &str, precision: &str, least_cosine: f32) -> Result<Option
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "downloads 88 MB; .ci/run runs it"]
+#[ignore = "slow: downloads 88 MB from the model hub"]
 async fn dinov2_agrees_with_transformers() -> Result<()> {
     serve("dinov2-small", "float", 0.999).await?;
     serve("dinov2-small", "float16", 0.999).await?;
@@ -80,8 +80,8 @@ async fn dinov2_agrees_with_transformers() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "downloads 1.5 GB"]
-async fn siglip2_agrees_with_transformers_and_understands_sentences() -> Result<()> {
+#[ignore = "nightly: downloads 1.5 GB from the model hub"]
+async fn nightly_siglip2_agrees_with_transformers_and_understands_sentences() -> Result<()> {
     serve("siglip2", "float", 0.999).await?;
     serve("siglip2", "float16", 0.999).await?;
     let Some((_cluster, omma)) = serve("siglip2", "int8", 0.995).await? else {

@@ -100,7 +100,7 @@ fn the_walk_has_every_limit_that_the_manual_names() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "nightly: a minute"]
+#[ignore = "slow: exhausts each shared resource in turn"]
 async fn what_one_tenant_has_exhausted_another_can_still_use() -> Result<()> {
     let flags = |all: &'static str| Vec::from_iter(all.split_whitespace());
     let options = ClusterOptions::single("tenant_limits").secured();

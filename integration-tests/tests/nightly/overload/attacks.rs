@@ -63,7 +63,7 @@ where
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures"]
+#[ignore = "nightly: benchmark of latency under attack"]
 async fn bombs_and_other_hostile_pictures() -> Result<()> {
     let Some(folder) = shared_data("malformed/synthetic") else {
         return Ok(());
@@ -74,28 +74,28 @@ async fn bombs_and_other_hostile_pictures() -> Result<()> {
 
 /// Each picture is valid, and needs nearly all memory for decoding.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures"]
+#[ignore = "nightly: benchmark of latency under attack"]
 async fn bombs_that_are_accepted() -> Result<()> {
     flood("accepted-bombs", 32, largest::<Rgba<u8>>()?, LARGE).await
 }
 
 /// Each file has about a megabyte, and is refused after it was read.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures"]
+#[ignore = "nightly: benchmark of latency under attack"]
 async fn bombs_that_are_refused() -> Result<()> {
     flood("refused-bombs", 32, largest::<Rgba<u16>>()?, LARGE).await
 }
 
 /// There are more searches than the encoder has time for, so that most are told to wait.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures"]
+#[ignore = "nightly: benchmark of latency under attack"]
 async fn a_client_that_ignores_retry_info() -> Result<()> {
     flood("ignored-retry-info", 128, vec![jpeg(&draw(2, 400, 300), 90)?], SMALL).await
 }
 
 /// Half of the messages are too large for the server. The others are read, and refused because they hold no picture.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures"]
+#[ignore = "nightly: benchmark of latency under attack"]
 async fn giant_messages() -> Result<()> {
     flood(
         "giant-messages",
@@ -108,7 +108,7 @@ async fn giant_messages() -> Result<()> {
 
 /// Twice as many connections as the server keeps. They say nothing, and come again when they are closed.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures"]
+#[ignore = "nightly: benchmark of latency under attack"]
 async fn half_open_connections() -> Result<()> {
     let most = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
     let files = rustix::process::Rlimit {
@@ -139,7 +139,7 @@ async fn half_open_connections() -> Result<()> {
 
 /// 256 searches at a time for 1,000 hits each, whose answers are never read.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures"]
+#[ignore = "nightly: benchmark of latency under attack"]
 async fn slow_readers() -> Result<()> {
     let (cluster, client, _) = started("slow-readers").await?;
     client.create("plane", Some(2)).await?;
@@ -173,7 +173,7 @@ async fn slow_readers() -> Result<()> {
 
 /// 4,096 ingest streams without a message, which is more than a client may have. They come again when they are refused.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures"]
+#[ignore = "nightly: benchmark of latency under attack"]
 async fn many_streams() -> Result<()> {
     let (cluster, ..) = started("many-streams").await?;
     compare("many-streams", &cluster, SMALL, |attackers| {

@@ -97,7 +97,7 @@ async fn capacity(clients: &[Client], picture: &Bytes) -> Result<f64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a minute; measures"]
+#[ignore = "nightly: benchmark of latency above capacity"]
 async fn above_capacity_the_served_share_keeps_its_latency() -> Result<()> {
     let (cluster, client, _) = started("overload").await?;
     // A picture that takes long to decode, so that the load generator, on the same cores, can exceed the cluster's capacity.

@@ -49,8 +49,8 @@ fn has_kernel(names: &[&[u8]], operator: &str, precision: Precision) -> bool {
 }
 
 #[test]
-#[ignore = "needs OMMA_CUDA_PROVIDER, the pinned libonnxruntime_providers_cuda.so; the nightly downloads it"]
-fn each_operator_for_a_gpu_has_a_cuda_kernel() {
+#[ignore = "nightly: needs OMMA_CUDA_PROVIDER, the pinned libonnxruntime_providers_cuda.so"]
+fn nightly_each_operator_for_a_gpu_has_a_cuda_kernel() {
     let library = std::fs::read(std::env::var_os("OMMA_CUDA_PROVIDER").expect("OMMA_CUDA_PROVIDER is set")).unwrap();
     let after =
         |prefix: &'static str| memchr::memmem::find_iter(&library, prefix).map(|at| &library[at + prefix.len()..]);

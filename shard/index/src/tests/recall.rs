@@ -46,17 +46,21 @@ fn an_index_reaches_its_goal_and_knows_its_recall_on_any_data() {
 }
 
 #[test]
-#[ignore = "nightly: minutes"]
-fn so_it_does_without_codes_and_for_a_high_goal() {
-    let high = Goal { recall: 0.99, ..GOAL };
+#[ignore = "slow: builds four graphs"]
+fn an_index_without_quantization_reaches_its_goal_and_knows_its_recall() {
     check_goal(&IndexConfig::new(128), GOAL);
-    [IndexConfig::new(128), of_codes(128)]
-        .iter()
-        .for_each(|config| check_goal(config, high));
 }
 
 #[test]
-#[ignore = "nightly: a minute"]
+#[ignore = "nightly: repeats the two tests above with a higher recall target"]
+fn nightly_an_index_reaches_a_high_goal() {
+    let high = Goal { recall: 0.99, ..GOAL };
+    check_goal(&IndexConfig::new(128), high);
+    check_goal(&of_codes(128), high);
+}
+
+#[test]
+#[ignore = "slow: builds five graphs"]
 fn easy_frames_and_copies_do_not_hide_the_misses_of_new_pictures() {
     let rng = &mut SmallRng::seed_from_u64(16);
     for (scenes, single) in [(100, 2_400), (150, 2_000), (200, 1_200), (1_400, 300), (3_000, 0)] {
@@ -256,7 +260,7 @@ fn later_and_rebuilt_segments_find_as_much_as_the_first() {
 }
 
 #[test]
-#[ignore = "nightly: a minute"]
+#[ignore = "slow: builds a graph of 29,000 vectors"]
 fn new_frames_of_a_dense_scene_count_in_the_reported_recall() {
     let rng = &mut SmallRng::seed_from_u64(23);
     let (mut scene, mut others) = (frames(rng, 13_040, 32, 1, 0.01), clustered(rng, 16_080, 32, 30));

@@ -165,8 +165,8 @@ fn setting_a_field_leaves_other_indexes_alone() {
 }
 
 #[test]
-#[ignore = "builds two graphs of 100,000 images"]
-fn setting_a_field_of_100_000_images_writes_under_200_bytes_for_each() {
+#[ignore = "nightly: repeats the test above with 100,000 images"]
+fn nightly_setting_a_field_of_100_000_images_writes_under_200_bytes_for_each() {
     set_a_field_and_an_attribute(100_000);
 }
 

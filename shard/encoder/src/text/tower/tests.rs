@@ -232,8 +232,8 @@ fn processor_seconds() -> f64 {
 /// Measures the cost of a query by words and by picture, with the model folder in `OMMA_MODEL`;
 /// `models/fixtures/text/clip_sized.py` makes one.
 #[tokio::test]
-#[ignore = "measures"]
-async fn cost_of_texts_and_pictures() {
+#[ignore = "nightly: benchmark; run it by hand, with a model folder in OMMA_MODEL"]
+async fn nightly_cost_of_texts_and_pictures() {
     const QUERIES: u32 = 40;
     let model = ModelSource::Directory(std::env::var_os("OMMA_MODEL").unwrap().into());
     let encoder = Encoder::start(EncoderConfig {

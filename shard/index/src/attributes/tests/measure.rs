@@ -58,8 +58,8 @@ fn timed<T>(what: &str, times: u32, mut work: impl FnMut() -> T) -> T {
 }
 
 #[test]
-#[ignore = "measures"]
-fn measure_the_index() {
+#[ignore = "nightly: benchmark"]
+fn nightly_measure_the_index() {
     for count in [100_000u64, 1_000_000] {
         println!("{count} records with five attributes each, one to a command:");
         let mut rng = StdRng::seed_from_u64(1);

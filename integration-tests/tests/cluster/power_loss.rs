@@ -1,7 +1,7 @@
 //! Checks that acknowledged writes survive power failures, in which all unsynced data is lost.
 //!
 //! The node's disk is an ext4 file system in a file. EXT4_IOC_SHUTDOWN discards its unsynced data. This needs root; without it the
-//! test is skipped. `broken.rs` shows that the test can fail. OMMA_POWER_FAILURES sets the number of failures.
+//! test is skipped. `nightly/broken.rs` shows that the test can fail. OMMA_POWER_FAILURES sets the number of failures.
 
 use anyhow::Result;
 use omma_integration_tests::cluster::ClusterOptions;
