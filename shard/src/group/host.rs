@@ -224,7 +224,7 @@ impl GroupHost {
 
     /// Notes damage that another part of the node found.
     pub fn note_damage(&self, group: GroupId, reason: String) {
-        self.log.damage.note(
+        self.log.damage.record(
             group,
             Damage {
                 reason,

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use omma_common::telemetry::TracePoint;
 
-use crate::log::queue::Flushed;
+use crate::log::queue::FlushStats;
 
 /// Accompanies a command through Raft, in this process only. Empty if the trace is not recorded.
 #[derive(Debug, Clone, Default)]
@@ -47,18 +47,18 @@ impl ProposalTrace {
     }
 
     /// The entry was given to the log at `appended` and is now on disk.
-    pub(super) fn flushed(&self, appended: Instant, flush: Flushed) {
+    pub(super) fn flushed(&self, appended: Instant, flush: FlushStats) {
         let Some(inner) = &self.0 else { return };
         inner.point.interval("raft append", inner.proposed, appended, &[]);
-        inner.point.interval("log queue", appended, flush.begun, &[]);
+        inner.point.interval("log queue", appended, flush.started_at, &[]);
         inner.point.interval(
             "log fsync",
-            flush.begun,
-            flush.done,
-            &[("entries", flush.entries as i64)],
+            flush.started_at,
+            flush.finished_at,
+            &[("entries", flush.entry_count as i64)],
         );
         // An entry is flushed only once.
-        let _ = inner.durable.set(flush.done);
+        let _ = inner.durable.set(flush.finished_at);
     }
 
     /// The command was applied in a chunk of `entries`.

@@ -70,7 +70,7 @@ impl StateMachineAdapter {
         let (group, state, damage) = (self.group, self.state.clone(), self.damage.clone());
         let note = move |error: &StateError| {
             if let StateError::Damaged { .. } = error {
-                damage.note(
+                damage.record(
                     group,
                     Damage {
                         reason: error.to_string(),

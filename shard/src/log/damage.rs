@@ -1,4 +1,4 @@
-//! Damage that was found in the logs and states of this node's groups.
+//! Tracks which of this node's replicas have a damaged Raft log or state machine, so that the node can repair them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,24 +6,26 @@ use std::sync::Arc;
 use omma_common::ids::GroupId;
 use parking_lot::Mutex;
 
-/// Damage in a group's log or state.
+/// Data corruption in a replica's Raft log or state machine.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct Damage {
-    /// What is damaged, and where.
+    /// A description of what is damaged, and where.
     pub reason: String,
-    /// Whether the vote is lost. Then this node must rejoin under a new id, because it might vote twice.
+    /// Whether the replica's persisted vote is lost. If so, the node must rejoin the cluster under a new id, because it
+    /// could otherwise vote twice in the same term.
     pub vote_lost: bool,
 }
 
-/// The first damage of each group. Clones share it.
+/// The first damage that was detected in each group. Clones refer to the same registry.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DamageRegistry(pub(crate) Arc<Mutex<BTreeMap<GroupId, Damage>>>);
 
 impl DamageRegistry {
-    pub(crate) fn note(&self, group: GroupId, damage: Damage) {
+    /// Records and logs `damage`, unless `group` is already known to be damaged.
+    pub(crate) fn record(&self, group: GroupId, damage: Damage) {
         self.0.lock().entry(group).or_insert_with(|| {
-            tracing::error!(group, damage.reason, "a replica of this node is damaged");
+            tracing::error!(group, damage.reason, "a replica on this node is damaged");
             damage
         });
     }

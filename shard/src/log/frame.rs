@@ -1,14 +1,31 @@
-//! Frames: each write to a segment is one frame. A start can tell a torn write from damage. Pure.
+//! The on-disk format of a write. Each write to a segment is one *frame*. This module performs no I/O.
 //!
-//! A frame begins at a multiple of 32 bytes with a header of 32 bytes, little endian: checksum of the header and the
-//! segment's salt (4), lengths of the record headers and of the entries (4, 4), their checksums (4, 4), blank sectors (4),
-//! frame number (8). The record headers, the entries and a byte that is not zero follow. Numbers continue from segment to
-//! segment.
+//! # Layout
+//! A frame starts at a multiple of 32 bytes. Integers are little-endian.
 //!
-//! A frame is written once the previous one is on disk, and only over zeros. So only the last write can be torn, by a kill
-//! or a power failure, and what it lacks is zero: its end, or whole sectors (disks write sectors as a whole, in any order).
-//! The header lies within one sector, and counts the sectors of its frame that contain only zeros. Everything else is
-//! damage: a wrong byte in the last frame, or a torn frame before the last.
+//! | bytes | field |
+//! |--:|---|
+//! | 4 | CRC-32 of the segment's salt and the rest of this 32-byte header |
+//! | 4 | length of the record headers |
+//! | 4 | length of the entries |
+//! | 4 | CRC-32 of the record headers |
+//! | 4 | CRC-32 of the entries |
+//! | 4 | number of sectors in which the frame's body (everything after the header) is all zeros |
+//! | 8 | sequence number, which continues from one segment to the next |
+//! | variable | record headers (see [`super::change`]) |
+//! | variable | entries |
+//! | 1 | a nonzero end marker |
+//!
+//! # Torn writes and damage
+//! Recovery must discard a torn write, which was never acknowledged, but must report damage to an acknowledged write.
+//! Two rules let it tell them apart: a frame is written only after the previous one is durable, and only over zeros.
+//!
+//! So a crash or a power failure can tear only the last frame, and the parts that are missing read as zeros. They are
+//! either the end of the frame, which the end marker reveals, or whole sectors, because a disk writes sectors
+//! atomically but in any order. Missing sectors show up as more all-zero sectors than the header has counted. The
+//! header itself never spans two sectors.
+//!
+//! Anything else is damage: a wrong byte in the last frame, or an incomplete frame that is not the last.
 
 use std::ops::Range;
 
@@ -16,207 +33,251 @@ use bytes::{Buf, BufMut};
 
 use super::change::FrameContents;
 
-const ALIGN: usize = 32;
-/// Size of a frame's header.
-pub(super) const HEADER: usize = 32;
-/// Bytes that a disk writes as a whole.
-pub(super) const SECTOR: usize = 512;
-/// The last byte of a frame.
-const END: u8 = 0xE5;
+/// Every frame starts at a multiple of this many bytes.
+const ALIGNMENT: usize = 32;
+/// Size of a frame header.
+pub(super) const FRAME_HEADER_BYTES: usize = 32;
+/// Size of the unit that a disk writes atomically.
+pub(super) const SECTOR_BYTES: usize = 512;
+/// The last byte of every frame.
+const END_MARKER: u8 = 0xE5;
 
-/// The bytes of a frame that is written at offset `at`.
-pub(super) fn frame(contents: &FrameContents, at: usize, salt: u32, number: u64) -> Vec<u8> {
-    let FrameContents {
-        record_headers,
-        entries,
-    } = contents;
-    let mut frame = Vec::with_capacity(HEADER + record_headers.len() + entries.len() + 1);
-    frame.extend([0; HEADER]);
-    frame.extend_from_slice(record_headers);
-    frame.extend_from_slice(entries);
-    frame.push(END);
-    let blank = blank_sectors(&frame[HEADER..], at + HEADER);
-    let mut header = &mut frame[4..HEADER];
-    header.put_u32_le(record_headers.len() as u32);
-    header.put_u32_le(entries.len() as u32);
-    header.put_u32_le(crc32fast::hash(record_headers));
-    header.put_u32_le(crc32fast::hash(entries));
-    header.put_u32_le(blank);
-    header.put_u64_le(number);
-    let crc = checksum(salt, &frame[..HEADER]);
+/// Returns the size of the frame for `contents`, without the padding that follows it.
+pub(super) fn encoded_frame_len(contents: &FrameContents) -> usize {
+    FRAME_HEADER_BYTES + contents.record_headers.len() + contents.entries.len() + 1
+}
+
+/// Encodes the frame with the given `sequence` number, to be written at `offset` in a segment with the given `salt`.
+pub(super) fn encode_frame(contents: &FrameContents, offset: usize, salt: u32, sequence: u64) -> Vec<u8> {
+    let mut frame = Vec::with_capacity(encoded_frame_len(contents));
+    frame.extend([0; FRAME_HEADER_BYTES]);
+    frame.extend_from_slice(&contents.record_headers);
+    frame.extend_from_slice(&contents.entries);
+    frame.push(END_MARKER);
+
+    let zero_sectors = count_zero_sectors(&frame[FRAME_HEADER_BYTES..], offset + FRAME_HEADER_BYTES);
+    let mut header = &mut frame[4..FRAME_HEADER_BYTES];
+    header.put_u32_le(contents.record_headers.len() as u32);
+    header.put_u32_le(contents.entries.len() as u32);
+    header.put_u32_le(crc32fast::hash(&contents.record_headers));
+    header.put_u32_le(crc32fast::hash(&contents.entries));
+    header.put_u32_le(zero_sectors);
+    header.put_u64_le(sequence);
+
+    let crc = header_checksum(salt, &frame[..FRAME_HEADER_BYTES]);
     frame[..4].copy_from_slice(&crc.to_le_bytes());
     frame
 }
 
-/// Where the next frame begins if the previous data end at `end`.
-pub(super) fn aligned(end: usize) -> usize {
-    end.next_multiple_of(ALIGN)
+/// Rounds `offset` up to the next position at which a frame can start.
+pub(super) fn align_up(offset: usize) -> usize {
+    offset.next_multiple_of(ALIGNMENT)
 }
 
-/// How many sectors the bytes at offset `at` touch with only zeros.
-fn blank_sectors(bytes: &[u8], at: usize) -> u32 {
-    let (first, rest) = bytes.split_at(bytes.len().min(SECTOR - at % SECTOR));
-    let sectors = std::iter::once(first).chain(rest.chunks(SECTOR));
-    sectors.filter(|sector| is_zero(sector)).count() as u32
+/// Splits `bytes`, which are located at `offset` in a segment, at sector boundaries, and counts the parts that are all
+/// zeros.
+fn count_zero_sectors(bytes: &[u8], offset: usize) -> u32 {
+    let bytes_to_boundary = SECTOR_BYTES - offset % SECTOR_BYTES;
+    let (first_sector, rest) = bytes.split_at(bytes.len().min(bytes_to_boundary));
+
+    let sectors = std::iter::once(first_sector).chain(rest.chunks(SECTOR_BYTES));
+    sectors.filter(|sector| is_all_zeros(sector)).count() as u32
 }
 
-pub(super) fn is_zero(bytes: &[u8]) -> bool {
-    // In pieces, because `bytes` can be a whole segment.
-    bytes.chunks(ALIGN).all(|piece| *piece == [0; ALIGN][..piece.len()])
+pub(super) fn is_all_zeros(bytes: &[u8]) -> bool {
+    // `bytes` can be a whole segment, and comparing chunks is faster than comparing single bytes.
+    bytes
+        .chunks(ALIGNMENT)
+        .all(|chunk| *chunk == [0; ALIGNMENT][..chunk.len()])
 }
 
-struct Header {
-    record_headers: usize,
-    entries: usize,
+/// A decoded frame header. The module documentation describes the fields.
+struct FrameHeader {
+    record_headers_len: usize,
+    entries_len: usize,
     record_headers_crc: u32,
     entries_crc: u32,
-    blank: u32,
-    number: u64,
+    zero_sectors: u32,
+    sequence: u64,
 }
 
-impl Header {
-    /// `None` if `bytes` are no header of a segment with this salt.
-    fn read(mut bytes: &[u8], salt: u32) -> Option<Self> {
-        let crc = checksum(salt, bytes);
-        (bytes.get_u32_le() == crc).then(|| Self {
-            record_headers: bytes.get_u32_le() as usize,
-            entries: bytes.get_u32_le() as usize,
+impl FrameHeader {
+    /// Decodes a header of a segment with the given `salt`, or returns `None` if the checksum does not match.
+    fn decode(mut bytes: &[u8], salt: u32) -> Option<Self> {
+        let expected_crc = header_checksum(salt, bytes);
+        if bytes.get_u32_le() != expected_crc {
+            return None;
+        }
+
+        Some(Self {
+            record_headers_len: bytes.get_u32_le() as usize,
+            entries_len: bytes.get_u32_le() as usize,
             record_headers_crc: bytes.get_u32_le(),
             entries_crc: bytes.get_u32_le(),
-            blank: bytes.get_u32_le(),
-            number: bytes.get_u64_le(),
+            zero_sectors: bytes.get_u32_le(),
+            sequence: bytes.get_u64_le(),
         })
     }
 }
 
-/// Clients choose the contents of entries, but do not know the salt. So no entry can pass for a frame.
-pub(super) fn checksum(salt: u32, header: &[u8]) -> u32 {
+/// Computes the checksum of a frame header. The first four bytes of `header`, which store the checksum, are skipped.
+///
+/// Clients control the contents of entries but do not know the segment's random `salt`, so they cannot craft an entry
+/// that recovery mistakes for a frame.
+pub(super) fn header_checksum(salt: u32, header: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&salt.to_le_bytes());
     hasher.update(&header[4..]);
     hasher.finalize()
 }
 
-/// A frame in a segment.
+/// A decoded frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Frame<'a> {
+    /// The encoded record headers. Their checksum has been verified.
     pub(super) record_headers: &'a [u8],
-    /// Offsets of its entries in the segment.
+    /// Byte range of the entries in the segment.
     pub(super) entries: Range<usize>,
-    /// Whether the entries are as they were written.
-    pub(super) intact: bool,
+    /// Whether the entries match their checksum. If not, at least one of them is damaged.
+    pub(super) entries_intact: bool,
 }
 
-/// The frames of a segment, in order. An error is the last item.
-pub(super) struct Frames<'a> {
+/// An iterator over the frames of one segment.
+///
+/// It ends at the end of the data or at a torn write. If it finds damage outside the entries, it yields a description
+/// of the damage and then ends.
+pub(super) struct FrameReader<'a> {
     segment: &'a [u8],
     salt: u32,
-    /// Offset of the next frame, and its number.
-    pub(super) at: usize,
-    pub(super) number: u64,
-    /// Number of the next segment's first frame, if there is one. All frames before it were on disk.
-    until: Option<u64>,
-    over: bool,
+    /// Byte offset of the next frame.
+    pub(super) offset: usize,
+    /// Sequence number of the next frame.
+    pub(super) next_frame: u64,
+    /// Sequence number of the next segment's first frame, if known. All frames before it were durable, so none can be
+    /// torn.
+    end_frame: Option<u64>,
+    finished: bool,
 }
 
-impl<'a> Frames<'a> {
-    /// For a segment whose first frame is at `at`.
-    pub(super) fn new(segment: &'a [u8], at: usize, salt: u32, number: u64, until: Option<u64>) -> Self {
+impl<'a> FrameReader<'a> {
+    /// Creates a reader for a segment whose first frame is at `offset` and has the sequence number `first_frame`.
+    /// `end_frame` is the sequence number with which the next segment starts, or `None` for the last segment.
+    pub(super) fn new(segment: &'a [u8], offset: usize, salt: u32, first_frame: u64, end_frame: Option<u64>) -> Self {
         Self {
             segment,
             salt,
-            at,
-            number,
-            until,
-            over: false,
+            offset,
+            next_frame: first_frame,
+            end_frame,
+            finished: false,
         }
     }
 
-    /// The next frame; `None` if there is none, or only a torn write.
-    fn read_next(&self) -> Result<Option<Frame<'a>>, &'static str> {
-        let rest = self.segment.get(self.at..).unwrap_or_default();
-        let Some(bytes) = rest.first_chunk::<HEADER>() else {
-            return self.unwritten(None);
+    /// Decodes the frame at the current offset. Returns `None` at the end of the data or at a torn write.
+    fn decode_next(&self) -> Result<Option<Frame<'a>>, &'static str> {
+        let rest = self.segment.get(self.offset..).unwrap_or_default();
+        let Some(header_bytes) = rest.first_chunk::<FRAME_HEADER_BYTES>() else {
+            return self.classify_incomplete(None);
         };
-        let Some(header) = Header::read(bytes, self.salt) else {
-            // A torn write may have left only its first bytes, or everything but these.
-            let is_torn = is_zero(bytes) || is_zero(&rest[HEADER..]);
-            return if is_torn {
-                self.unwritten(None)
-            } else {
-                Err("a frame's header is damaged")
-            };
+        let Some(header) = FrameHeader::decode(header_bytes, self.salt) else {
+            // A torn write either lost the header's whole sector, or stopped within the header.
+            let may_be_torn = is_all_zeros(header_bytes) || is_all_zeros(&rest[FRAME_HEADER_BYTES..]);
+            if may_be_torn {
+                return self.classify_incomplete(None);
+            }
+            return Err("damaged frame header");
         };
-        if header.number != self.number {
-            return Err("a frame has a wrong number");
+        if header.sequence != self.next_frame {
+            return Err("unexpected frame sequence number");
         }
-        let record_headers = self.at + HEADER..self.at + HEADER + header.record_headers;
-        let entries = record_headers.end..record_headers.end + header.entries;
-        let read = |range: &Range<usize>, crc| {
-            self.segment
-                .get(range.clone())
-                .filter(|bytes| crc32fast::hash(bytes) == crc)
-        };
-        let intact = read(&entries, header.entries_crc).is_some();
-        let frame = read(&record_headers, header.record_headers_crc).map(|record_headers| Frame {
+
+        let body_start = self.offset + FRAME_HEADER_BYTES;
+        let entries_start = body_start + header.record_headers_len;
+        let entries_end = entries_start + header.entries_len;
+        let entries = self.verified_bytes(entries_start..entries_end, header.entries_crc);
+        let record_headers = self.verified_bytes(body_start..entries_start, header.record_headers_crc);
+        let frame = record_headers.map(|record_headers| Frame {
             record_headers,
-            entries: entries.clone(),
-            intact,
+            entries: entries_start..entries_end,
+            entries_intact: entries.is_some(),
         });
-        if frame.as_ref().is_some_and(|frame| frame.intact) {
+        if frame.as_ref().is_some_and(|frame| frame.entries_intact) {
             return Ok(frame);
         }
-        // A file can end where nothing more was written.
-        let body = self
-            .segment
-            .get(record_headers.start..(entries.end + 1).min(self.segment.len()))
-            .unwrap_or_default();
-        let ended = self.segment.get(entries.end).is_some_and(|end| *end != 0);
-        if !ended || blank_sectors(body, record_headers.start) > header.blank {
-            return self.unwritten(frame);
+
+        // A checksum does not match, so look for the signs of a torn write. A file that grows can end within the frame.
+        let body_end = (entries_end + 1).min(self.segment.len());
+        let body = self.segment.get(body_start..body_end).unwrap_or_default();
+        let has_end_marker = self.segment.get(entries_end).is_some_and(|marker| *marker != 0);
+        if !has_end_marker || count_zero_sectors(body, body_start) > header.zero_sectors {
+            return self.classify_incomplete(frame);
         }
-        frame.map(Some).ok_or("a frame's record headers are damaged")
+
+        // The frame was written completely, and damaged later.
+        frame.map(Some).ok_or("damaged record headers in the frame")
     }
 
-    /// For a frame of which at most `readable` was written. It is damaged if something was written after it, because
-    /// then it was on disk.
-    fn unwritten(&self, readable: Option<Frame<'a>>) -> Result<Option<Frame<'a>>, &'static str> {
-        match self.until.map_or_else(|| self.has_later(), |until| self.number < until) {
-            true => readable
-                .map(|frame| Some(Frame { intact: false, ..frame }))
-                .ok_or("a frame is missing"),
-            false => Ok(None),
-        }
+    /// Returns the bytes in `range` if the segment contains them and their checksum is `crc`.
+    fn verified_bytes(&self, range: Range<usize>, crc: u32) -> Option<&'a [u8]> {
+        self.segment.get(range).filter(|bytes| crc32fast::hash(bytes) == crc)
     }
 
-    fn has_later(&self) -> bool {
-        let most = (self.segment.len() / ALIGN) as u64;
-        let later = self.number.saturating_add(1)..=self.number.saturating_add(most);
-        let rest = self.segment.get(self.at + ALIGN..).unwrap_or_default();
-        let mut headers = rest
-            .chunks_exact(ALIGN)
-            .filter_map(|bytes| bytes.first_chunk::<HEADER>());
-        // The numbers are compared first, because there can be many places to look at.
-        headers.any(|bytes| {
-            let number = bytes.last_chunk().map(|number| u64::from_le_bytes(*number));
-            number.is_some_and(|number| later.contains(&number)) && Header::read(bytes, self.salt).is_some()
+    /// Decides whether an absent or incomplete frame at the current offset is the end of the log or damage.
+    /// `partial_frame` is the frame, if its record headers are readable.
+    ///
+    /// If a later frame exists, this one must have been durable, so it is damaged. Otherwise it is a torn write or was
+    /// never written, and the result is `None`.
+    fn classify_incomplete(&self, partial_frame: Option<Frame<'a>>) -> Result<Option<Frame<'a>>, &'static str> {
+        let was_durable = match self.end_frame {
+            Some(end_frame) => self.next_frame < end_frame,
+            None => self.has_later_frame(),
+        };
+        if !was_durable {
+            return Ok(None);
+        }
+
+        let frame = partial_frame.ok_or("missing frame")?;
+        Ok(Some(Frame {
+            entries_intact: false,
+            ..frame
+        }))
+    }
+
+    /// Scans the rest of the segment for a valid frame header with a higher sequence number.
+    fn has_later_frame(&self) -> bool {
+        let max_frames = (self.segment.len() / ALIGNMENT) as u64;
+        let later_sequences = self.next_frame.saturating_add(1)..=self.next_frame.saturating_add(max_frames);
+
+        let rest = self.segment.get(self.offset + ALIGNMENT..).unwrap_or_default();
+        let mut candidates = rest
+            .chunks_exact(ALIGNMENT)
+            .filter_map(|bytes| bytes.first_chunk::<FRAME_HEADER_BYTES>());
+        candidates.any(|header| {
+            // There are many candidates, so check the sequence number before computing the checksum.
+            let sequence = header.last_chunk().map(|bytes| u64::from_le_bytes(*bytes));
+            sequence.is_some_and(|sequence| later_sequences.contains(&sequence))
+                && FrameHeader::decode(header, self.salt).is_some()
         })
     }
 }
 
-impl<'a> Iterator for Frames<'a> {
+impl<'a> Iterator for FrameReader<'a> {
     type Item = Result<Frame<'a>, &'static str>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let found = if self.over { None } else { self.read_next().transpose() };
-        match &found {
-            Some(Ok(frame)) => {
-                self.at = aligned(frame.entries.end + 1);
-                self.number = self.number.saturating_add(1);
-            }
-            _ => self.over = true,
+        if self.finished {
+            return None;
         }
-        found
+
+        let item = self.decode_next().transpose();
+        if let Some(Ok(frame)) = &item {
+            // Skip the end marker and the padding.
+            self.offset = align_up(frame.entries.end + 1);
+            self.next_frame = self.next_frame.saturating_add(1);
+        } else {
+            self.finished = true;
+        }
+        item
     }
 }
 

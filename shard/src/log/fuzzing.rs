@@ -1,130 +1,164 @@
-//! The fuzz target for segments of the Raft log.
+//! The fuzz target for WAL segments, and helpers that it shares with the frame tests.
 
-use super::change::{FrameContents, RecordHeader, record_headers};
-use super::frame::{Frame, Frames, HEADER, aligned, checksum, frame};
+use super::change::{FrameContents, RecordHeader, decode_record_headers};
+use super::frame::{FRAME_HEADER_BYTES, Frame, FrameReader, align_up, encode_frame, header_checksum};
 use super::index::Index;
 
+/// Salt of the generated segments.
 pub(super) const SALT: u32 = 77;
-pub(super) const FIRST: u64 = 5;
-/// Where the first frame begins.
+/// Sequence number of the first frame in the generated segments.
+pub(super) const FIRST_FRAME: u64 = 5;
+/// Offset of the first frame in the generated segments. The header itself is left as zeros.
 pub(super) const SEGMENT_HEADER_BYTES: usize = 32;
-/// Zeros after the last frame.
+/// Number of zeros after the last frame.
 const TRAILING_ZEROS: usize = 1024;
-/// Largest index of an entry. Missing entries before it take memory, up to a limit that has a test of its own.
+/// Highest log index that is applied to an index. Higher ones would only make it allocate placeholders, up to a limit
+/// that has its own unit test.
 const MAX_ENTRY_INDEX: u64 = 1 << 12;
 
-/// The first three bytes choose a byte to change, and its new value. The others are read as frames (see [`frames`]), and as
-/// one frame with any header.
+/// Fuzzes the encoding and decoding of frames, and the index.
 ///
-/// If frames are not read as they were written, if a changed byte causes undetected damage, or if the index miscounts.
-pub fn segments(bytes: &[u8]) {
-    let Some(([low, high, byte], bytes)) = bytes.split_first_chunk() else {
+/// The first two bytes of `input` select a byte of the segment to overwrite, and the third is its new value. The rest
+/// is used twice: as the contents of the segment's frames (see [`parse_frames`]), and as a raw frame with an arbitrary
+/// header.
+///
+/// # Panics
+/// Panics if the frames do not round-trip, if the overwritten byte causes undetected damage, or if the index is
+/// inconsistent.
+pub fn segments(input: &[u8]) {
+    let Some((&[offset_low, offset_high, new_value], input)) = input.split_first_chunk::<3>() else {
         return;
     };
-    let frames = frames(bytes);
-    let (mut segment, _) = segment(&frames, TRAILING_ZEROS);
-    assert!(same(&read(&segment), &segment, &frames), "not read as written");
-    check_index(read(&segment).into_iter().flatten());
-    let at = usize::from(u16::from_le_bytes([*low, *high])) % segment.len();
-    // A sector that becomes all zeros looks as if it was never written.
-    if *byte != 0 {
-        segment[at] = *byte;
+
+    let frames = parse_frames(input);
+    let (mut segment, _) = build_segment(&frames, TRAILING_ZEROS);
+    let decoded = read_frames(&segment);
+    assert!(frames_match(&decoded, &segment, &frames), "frames do not round-trip");
+    check_index(decoded.into_iter().flatten());
+
+    // Never write a zero: a sector that becomes all zeros is indistinguishable from one that was never written.
+    if new_value != 0 {
+        let offset = usize::from(u16::from_le_bytes([offset_low, offset_high])) % segment.len();
+        segment[offset] = new_value;
         assert!(
-            is_reported_or_harmless(&segment, &frames),
-            "byte {at} became {byte} unnoticed"
+            is_detected_or_harmless(&segment, &frames),
+            "setting byte {offset} to {new_value} was not detected"
         );
     }
-    check_any_header(bytes);
+
+    check_arbitrary_header(input);
 }
 
-/// Each frame is the length of its record headers (1 byte), the length of its entries (1), and both of these.
-fn frames(mut bytes: &[u8]) -> Vec<FrameContents> {
+/// Splits fuzzer input into frame contents. Each is encoded as the length of the record headers (1 byte), the length of
+/// the entries (1 byte), the record headers, and the entries.
+fn parse_frames(mut input: &[u8]) -> Vec<FrameContents> {
     let mut frames = Vec::new();
-    while let [record_headers, entries, rest @ ..] = bytes {
-        let (record_headers, rest) = rest.split_at(rest.len().min((*record_headers).into()));
-        let (entries, rest) = rest.split_at(rest.len().min((*entries).into()));
+    while let [record_headers_len, entries_len, rest @ ..] = input {
+        let (record_headers, rest) = rest.split_at(rest.len().min((*record_headers_len).into()));
+        let (entries, rest) = rest.split_at(rest.len().min((*entries_len).into()));
         frames.push(FrameContents {
             record_headers: record_headers.to_vec(),
             entries: entries.to_vec(),
         });
-        bytes = rest;
+        input = rest;
     }
     frames
 }
 
-/// A segment of `frames` with `more` zeros after them, and the offset of each frame and of the next one.
-pub(super) fn segment(frames: &[FrameContents], more: usize) -> (Vec<u8>, Vec<usize>) {
-    let (mut segment, mut locations) = (vec![0; SEGMENT_HEADER_BYTES], vec![SEGMENT_HEADER_BYTES]);
-    for (number, contents) in (FIRST..).zip(frames) {
-        segment.extend(frame(contents, segment.len(), SALT, number));
-        segment.resize(aligned(segment.len()), 0);
-        locations.push(segment.len());
+/// Builds a segment of `frames`, followed by `trailing_zeros` zero bytes.
+///
+/// Also returns the offset of each frame, and as the last element the offset at which another frame would start.
+pub(super) fn build_segment(frames: &[FrameContents], trailing_zeros: usize) -> (Vec<u8>, Vec<usize>) {
+    let mut segment = vec![0; SEGMENT_HEADER_BYTES];
+    let mut offsets = vec![SEGMENT_HEADER_BYTES];
+    for (sequence, contents) in (FIRST_FRAME..).zip(frames) {
+        segment.extend(encode_frame(contents, segment.len(), SALT, sequence));
+        segment.resize(align_up(segment.len()), 0);
+        offsets.push(segment.len());
     }
-    segment.resize(segment.len() + more, 0);
-    (segment, locations)
+
+    segment.resize(segment.len() + trailing_zeros, 0);
+    (segment, offsets)
 }
 
-fn read(segment: &[u8]) -> Vec<Result<Frame<'_>, &'static str>> {
-    Frames::new(segment, SEGMENT_HEADER_BYTES, SALT, FIRST, None).collect()
+fn read_frames(segment: &[u8]) -> Vec<Result<Frame<'_>, &'static str>> {
+    FrameReader::new(segment, SEGMENT_HEADER_BYTES, SALT, FIRST_FRAME, None).collect()
 }
 
-fn same(read: &[Result<Frame<'_>, &str>], segment: &[u8], frames: &[FrameContents]) -> bool {
-    let is = |(found, written): (&Result<Frame<'_>, _>, &FrameContents)| {
-        found
-            .as_ref()
-            .is_ok_and(|f| f.record_headers == written.record_headers && segment[f.entries.clone()] == written.entries)
-    };
-    read.len() == frames.len() && read.iter().zip(frames).all(is)
+/// Returns whether the frames that were `decoded` from `segment` are exactly the `written` ones.
+fn frames_match(decoded: &[Result<Frame<'_>, &str>], segment: &[u8], written: &[FrameContents]) -> bool {
+    if decoded.len() != written.len() {
+        return false;
+    }
+
+    decoded.iter().zip(written).all(|(result, contents)| {
+        result.as_ref().is_ok_and(|frame| {
+            frame.record_headers == contents.record_headers && segment[frame.entries.clone()] == contents.entries
+        })
+    })
 }
 
-/// Whether damage is reported, or there is none.
-pub(super) fn is_reported_or_harmless(segment: &[u8], frames: &[FrameContents]) -> bool {
-    let read = read(segment);
-    let wrong = read
+/// Returns whether reading a modified `segment` either reports damage or still yields the `written` frames.
+pub(super) fn is_detected_or_harmless(segment: &[u8], written: &[FrameContents]) -> bool {
+    let decoded = read_frames(segment);
+    let all_intact = decoded
         .iter()
-        .any(|found| found.as_ref().map_or(true, |frame| !frame.intact));
-    wrong || same(&read, segment, frames)
+        .all(|result| result.as_ref().is_ok_and(|frame| frame.entries_intact));
+    !all_intact || frames_match(&decoded, segment, written)
 }
 
-/// Checks an index of these frames, with each in a segment of its own.
+/// Applies `frames` to an index, each as a separate segment, and checks the invariants of the index.
 fn check_index<'a>(frames: impl Iterator<Item = Frame<'a>>) {
     let mut index = Index::default();
-    let far =
-        |record_header| matches!(record_header, Some(RecordHeader::Entry { index, .. }) if index > MAX_ENTRY_INDEX);
-    let mut segments = 0;
-    for frame in frames.take_while(|frame| !record_headers(frame.record_headers).any(far)) {
-        segments += 1;
-        if index.apply(segments, &frame).is_none() {
+    let mut last_segment = 0;
+    for frame in frames {
+        if exceeds_max_entry_index(&frame) {
+            break;
+        }
+        last_segment += 1;
+        if index.apply(last_segment, &frame).is_none() {
             break;
         }
     }
-    let entries = (1..=segments).flat_map(|segment| index.entries_of(segment));
-    let bytes: u64 = entries
-        .filter_map(|(group, at)| index.location(group, at))
+
+    // The running total of live bytes must equal the sum over all live entries.
+    let live_bytes: u64 = (1..=last_segment)
+        .flat_map(|segment| index.live_entries_in(segment))
+        .filter_map(|(group, log_index)| index.location(group, log_index))
         .map(|location| u64::from(location.length))
         .sum();
-    assert_eq!(index.live_bytes(), bytes);
-    let (known, mut again) = (index.metadata_snapshot(), Index::default());
-    let first = Frame {
-        record_headers: &known.record_headers,
+    assert_eq!(index.live_bytes(), live_bytes);
+
+    // The first frame of a new segment must restore all metadata on its own.
+    let snapshot = index.metadata_snapshot();
+    let first_frame = Frame {
+        record_headers: &snapshot.record_headers,
         entries: 0..0,
-        intact: true,
+        entries_intact: true,
     };
-    assert!(again.apply(1, &first).is_some());
+    let mut restored = Index::default();
+    assert!(restored.apply(1, &first_frame).is_some());
     assert!(
-        again.metadata_snapshot().record_headers == known.record_headers,
-        "a segment does not begin with all metadata"
+        restored.metadata_snapshot().record_headers == snapshot.record_headers,
+        "the metadata snapshot does not round-trip"
     );
 }
 
-/// Reads a frame with an arbitrary header whose checksum is right.
-fn check_any_header(bytes: &[u8]) {
-    let mut bytes = bytes.to_vec();
-    let Some(header) = bytes.first_chunk_mut::<HEADER>() else {
+fn exceeds_max_entry_index(frame: &Frame<'_>) -> bool {
+    decode_record_headers(frame.record_headers)
+        .any(|header| matches!(header, Some(RecordHeader::Entry { index, .. }) if index > MAX_ENTRY_INDEX))
+}
+
+/// Reads `input` as a segment, after fixing the checksum of its first frame header so that the arbitrary fields are
+/// used.
+fn check_arbitrary_header(input: &[u8]) {
+    let mut segment = input.to_vec();
+    let Some(header) = segment.first_chunk_mut::<FRAME_HEADER_BYTES>() else {
         return;
     };
-    let sum = checksum(SALT, header);
-    header[..4].copy_from_slice(&sum.to_le_bytes());
-    let number = header.last_chunk().map_or(0, |number| u64::from_le_bytes(*number));
-    check_index(Frames::new(&bytes, 0, SALT, number, None).flatten());
+    let crc = header_checksum(SALT, header);
+    header[..4].copy_from_slice(&crc.to_le_bytes());
+    let sequence = header.last_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
+
+    check_index(FrameReader::new(&segment, 0, SALT, sequence, None).flatten());
 }

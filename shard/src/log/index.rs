@@ -1,230 +1,258 @@
-//! The live contents of the log: all metadata, and the location of each entry. Pure.
+//! The in-memory index of the WAL: each group's metadata, and the location of each live entry. This module performs no
+//! I/O.
 //!
-//! A start reads the remaining frames in order and gets the same index. It does not need the deleted segments: they had no
-//! live entries, and the entries that they removed were in the same or in earlier segments.
+//! The writer applies every frame to the index, and recovery rebuilds the same index by replaying the remaining
+//! segments. Recovery does not need the deleted segments: they had no live entries, and their truncations and purges
+//! only removed entries of the same or earlier segments.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use omma_common::ids::GroupId;
 
-use super::change::{FrameContents, RecordHeader, record_headers};
+use super::change::{FrameContents, RecordHeader, decode_record_headers};
 use super::frame::Frame;
 
-/// Where an entry is stored.
+/// The position of an entry's payload on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct EntryLocation {
+    /// Number of the segment.
     pub(super) segment: u32,
+    /// Byte offset in the segment.
     pub(super) offset: u32,
+    /// Length in bytes.
     pub(super) length: u32,
 }
 
-/// Placeholder for an entry that a start has yet to read: it was written again, to a later segment than the entries after
-/// it.
+/// Placeholder for an entry that recovery has not reached yet. Compaction copies old entries to the end of the WAL, so
+/// an entry can be stored after entries with higher indexes.
 const MISSING: EntryLocation = EntryLocation {
     segment: 0,
     offset: 0,
     length: 0,
 };
-/// No valid log has this many entries. A frame that claims more is refused, to save memory.
+
+/// Maximum number of entries in one group's log, including placeholders. No valid log comes close. The limit keeps an
+/// invalid index from allocating unbounded memory for placeholders.
 const MAX_ENTRIES: u64 = 1 << 26;
 
-/// One group's log.
+/// The index of one group's log.
 #[derive(Debug, Default)]
-struct Group {
+struct GroupIndex {
     metadata_by_kind: BTreeMap<u8, Vec<u8>>,
-    /// Index of the first entry.
-    first: u64,
+    /// Log index of the entry at `locations[0]`.
+    first_index: u64,
     locations: VecDeque<EntryLocation>,
 }
 
-impl Group {
-    fn end(&self) -> u64 {
-        self.first + self.locations.len() as u64
+impl GroupIndex {
+    /// Returns the log index after the last entry.
+    fn end_index(&self) -> u64 {
+        self.first_index + self.locations.len() as u64
     }
 
-    fn nth(&self, index: u64) -> Option<usize> {
-        index
-            .checked_sub(self.first)
-            .filter(|nth| *nth < self.locations.len() as u64)
-            .map(|nth| nth as usize)
+    /// Converts a log index to a position in `locations`, or returns `None` if it is out of range.
+    fn position(&self, index: u64) -> Option<usize> {
+        let position = index.checked_sub(self.first_index)?;
+        (position < self.locations.len() as u64).then_some(position as usize)
     }
 
-    /// Returns the entry's earlier location. `None` if the entry is too far from the others.
-    fn set(&mut self, index: u64, location: EntryLocation) -> Option<EntryLocation> {
+    /// Sets the location of the entry at `index`, and fills any gap to the existing entries with placeholders.
+    ///
+    /// Returns the previous location, which is [`MISSING`] for a new entry. Returns `None` if the log would exceed
+    /// [`MAX_ENTRIES`].
+    fn set_location(&mut self, index: u64, location: EntryLocation) -> Option<EntryLocation> {
         if self.locations.is_empty() {
-            self.first = index;
+            self.first_index = index;
         }
-        let length = self.end().max(index.checked_add(1)?) - self.first.min(index);
-        if length > MAX_ENTRIES {
+
+        let new_first = self.first_index.min(index);
+        let new_end = self.end_index().max(index.checked_add(1)?);
+        if new_end - new_first > MAX_ENTRIES {
             return None;
         }
-        while index < self.first {
+
+        while index < self.first_index {
             self.locations.push_front(MISSING);
-            self.first -= 1;
+            self.first_index -= 1;
         }
-        while index >= self.end() {
+        while index >= self.end_index() {
             self.locations.push_back(MISSING);
         }
-        let nth = self.nth(index)?;
-        self.locations
-            .get_mut(nth)
-            .map(|known| std::mem::replace(known, location))
+
+        let position = self.position(index)?;
+        let slot = self.locations.get_mut(position)?;
+        Some(std::mem::replace(slot, location))
     }
 
+    /// Removes the entries with `index >= from`, and returns their locations.
     fn truncate(&mut self, from: u64) -> VecDeque<EntryLocation> {
-        let keep = from.saturating_sub(self.first).min(self.locations.len() as u64);
-        self.locations.split_off(keep as usize)
+        let kept_count = from.saturating_sub(self.first_index).min(self.locations.len() as u64);
+        self.locations.split_off(kept_count as usize)
     }
 
+    /// Removes the entries with `index < to`, and returns their locations.
     fn purge(&mut self, to: u64) -> VecDeque<EntryLocation> {
-        let gone = to.saturating_sub(self.first).min(self.locations.len() as u64);
-        let kept = self.locations.split_off(gone as usize);
-        self.first += gone;
+        let purged_count = to.saturating_sub(self.first_index).min(self.locations.len() as u64);
+        let kept = self.locations.split_off(purged_count as usize);
+        self.first_index += purged_count;
         std::mem::replace(&mut self.locations, kept)
     }
 }
 
-/// The logs of all groups.
+/// The index of all groups' logs.
 #[derive(Debug, Default)]
 pub(crate) struct Index {
-    groups: BTreeMap<GroupId, Group>,
-    /// Bytes of live entries in each segment that has some.
-    live: BTreeMap<u32, u64>,
-    /// Segments before this one are no longer needed, as the log itself says.
-    pub(super) oldest: u32,
+    groups: BTreeMap<GroupId, GroupIndex>,
+    /// Total size of the live entries in each segment. Segments without live entries are absent.
+    live_bytes_by_segment: BTreeMap<u32, u64>,
+    /// The newest [`RecordHeader::OldestSegment`] marker in the WAL. All segments before it are obsolete.
+    pub(super) oldest_segment: u32,
 }
 
 impl Index {
-    /// Applies the changes in `frame` of `segment`. `None` if one is invalid; those before it stay applied.
+    /// Applies the changes in `frame`, which is stored in `segment`.
+    ///
+    /// Returns `None` if a change is invalid. The changes before it remain applied.
     #[must_use]
     pub(super) fn apply(&mut self, segment: u32, frame: &Frame<'_>) -> Option<()> {
-        let mut offset = frame.entries.start;
-        for record_header in record_headers(frame.record_headers) {
-            let gone = match record_header? {
+        let mut entry_offset = frame.entries.start;
+        for record_header in decode_record_headers(frame.record_headers) {
+            match record_header? {
                 RecordHeader::Entry { group, index, length } => {
                     let location = EntryLocation {
                         segment,
-                        offset: offset.try_into().ok()?,
+                        offset: entry_offset.try_into().ok()?,
                         length,
                     };
-                    offset += length as usize;
-                    if length == 0 || offset > frame.entries.end {
+                    entry_offset += length as usize;
+                    if length == 0 || entry_offset > frame.entries.end {
                         return None;
                     }
-                    let before = self.groups.entry(group).or_default().set(index, location)?;
-                    *self.live.entry(segment).or_default() += u64::from(length);
-                    self.forget(before);
-                    continue;
+
+                    let previous = self.group_mut(group).set_location(index, location)?;
+                    *self.live_bytes_by_segment.entry(segment).or_default() += u64::from(length);
+                    self.subtract_live_bytes(previous);
                 }
                 RecordHeader::GroupMetadata { group, kind, value } => {
-                    let metadata_by_kind = &mut self.groups.entry(group).or_default().metadata_by_kind;
-                    match value {
-                        [] => metadata_by_kind.remove(&kind),
-                        value => metadata_by_kind.insert(kind, value.to_vec()),
-                    };
-                    continue;
+                    let metadata_by_kind = &mut self.group_mut(group).metadata_by_kind;
+                    if value.is_empty() {
+                        metadata_by_kind.remove(&kind);
+                    } else {
+                        metadata_by_kind.insert(kind, value.to_vec());
+                    }
                 }
-                RecordHeader::Truncate { group, from } => self.groups.entry(group).or_default().truncate(from),
-                RecordHeader::Purge { group, to } => self.groups.entry(group).or_default().purge(to),
-                RecordHeader::Oldest { segment } => {
-                    self.oldest = segment;
-                    continue;
+                RecordHeader::Truncate { group, from } => {
+                    let removed = self.group_mut(group).truncate(from);
+                    for location in removed {
+                        self.subtract_live_bytes(location);
+                    }
                 }
-            };
-            gone.into_iter().for_each(|location| self.forget(location));
+                RecordHeader::Purge { group, to } => {
+                    let removed = self.group_mut(group).purge(to);
+                    for location in removed {
+                        self.subtract_live_bytes(location);
+                    }
+                }
+                RecordHeader::OldestSegment { segment } => self.oldest_segment = segment,
+            }
         }
         Some(())
     }
 
-    fn forget(&mut self, location: EntryLocation) {
-        if let Some(live) = self.live.get_mut(&location.segment) {
-            *live -= u64::from(location.length);
-            if *live == 0 {
-                self.live.remove(&location.segment);
+    /// Returns the index of `group`, creating an empty one if necessary.
+    fn group_mut(&mut self, group: GroupId) -> &mut GroupIndex {
+        self.groups.entry(group).or_default()
+    }
+
+    /// Stops counting the entry at `location` as live.
+    fn subtract_live_bytes(&mut self, location: EntryLocation) {
+        if let Some(live_bytes) = self.live_bytes_by_segment.get_mut(&location.segment) {
+            *live_bytes -= u64::from(location.length);
+            if *live_bytes == 0 {
+                self.live_bytes_by_segment.remove(&location.segment);
             }
         }
     }
 
-    /// The metadata of `group` of this `kind`.
+    /// Returns the group's metadata of the given `kind`, if it is set.
     pub(crate) fn group_metadata(&self, group: GroupId, kind: u8) -> Option<&[u8]> {
         self.groups.get(&group)?.metadata_by_kind.get(&kind).map(Vec::as_slice)
     }
 
+    /// Returns the location of an entry, if it is live.
     pub(super) fn location(&self, group: GroupId, index: u64) -> Option<EntryLocation> {
         let group = self.groups.get(&group)?;
-        group
-            .locations
-            .get(group.nth(index)?)
-            .copied()
-            .filter(|location| *location != MISSING)
+        let location = *group.locations.get(group.position(index)?)?;
+        (location != MISSING).then_some(location)
     }
 
-    /// Indexes of the first entry and after the last one, if there are entries.
-    pub(crate) fn range(&self, group: GroupId) -> Option<(u64, u64)> {
-        self.groups
-            .get(&group)
-            .filter(|group| !group.locations.is_empty())
-            .map(|group| (group.first, group.end()))
-    }
-
-    /// If the entries of `group` take more than `most` bytes: the index from which on they take half of that.
-    pub(crate) fn trim_index(&self, group: GroupId, most: u64) -> Option<u64> {
+    /// Returns the group's log indexes as a half-open range `(first, end)`, or `None` if it has no entries.
+    pub(crate) fn entry_range(&self, group: GroupId) -> Option<(u64, u64)> {
         let group = self.groups.get(&group)?;
-        if group
-            .locations
-            .iter()
-            .map(|location| u64::from(location.length))
-            .sum::<u64>()
-            <= most
-        {
+        if group.locations.is_empty() {
             return None;
         }
-        let mut bytes = 0;
-        let newest = group.locations.iter().rev().take_while(|location| {
-            bytes += u64::from(location.length);
-            bytes <= most / 2
-        });
-        Some(group.end() - newest.count() as u64)
+        Some((group.first_index, group.end_index()))
     }
 
-    /// The first segment with live entries.
-    pub(super) fn first_needed(&self) -> Option<u32> {
-        self.live.keys().next().copied()
+    /// Returns the first log index to keep in order to shrink the group's log to half of `max_bytes`, or `None` if the
+    /// log does not exceed `max_bytes`.
+    pub(crate) fn trim_index(&self, group: GroupId, max_bytes: u64) -> Option<u64> {
+        let group = self.groups.get(&group)?;
+        let total_bytes: u64 = group.locations.iter().map(|location| u64::from(location.length)).sum();
+        if total_bytes <= max_bytes {
+            return None;
+        }
+
+        let mut first_kept = group.end_index();
+        let mut kept_bytes = 0;
+        for location in group.locations.iter().rev() {
+            kept_bytes += u64::from(location.length);
+            if kept_bytes > max_bytes / 2 {
+                break;
+            }
+            first_kept -= 1;
+        }
+        Some(first_kept)
     }
 
-    /// Bytes of the live entries of one segment.
-    pub(super) fn live_bytes_of(&self, segment: u32) -> u64 {
-        self.live.get(&segment).copied().unwrap_or(0)
+    /// Returns the number of the oldest segment that has live entries.
+    pub(super) fn oldest_live_segment(&self) -> Option<u32> {
+        self.live_bytes_by_segment.keys().next().copied()
     }
 
-    /// Bytes of all live entries.
+    /// Returns the total size of the live entries in `segment`.
+    pub(super) fn live_bytes_in(&self, segment: u32) -> u64 {
+        self.live_bytes_by_segment.get(&segment).copied().unwrap_or(0)
+    }
+
+    /// Returns the total size of all live entries.
     pub(super) fn live_bytes(&self) -> u64 {
-        self.live.values().sum()
+        self.live_bytes_by_segment.values().sum()
     }
 
-    /// The live entries of a segment.
-    pub(super) fn entries_of(&self, segment: u32) -> VecDeque<(GroupId, u64)> {
-        let entries = |(id, group): (&GroupId, &Group)| {
-            let (id, first) = (*id, group.first);
-            let there = group
-                .locations
-                .iter()
-                .zip(first..)
-                .filter(|(location, _)| location.segment == segment && **location != MISSING);
-            there.map(|(_, index)| (id, index)).collect::<Vec<_>>()
-        };
-        self.groups.iter().flat_map(entries).collect()
+    /// Returns the group and log index of each live entry in `segment`.
+    pub(super) fn live_entries_in(&self, segment: u32) -> VecDeque<(GroupId, u64)> {
+        let mut entries = VecDeque::new();
+        for (group_id, group) in &self.groups {
+            for (location, index) in group.locations.iter().zip(group.first_index..) {
+                if location.segment == segment && *location != MISSING {
+                    entries.push_back((*group_id, index));
+                }
+            }
+        }
+        entries
     }
 
-    /// The first frame of a new segment, so that older segments are needed only for their entries.
+    /// Encodes the metadata of all groups and the oldest-segment marker. Every segment starts with this frame, so that
+    /// older segments are needed only for their entries.
     pub(super) fn metadata_snapshot(&self) -> FrameContents {
         let mut contents = FrameContents::default();
-        contents.oldest(self.oldest);
-        for (id, group) in &self.groups {
-            group
-                .metadata_by_kind
-                .iter()
-                .for_each(|(kind, value)| contents.group_metadata(*id, *kind, value));
+        contents.push_oldest_segment(self.oldest_segment);
+        for (group_id, group) in &self.groups {
+            for (kind, value) in &group.metadata_by_kind {
+                contents.push_group_metadata(*group_id, *kind, value);
+            }
         }
         contents
     }
@@ -235,23 +263,23 @@ mod tests {
     use super::*;
     use crate::log::change::Change;
 
-    /// Applies `changes` as a frame of `segment`.
+    /// Applies `changes` as one frame of `segment`, with the entries at offset 100. Returns whether the frame was
+    /// accepted.
     fn apply(index: &mut Index, segment: u32, changes: &[Change]) -> bool {
         let mut contents = FrameContents::default();
-        changes.iter().for_each(|change| contents.add(change));
-        let entries = 100..100 + contents.entries.len();
-        index
-            .apply(
-                segment,
-                &Frame {
-                    record_headers: &contents.record_headers,
-                    entries,
-                    intact: true,
-                },
-            )
-            .is_some()
+        for change in changes {
+            contents.push(change);
+        }
+
+        let frame = Frame {
+            record_headers: &contents.record_headers,
+            entries: 100..100 + contents.entries.len(),
+            entries_intact: true,
+        };
+        index.apply(segment, &frame).is_some()
     }
 
+    /// Returns a change that stores an entry of 10 bytes.
     fn entry(group: GroupId, index: u64) -> Change {
         Change::Entry {
             group,
@@ -261,91 +289,80 @@ mod tests {
     }
 
     #[test]
-    fn removed_entries_need_no_segment() {
+    fn removed_and_relocated_entries_release_their_segment() {
         let mut index = Index::default();
         assert!(apply(&mut index, 1, &[entry(1, 5), entry(1, 6), entry(2, 0)]));
         assert!(apply(&mut index, 2, &[entry(1, 7), entry(1, 8)]));
-        assert_eq!(
-            (index.range(1), index.live_bytes(), index.first_needed()),
-            (Some((5, 9)), 50, Some(1))
-        );
-        assert_eq!(
-            index.location(2, 0),
-            Some(EntryLocation {
-                segment: 1,
-                offset: 120,
-                length: 10
-            })
-        );
-        assert!(apply(
-            &mut index,
-            2,
-            &[
-                Change::Purge { group: 1, to: 7 },
-                Change::Truncate { group: 1, from: 8 }
-            ]
-        ));
-        assert_eq!((index.range(1), index.entries_of(1)), (Some((7, 8)), [(2, 0)].into()));
-        // Written again in a later segment.
+        assert_eq!(index.entry_range(1), Some((5, 9)));
+        assert_eq!(index.live_bytes(), 50);
+        assert_eq!(index.oldest_live_segment(), Some(1));
+        let expected_location = EntryLocation {
+            segment: 1,
+            offset: 120,
+            length: 10,
+        };
+        assert_eq!(index.location(2, 0), Some(expected_location));
+
+        let remove_both_ends = [
+            Change::Purge { group: 1, to: 7 },
+            Change::Truncate { group: 1, from: 8 },
+        ];
+        assert!(apply(&mut index, 2, &remove_both_ends));
+        assert_eq!(index.entry_range(1), Some((7, 8)));
+        assert_eq!(index.live_entries_in(1), [(2, 0)]);
+
+        // Compaction copies the last live entry of segment 1 to a later segment.
         assert!(apply(&mut index, 3, &[entry(2, 0)]));
-        assert_eq!((index.first_needed(), index.live_bytes()), (Some(2), 20));
-        assert!(apply(
-            &mut index,
-            3,
-            &[
-                Change::Truncate { group: 1, from: 0 },
-                Change::Purge { group: 2, to: 99 }
-            ]
-        ));
-        assert_eq!(
-            (index.range(1), index.range(2), index.first_needed()),
-            (None, None, None)
-        );
+        assert_eq!(index.oldest_live_segment(), Some(2));
+        assert_eq!(index.live_bytes(), 20);
+
+        let remove_all = [
+            Change::Truncate { group: 1, from: 0 },
+            Change::Purge { group: 2, to: 99 },
+        ];
+        assert!(apply(&mut index, 3, &remove_all));
+        assert_eq!(index.entry_range(1), None);
+        assert_eq!(index.entry_range(2), None);
+        assert_eq!(index.oldest_live_segment(), None);
     }
 
     #[test]
-    fn entries_may_be_stored_in_any_order() {
+    fn entries_can_be_applied_out_of_order() {
         let mut index = Index::default();
         assert!(apply(&mut index, 4, &[entry(1, 12)]));
         assert!(apply(&mut index, 5, &[entry(1, 10)]));
-        assert_eq!((index.range(1), index.location(1, 11)), (Some((10, 13)), None));
+        assert_eq!(index.entry_range(1), Some((10, 13)));
+        assert_eq!(index.location(1, 11), None);
+
         assert!(apply(&mut index, 5, &[entry(1, 11)]));
         assert_eq!(index.location(1, 11).unwrap().segment, 5);
     }
 
     #[test]
-    fn a_group_is_trimmed_once_it_exceeds_its_limit() {
+    fn log_over_its_size_limit_is_trimmed_to_half_the_limit() {
         let mut index = Index::default();
-        assert!(apply(
-            &mut index,
-            1,
-            &(5..15).map(|at| entry(1, at)).collect::<Vec<_>>()
-        ));
-        assert_eq!(
-            (
-                index.trim_index(1, 100),
-                index.trim_index(1, 99),
-                index.trim_index(1, 0)
-            ),
-            (None, Some(11), Some(15))
-        );
+        let entries: Vec<Change> = (5..15).map(|log_index| entry(1, log_index)).collect();
+        assert!(apply(&mut index, 1, &entries));
+
+        assert_eq!(index.trim_index(1, 100), None);
+        assert_eq!(index.trim_index(1, 99), Some(11));
+        assert_eq!(index.trim_index(1, 0), Some(15));
         assert_eq!(index.trim_index(2, 0), None);
     }
 
     #[test]
-    fn invalid_frames_are_refused() {
+    fn invalid_frames_are_rejected() {
         let mut index = Index::default();
         assert!(apply(&mut index, 1, &[entry(1, 5)]));
+
         assert!(!apply(&mut index, 1, &[entry(1, u64::MAX)]));
         assert!(!apply(&mut index, 1, &[entry(1, 5 + MAX_ENTRIES)]));
-        assert!(!apply(
-            &mut index,
-            1,
-            &[Change::Entry {
-                group: 1,
-                index: 6,
-                value: Vec::new()
-            }]
-        ));
+
+        let empty_entry = Change::Entry {
+            group: 1,
+            index: 6,
+            value: Vec::new(),
+        };
+        assert!(!apply(&mut index, 1, &[empty_entry]));
     }
 }

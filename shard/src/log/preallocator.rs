@@ -1,7 +1,9 @@
-//! Prepares the next segment and deletes old ones on other threads, so that no write waits for this.
+//! Preallocates the next segment and deletes obsolete segments on background threads, so that writes never wait for
+//! either.
 //!
-//! A prepared segment consists of zeros that are on disk. Overwriting them and syncing takes one disk write. In a file that
-//! grows, or in blocks that were never written, it also takes a write to the file system's journal.
+//! A preallocated segment is filled with zeros and fsynced. Overwriting part of it and calling `fdatasync` then costs a
+//! single disk write. Appending to a growing file, or writing to blocks that were reserved but never written, also
+//! costs a write to the file system's journal.
 
 use std::fs::File;
 use std::io;
@@ -13,127 +15,166 @@ use std::thread::JoinHandle;
 
 use crate::disk_space::DiskSpace;
 
-const NAME: &str = "spare";
-/// Bytes per write. A sync of the log may have to wait for one.
-const WRITE_BYTES: usize = 512 << 10;
+/// Name of the preallocated file until it becomes a segment.
+const FILE_NAME: &str = "spare";
+/// Number of zeros that are written and fsynced at a time. An fsync of the WAL may have to wait for one such chunk.
+const CHUNK_BYTES: usize = 512 << 10;
 
+/// Keeps one preallocated segment file ready for the writer. Dropping it waits for its threads.
 pub(super) struct SegmentPreallocator {
     path: PathBuf,
-    size: usize,
+    segment_bytes: usize,
     disk_space: DiskSpace,
-    /// Prepares a segment; the result is `None` if there is no disk space.
-    preparing: Option<JoinHandle<Option<File>>>,
-    ready: Option<File>,
-    /// Deletes old segments.
-    removing: Option<JoinHandle<()>>,
-    stopped: Arc<AtomicBool>,
+    /// The thread that is preallocating the file. It returns `None` if it fails, for example for lack of disk space.
+    preallocation_thread: Option<JoinHandle<Option<File>>>,
+    ready_file: Option<File>,
+    /// The most recently started thread that deletes segments.
+    deletion_thread: Option<JoinHandle<()>>,
+    /// Tells the preallocation thread to give up.
+    canceled: Arc<AtomicBool>,
 }
 
 impl SegmentPreallocator {
-    /// Starts to prepare a segment of `size` bytes.
-    pub(super) fn start(folder: &Path, size: usize, disk_space: DiskSpace) -> Self {
-        let (path, stopped) = (folder.join(NAME), Arc::default());
-        let mut preallocated = Self {
-            path,
-            size,
+    /// Creates the preallocator, and starts preallocating a file of `segment_bytes` in `dir`.
+    pub(super) fn start(dir: &Path, segment_bytes: usize, disk_space: DiskSpace) -> Self {
+        let mut preallocator = Self {
+            path: dir.join(FILE_NAME),
+            segment_bytes,
             disk_space,
-            preparing: None,
-            ready: None,
-            removing: None,
-            stopped,
+            preallocation_thread: None,
+            ready_file: None,
+            deletion_thread: None,
+            canceled: Arc::default(),
         };
-        preallocated.prepare();
-        preallocated
+        preallocator.preallocate_next();
+        preallocator
     }
 
-    /// Whether a prepared segment is ready.
+    /// Returns whether a preallocated file is ready. Does not wait for one.
     pub(super) fn is_ready(&mut self) -> bool {
-        if let Some(prepared) = self.preparing.take_if(|thread| thread.is_finished()) {
-            self.ready = prepared.join().ok().flatten();
-        }
-        self.ready.is_some()
+        self.collect_finished_file();
+        self.ready_file.is_some()
     }
 
-    /// The prepared segment and its path, if it is ready. Rename the file before preparing the next one.
+    /// Takes the preallocated file and its path, if one is ready.
+    ///
+    /// The caller must rename the file before it calls [`Self::preallocate_next`], which reuses the path.
     pub(super) fn take(&mut self) -> Option<(File, PathBuf)> {
-        self.is_ready();
-        self.ready.take().map(|file| (file, self.path.clone()))
+        self.collect_finished_file();
+        let file = self.ready_file.take()?;
+        Some((file, self.path.clone()))
     }
 
-    /// Starts to prepare a segment, unless one is ready or in preparation.
-    pub(super) fn prepare(&mut self) {
-        if !self.is_ready() && self.preparing.is_none() {
-            let (path, size, disk_space) = (self.path.clone(), self.size, self.disk_space.clone());
-            let stopped = self.stopped.clone();
-            self.preparing = spawn(move || prepare(&path, size, &disk_space, &stopped));
+    /// Moves the result of the preallocation thread to `ready_file`, if the thread has finished.
+    fn collect_finished_file(&mut self) {
+        if let Some(thread) = self.preallocation_thread.take_if(|thread| thread.is_finished()) {
+            self.ready_file = thread.join().ok().flatten();
         }
     }
 
-    pub(super) fn remove(&mut self, paths: Vec<PathBuf>) {
-        let (earlier, paths) = (self.removing.take(), Arc::<[PathBuf]>::from(paths));
-        let removed = paths.clone();
-        self.removing = spawn(move || {
-            // Segments are deleted from the first on.
-            let _ = earlier.map(JoinHandle::join);
-            removed.iter().for_each(|path| remove(path));
+    /// Starts preallocating a file, unless one is ready or in progress.
+    ///
+    /// If no thread can be spawned, nothing is preallocated, and the writer falls back to a segment that grows.
+    pub(super) fn preallocate_next(&mut self) {
+        if self.is_ready() || self.preallocation_thread.is_some() {
+            return;
+        }
+
+        let path = self.path.clone();
+        let segment_bytes = self.segment_bytes;
+        let disk_space = self.disk_space.clone();
+        let canceled = self.canceled.clone();
+        self.preallocation_thread = try_spawn(move || preallocate(&path, segment_bytes, &disk_space, &canceled));
+    }
+
+    /// Deletes the files at `paths` in order, in the background. Falls back to the calling thread if none can be
+    /// spawned.
+    pub(super) fn delete_segments(&mut self, paths: Vec<PathBuf>) {
+        let previous_thread = self.deletion_thread.take();
+        let paths = Arc::<[PathBuf]>::from(paths);
+        let thread_paths = paths.clone();
+        self.deletion_thread = try_spawn(move || {
+            // Wait for earlier deletions, so that segments are always deleted oldest first.
+            join(previous_thread);
+            for path in thread_paths.iter() {
+                delete_file(path);
+            }
         });
-        if self.removing.is_none() {
-            paths.iter().for_each(|path| remove(path));
+
+        if self.deletion_thread.is_none() {
+            for path in paths.iter() {
+                delete_file(path);
+            }
         }
     }
 }
 
-/// Without a thread to prepare them, segments grow.
-fn spawn<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<JoinHandle<T>> {
+impl Drop for SegmentPreallocator {
+    fn drop(&mut self) {
+        self.canceled.store(true, Ordering::Relaxed);
+        join(self.preallocation_thread.take());
+        join(self.deletion_thread.take());
+    }
+}
+
+/// Runs `work` on a new thread, or returns `None` if the thread cannot be spawned.
+fn try_spawn<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<JoinHandle<T>> {
     std::thread::Builder::new()
         .name("raft-log-spare".to_owned())
         .spawn(work)
         .ok()
 }
 
-impl Drop for SegmentPreallocator {
-    fn drop(&mut self) {
-        self.stopped.store(true, Ordering::Relaxed);
-        // A panic was reported when it happened.
-        let _ = self.preparing.take().map(JoinHandle::join);
-        let _ = self.removing.take().map(JoinHandle::join);
+/// Waits for `thread`, if there is one. A panic is ignored, because the panic hook has already reported it.
+fn join<T>(thread: Option<JoinHandle<T>>) {
+    if let Some(thread) = thread {
+        let _ = thread.join();
     }
 }
 
-fn prepare(path: &Path, size: usize, disk_space: &DiskSpace, stopped: &AtomicBool) -> Option<File> {
-    let prepared = match disk_space.check_for_file(size as u64) {
-        Ok(()) => fill(path, size, stopped),
-        Err(why) => Err(io::Error::other(why)),
+/// Preallocates a file of `size` bytes if the disk has room for it. On failure, deletes the partial file and returns
+/// `None`.
+fn preallocate(path: &Path, size: usize, disk_space: &DiskSpace, canceled: &AtomicBool) -> Option<File> {
+    let result = match disk_space.check_for_file(size as u64) {
+        Ok(()) => create_zeroed_file(path, size, canceled),
+        Err(error) => Err(io::Error::other(error)),
     };
-    let failed = |error: &io::Error| {
-        tracing::debug!(%error, "cannot preallocate a segment of the Raft log");
-        remove(path);
-    };
-    prepared.inspect_err(failed).ok()
+
+    match result {
+        Ok(file) => Some(file),
+        Err(error) => {
+            tracing::debug!(%error, "cannot preallocate a segment of the Raft log");
+            delete_file(path);
+            None
+        }
+    }
 }
 
-fn fill(path: &Path, size: usize, stopped: &AtomicBool) -> io::Result<File> {
+fn create_zeroed_file(path: &Path, size: usize, canceled: &AtomicBool) -> io::Result<File> {
     let file = File::options()
         .read(true)
         .write(true)
         .create(true)
         .truncate(true)
         .open(path)?;
-    let zeros = vec![0; WRITE_BYTES.min(size)];
-    for at in (0..size).step_by(WRITE_BYTES) {
-        if stopped.load(Ordering::Relaxed) {
-            return Err(io::Error::other("the log is closed"));
+
+    let zeros = vec![0; CHUNK_BYTES.min(size)];
+    for offset in (0..size).step_by(CHUNK_BYTES) {
+        if canceled.load(Ordering::Relaxed) {
+            return Err(io::Error::other("the Raft log is closed"));
         }
-        file.write_all_at(&zeros[..WRITE_BYTES.min(size - at)], at as u64)?;
+        let chunk = &zeros[..CHUNK_BYTES.min(size - offset)];
+        file.write_all_at(chunk, offset as u64)?;
         file.sync_data()?;
     }
     Ok(file)
 }
 
-fn remove(path: &Path) {
+/// Deletes a file if it exists. A failure is only logged.
+fn delete_file(path: &Path) {
     if let Err(error) = std::fs::remove_file(path)
         && error.kind() != io::ErrorKind::NotFound
     {
-        tracing::warn!(path = %path.display(), %error, "cannot delete an unneeded file of the Raft log");
+        tracing::warn!(path = %path.display(), %error, "cannot delete an obsolete file of the Raft log");
     }
 }

@@ -1,4 +1,7 @@
-//! The thread that writes the logs of all groups. It writes all waiting operations at once, so that they share one fsync.
+//! The WAL's writer thread and its queue.
+//!
+//! The thread implements group commit: it takes the queued operations of all Raft groups, writes them as one frame with
+//! one fsync, and then runs their callbacks. Between batches it compacts the WAL.
 
 use std::io;
 use std::sync::Arc;
@@ -10,138 +13,167 @@ use tokio::sync::mpsc;
 use crate::log::{Change, Writer};
 use crate::metrics::{FSYNC_ENTRIES, FSYNC_SECONDS};
 
-/// Operations that may wait for the writer. When the queue is full, appending waits.
-pub(crate) const QUEUE_LENGTH: usize = 4096;
-/// A batch ends at this many operations or bytes.
-const BATCH_OPS: usize = 4096;
-const BATCH_BYTES: usize = 4 << 20;
+/// Maximum number of queued requests. A full queue applies backpressure: senders wait for a free slot.
+pub(crate) const QUEUE_CAPACITY: usize = 4096;
+/// Maximum number of operations in a batch.
+const MAX_BATCH_OPERATIONS: usize = 4096;
+/// A batch is closed once it has reached this size. Its last operation may take it over the limit.
+const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// One change of one group's log.
+/// An atomic write to one group's log.
 pub(crate) struct WriteOperation {
     pub(crate) changes: Vec<Change>,
-    /// Raised to the number once the log's files contain the change.
-    pub(crate) written: (Arc<AtomicU64>, u64),
-    pub(crate) done: OnDone,
+    /// Position of this operation among the operations of its group.
+    pub(crate) sequence: u64,
+    /// The group's highest `sequence` that is on disk. The writer raises it before it calls `on_complete`.
+    pub(crate) durable_sequence: Arc<AtomicU64>,
+    pub(crate) on_complete: CompletionCallback,
 }
 
-/// Is called on the writer's thread once an operation is on disk, or has failed.
-pub(crate) type OnDone = Box<dyn FnOnce(Flushed, io::Result<()>) + Send>;
+/// A callback that runs on the writer thread once an operation is durable or has failed.
+pub(crate) type CompletionCallback = Box<dyn FnOnce(FlushStats, io::Result<()>) + Send>;
 
-/// One flush of the log.
+/// Timing and size of one group commit: the write of a batch and its fsync.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Flushed {
-    pub(crate) begun: Instant,
-    pub(crate) done: Instant,
-    /// Entries that the flush made durable.
-    pub(crate) entries: usize,
+pub(crate) struct FlushStats {
+    pub(crate) started_at: Instant,
+    pub(crate) finished_at: Instant,
+    /// Number of log entries in the batch, across all groups.
+    pub(crate) entry_count: usize,
 }
 
-/// A job for the writer.
-pub(crate) enum Job {
+/// A request to the writer thread.
+pub(crate) enum WriterRequest {
     Write(WriteOperation),
-    /// Write what waits, and end the thread.
+    /// Stops the thread after it has written the operations that were queued earlier.
     Stop,
 }
 
-/// Runs until it is stopped or the last sender is gone. The last parameter is dropped first, so the log is closed once
-/// the queue is.
-pub(crate) fn run(mut queue: mpsc::Receiver<Job>, mut log: Writer) {
-    let (mut ops, mut stopping) = (Vec::new(), false);
-    while !stopping && let Some(job) = queue.blocking_recv() {
-        stopping = fill_batch(job, &mut queue, &mut ops);
-        if write(&mut log, std::mem::take(&mut ops))
-            && let Err(error) = log.compact(|| !stopping && queue.is_empty())
-        {
-            tracing::error!(%error, "the Raft log cannot be written any more");
+/// The main loop of the writer thread. Returns after [`WriterRequest::Stop`], or once all senders are dropped.
+///
+/// The order of the parameters matters. They are dropped in reverse, so by the time a sender sees the queue close,
+/// `writer` has released the WAL's directory lock.
+pub(crate) fn run(mut queue: mpsc::Receiver<WriterRequest>, mut writer: Writer) {
+    let mut stopping = false;
+    while !stopping && let Some(first_request) = queue.blocking_recv() {
+        let mut batch = Vec::new();
+        stopping = fill_batch(first_request, &mut queue, &mut batch);
+
+        if !commit_batch(&mut writer, batch) {
+            continue;
+        }
+
+        let is_idle = || !stopping && queue.is_empty();
+        if let Err(error) = writer.compact(is_idle) {
+            tracing::error!(%error, "cannot compact the Raft log; it accepts no more writes");
         }
     }
 }
 
-/// Writes all operations at once and reports them done. Returns false after a failure; then the log accepts nothing more.
-fn write(log: &mut Writer, mut ops: Vec<WriteOperation>) -> bool {
-    let changes: Vec<Change> = ops.iter_mut().flat_map(|op| std::mem::take(&mut op.changes)).collect();
-    let entries = changes
+/// Writes `batch` as one frame, and runs the callback of each operation.
+///
+/// Returns whether the write succeeded. After a failure, the WAL rejects all later writes.
+fn commit_batch(writer: &mut Writer, mut batch: Vec<WriteOperation>) -> bool {
+    let mut changes = Vec::new();
+    for operation in &mut batch {
+        changes.append(&mut operation.changes);
+    }
+    let entry_count = changes
         .iter()
         .filter(|change| matches!(change, Change::Entry { .. }))
         .count();
-    let begun = Instant::now();
-    let failure = log.write(&changes).err().map(|error| error.to_string());
-    let flush = Flushed {
-        begun,
-        done: Instant::now(),
-        entries,
+
+    let started_at = Instant::now();
+    let result = writer.write(&changes).map_err(|error| error.to_string());
+    let stats = FlushStats {
+        started_at,
+        finished_at: Instant::now(),
+        entry_count,
     };
-    if let Some(reason) = &failure {
-        tracing::error!(reason, "the Raft log cannot be written");
+
+    if let Err(reason) = &result {
+        tracing::error!(reason, "cannot write the Raft log");
     } else {
-        FSYNC_SECONDS.observe_duration(flush.done - begun);
-        FSYNC_ENTRIES.observe(entries as f64);
+        FSYNC_SECONDS.observe_duration(stats.finished_at - started_at);
+        FSYNC_ENTRIES.observe(entry_count as f64);
     }
-    for op in ops {
-        if failure.is_none() {
-            op.written.0.fetch_max(op.written.1, Ordering::Release);
+
+    for operation in batch {
+        if result.is_ok() {
+            operation
+                .durable_sequence
+                .fetch_max(operation.sequence, Ordering::Release);
         }
-        (op.done)(
-            flush,
-            failure.clone().map_or(Ok(()), |reason| Err(io::Error::other(reason))),
-        );
+        (operation.on_complete)(stats, result.clone().map_err(io::Error::other));
     }
-    failure.is_none()
+    result.is_ok()
 }
 
-/// Collects `first` and the operations behind it, up to a batch's limits. Returns whether to stop afterwards.
-fn fill_batch(first: Job, queue: &mut mpsc::Receiver<Job>, ops: &mut Vec<WriteOperation>) -> bool {
-    let mut bytes = 0;
-    let mut next = Some(first);
-    loop {
-        match next {
-            None => return false,
-            Some(Job::Stop) => return true,
-            Some(Job::Write(op)) => {
-                bytes += op.changes.iter().map(Change::bytes).sum::<usize>();
-                ops.push(op);
-            }
+/// Adds `first_request` and the requests queued behind it to `batch`, until the queue is empty or the batch is full.
+///
+/// Returns whether it received [`WriterRequest::Stop`].
+fn fill_batch(
+    first_request: WriterRequest,
+    queue: &mut mpsc::Receiver<WriterRequest>,
+    batch: &mut Vec<WriteOperation>,
+) -> bool {
+    let mut batch_bytes = 0;
+    let mut next_request = Some(first_request);
+    while let Some(request) = next_request {
+        let WriterRequest::Write(operation) = request else {
+            return true;
+        };
+        batch_bytes += operation.changes.iter().map(Change::encoded_len).sum::<usize>();
+        batch.push(operation);
+
+        if batch_bytes >= MAX_BATCH_BYTES || batch.len() >= MAX_BATCH_OPERATIONS {
+            break;
         }
-        if bytes >= BATCH_BYTES || ops.len() >= BATCH_OPS {
-            return false;
-        }
-        next = queue.try_recv().ok();
+        next_request = queue.try_recv().ok();
     }
+    false
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::disk_space::DiskSpace;
-    use crate::log::{self, Opened, SEGMENT_BYTES};
+    use crate::log::{self, OpenedLog, SEGMENT_BYTES};
 
     #[test]
-    fn operations_that_wait_share_one_fsync() {
-        let (jobs, mut queue) = mpsc::channel(QUEUE_LENGTH);
-        for (group, index) in (1..=3).flat_map(|group| (1..=100).map(move |index| (group, index))) {
-            let operation = WriteOperation {
-                changes: vec![Change::Entry {
-                    group,
-                    index,
-                    value: vec![7; 2500],
-                }],
-                written: Default::default(),
-                done: Box::new(|_, _| ()),
-            };
-            assert!(jobs.try_send(Job::Write(operation)).is_ok());
+    fn queued_operations_share_one_fsync() {
+        let (sender, mut queue) = mpsc::channel(QUEUE_CAPACITY);
+        for group in 1..=3 {
+            for index in 1..=100 {
+                let operation = WriteOperation {
+                    changes: vec![Change::Entry {
+                        group,
+                        index,
+                        value: vec![7; 2500],
+                    }],
+                    sequence: 0,
+                    durable_sequence: Arc::default(),
+                    on_complete: Box::new(|_, _| ()),
+                };
+                assert!(sender.try_send(WriterRequest::Write(operation)).is_ok());
+            }
         }
-        assert!(jobs.try_send(Job::Stop).is_ok());
-        let (first, mut ops) = (queue.blocking_recv().unwrap(), Vec::new());
-        assert!(
-            fill_batch(first, &mut queue, &mut ops),
-            "everything before the end is one batch"
-        );
-        assert_eq!(ops.len(), 300);
-        let folder = tempfile::tempdir().unwrap();
-        let Opened { mut writer, reader, .. } =
-            log::open(folder.path(), SEGMENT_BYTES, DiskSpace::unchecked()).unwrap();
-        write(&mut writer, ops);
-        let is_written = |group, index| reader.entry(group, index).unwrap().is_some();
-        assert!((1..=3).all(|group| (1..=100).all(|index| is_written(group, index))));
+        assert!(sender.try_send(WriterRequest::Stop).is_ok());
+
+        let first_request = queue.blocking_recv().unwrap();
+        let mut batch = Vec::new();
+        let stopping = fill_batch(first_request, &mut queue, &mut batch);
+        assert!(stopping, "all operations before the stop request form one batch");
+        assert_eq!(batch.len(), 300);
+
+        let dir = tempfile::tempdir().unwrap();
+        let OpenedLog { mut writer, reader, .. } =
+            log::open(dir.path(), SEGMENT_BYTES, DiskSpace::unchecked()).unwrap();
+        commit_batch(&mut writer, batch);
+        for group in 1..=3 {
+            for index in 1..=100 {
+                assert!(reader.read_entry(group, index).unwrap().is_some());
+            }
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the log. Blocks.
+//! Read access to the WAL, concurrent with the writer.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -9,52 +9,66 @@ use std::sync::{Arc, OnceLock};
 use omma_common::ids::GroupId;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
-use super::index::Index;
+use super::index::{EntryLocation, Index};
 use super::segment;
 use crate::store::StoreError;
 
-/// What the writer and all readers share.
+/// State that the writer and all readers share.
 pub(super) struct Shared {
-    pub(super) folder: PathBuf,
+    /// The directory of the segments.
+    pub(super) dir: PathBuf,
     pub(super) contents: Mutex<LogContents>,
-    /// The first failure. Nothing is written after it.
+    /// The first I/O error. Once it is set, the WAL rejects all writes.
     pub(super) fatal_error: OnceLock<StoreError>,
 }
 
+/// The index, and the files that it points into.
 #[derive(Default)]
 pub(super) struct LogContents {
     pub(super) index: Index,
+    /// The open segment files, by segment number.
     pub(super) segments: BTreeMap<u32, Arc<File>>,
 }
 
-/// Reads the log while it is written. Clones share it.
+/// A handle for reading the WAL. Clones refer to the same WAL.
 #[derive(Clone)]
 pub(crate) struct Reader(pub(super) Arc<Shared>);
 
 impl Reader {
-    /// The metadata of all groups, and which entries they have. The log waits until the result is dropped.
+    /// Locks the index. The writer and all other readers are blocked until the guard is dropped.
     pub(crate) fn index(&self) -> MappedMutexGuard<'_, Index> {
         MutexGuard::map(self.0.contents.lock(), |contents| &mut contents.index)
     }
 
-    /// Reads an entry from disk. It may be damaged.
-    pub(crate) fn entry(&self, group: GroupId, index: u64) -> Result<Option<Vec<u8>>, StoreError> {
-        let found = {
-            let contents = self.0.contents.lock();
-            let location = contents.index.location(group, index);
-            // A segment that is deleted meanwhile stays readable while its file is open.
-            location.and_then(|location| Some((location, contents.segments.get(&location.segment)?.clone())))
+    /// Reads an entry from disk, or returns `None` if the WAL does not have it. Performs blocking I/O.
+    ///
+    /// The bytes are not verified here: [`super::record::decode_record`] detects damage.
+    ///
+    /// # Errors
+    /// Fails if the segment cannot be read. The error is fatal: the WAL rejects all later writes.
+    pub(crate) fn read_entry(&self, group: GroupId, index: u64) -> Result<Option<Vec<u8>>, StoreError> {
+        let Some((location, file)) = self.locate(group, index) else {
+            return Ok(None);
         };
-        let Some((location, file)) = found else { return Ok(None) };
+
+        // The lock is no longer held. If compaction deletes the segment now, the open file remains readable.
         let mut value = vec![0; location.length as usize];
         if let Err(source) = file.read_exact_at(&mut value, location.offset.into()) {
-            let error = StoreError::of(&segment::path(&self.0.folder, location.segment), source);
+            let error = StoreError::of(&segment::path(&self.0.dir, location.segment), source);
             return Err(self.0.fatal_error.get_or_init(|| error).clone());
         }
         Ok(Some(value))
     }
 
-    /// The error that ended the use of the log, if any.
+    /// Looks up the location of an entry and the file of its segment.
+    fn locate(&self, group: GroupId, index: u64) -> Option<(EntryLocation, Arc<File>)> {
+        let contents = self.0.contents.lock();
+        let location = contents.index.location(group, index)?;
+        let file = contents.segments.get(&location.segment)?.clone();
+        Some((location, file))
+    }
+
+    /// Returns the error that made the WAL unusable, if there was one.
     pub(crate) fn fatal_error(&self) -> Option<StoreError> {
         self.0.fatal_error.get().cloned()
     }

@@ -1,7 +1,14 @@
-//! Records of the log store. Reading one fails if it is damaged, or not where it belongs.
+//! The checksummed encoding of the values in the WAL: log entries and group metadata.
 //!
-//! Format version (1 byte), CRC-32 (4, little endian), message of `raft_service.proto`. The checksum covers the group
-//! (4 bytes, big endian), the kind (1), the index (8, big endian; 0 except for entries) and the message.
+//! | bytes | field |
+//! |--:|---|
+//! | 1 | format version |
+//! | 4 | CRC-32, little-endian |
+//! | the rest | a protobuf message from `raft_service.proto` |
+//!
+//! The checksum also covers the record's key, so decoding detects both a damaged record and an intact record in the
+//! wrong place. Its input is the group id (4 bytes, big-endian), the [`RecordKind`] (1 byte), the log index (8 bytes,
+//! big-endian; 0 for metadata) and the message.
 
 use std::fmt::Display;
 
@@ -11,68 +18,79 @@ use prost::Message;
 
 use super::damage::Damage;
 
-/// First byte of every record.
-const FORMAT: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
+/// Size of the format version and the checksum.
 const HEADER_BYTES: usize = 5;
 
-/// The kind of a record. The discriminant is stored.
+/// What a record contains. The discriminants are part of the on-disk format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum RecordKind {
+    /// The replica's Raft vote.
     Vote = 0,
-    /// Id of the last purged entry.
+    /// Log id of the last purged entry.
     Purged = 1,
+    /// Log id of the last entry that is known to be committed.
     Committed = 2,
+    /// A log entry.
     Entry = 3,
-    /// Id of the last entry of a log that was erased because its replica left the group.
+    /// Last log id of a log that was erased because its replica left the group.
     Erased = 4,
 }
 
+/// Returns the [`Damage`] for the record with the given key.
 pub(crate) fn damaged(group: GroupId, kind: RecordKind, index: u64, reason: impl Display) -> Damage {
-    let what = match kind {
+    let record_name = match kind {
         RecordKind::Vote => "vote",
         RecordKind::Purged => "purged log id",
         RecordKind::Committed => "committed log id",
         RecordKind::Entry => "entry",
         RecordKind::Erased => "erased log id",
     };
-    let reason = format!("the log of group {group} is damaged at {what} {index}: {reason}");
     Damage {
-        reason,
+        reason: format!("the log of group {group} is damaged at {record_name} {index}: {reason}"),
         vote_lost: kind == RecordKind::Vote,
     }
 }
 
-/// Encodes `message` as the record of `group`, `kind` and `index`.
+/// Encodes `message` as the record with the key `(group, kind, index)`.
 pub(crate) fn encode_record(group: GroupId, kind: RecordKind, index: u64, message: &impl Message) -> Vec<u8> {
     let mut record = Vec::with_capacity(HEADER_BYTES + message.encoded_len());
-    record.push(FORMAT);
+    record.push(FORMAT_VERSION);
+    // Reserve space for the checksum.
     record.extend_from_slice(&[0; 4]);
-    // A `Vec` grows as needed, so encoding cannot run out of space.
+    // `encode_raw` skips the capacity check of `encode`, which cannot fail for a `Vec`.
     message.encode_raw(&mut record);
+
     let crc = checksum(group, kind, index, &record[HEADER_BYTES..]);
     record[1..HEADER_BYTES].copy_from_slice(&crc.to_le_bytes());
     record
 }
 
-/// Decodes the message in `record`, which was stored under `group`, `kind` and `index`.
+/// Decodes a record that was stored with the key `(group, kind, index)`.
+///
+/// # Errors
+/// Fails if the record is damaged, has an unknown format version, or was encoded for another key.
 pub(crate) fn decode_record<M: Message + Default>(
     group: GroupId,
     kind: RecordKind,
     index: u64,
     record: &[u8],
 ) -> Result<M, Damage> {
-    let bad = |reason: &str| damaged(group, kind, index, reason);
-    let (&[version, c0, c1, c2, c3], message) = record
-        .split_first_chunk::<HEADER_BYTES>()
-        .ok_or_else(|| bad("the record is too short"))?;
-    if version != FORMAT {
-        return Err(bad(&format!("unknown format version {version}")));
+    let damage = |reason: &str| damaged(group, kind, index, reason);
+    let Some((header, message)) = record.split_first_chunk::<HEADER_BYTES>() else {
+        return Err(damage("the record is too short"));
+    };
+
+    let [version, stored_crc @ ..] = *header;
+    if version != FORMAT_VERSION {
+        return Err(damage(&format!("unknown format version {version}")));
     }
-    if checksum(group, kind, index, message) != u32::from_le_bytes([c0, c1, c2, c3]) {
-        return Err(bad("the checksum differs"));
+    if checksum(group, kind, index, message) != u32::from_le_bytes(stored_crc) {
+        return Err(damage("checksum mismatch"));
     }
-    M::decode(Bytes::copy_from_slice(message)).map_err(|e| bad(&e.to_string()))
+
+    M::decode(Bytes::copy_from_slice(message)).map_err(|error| damage(&error.to_string()))
 }
 
 fn checksum(group: GroupId, kind: RecordKind, index: u64, message: &[u8]) -> u32 {
@@ -89,44 +107,39 @@ mod tests {
     use super::*;
     use omma_proto::internal::v1::RaftVote;
 
+    const VOTE: RaftVote = RaftVote {
+        term: 3,
+        node_id: 9,
+        committed: true,
+    };
+
+    fn decode_vote(group: GroupId, record: &[u8]) -> Result<RaftVote, Damage> {
+        decode_record(group, RecordKind::Vote, 0, record)
+    }
+
     #[test]
-    fn damaged_and_misplaced_records_are_refused() {
-        let vote = RaftVote {
-            term: 3,
-            node_id: 9,
-            committed: true,
-        };
-        let record = encode_record(7, RecordKind::Vote, 0, &vote);
-        assert_eq!(
-            decode_record::<RaftVote>(7, RecordKind::Vote, 0, &record).unwrap(),
-            vote
-        );
-        assert!(decode_record::<RaftVote>(8, RecordKind::Vote, 0, &record).is_err());
-        for at in 0..record.len() {
-            let mut broken = record.clone();
-            broken[at] ^= 0x10;
-            let damage = decode_record::<RaftVote>(7, RecordKind::Vote, 0, &broken).unwrap_err();
+    fn damaged_and_misplaced_records_are_rejected() {
+        let record = encode_record(7, RecordKind::Vote, 0, &VOTE);
+        assert_eq!(decode_vote(7, &record).unwrap(), VOTE);
+        assert!(decode_vote(8, &record).is_err());
+        assert!(decode_vote(7, &record[..4]).is_err());
+
+        for offset in 0..record.len() {
+            let mut flipped = record.clone();
+            flipped[offset] ^= 0x10;
+
+            let damage = decode_vote(7, &flipped).unwrap_err();
             assert!(
                 damage.vote_lost && damage.reason.contains("the log of group 7 is damaged at vote"),
                 "{damage}"
             );
         }
-        assert!(decode_record::<RaftVote>(7, RecordKind::Vote, 0, &record[..4]).is_err());
     }
 
-    /// The checksum of an existing log's records must stay the same.
+    /// Existing logs become unreadable if the encoding or the checksum changes.
     #[test]
-    fn the_stored_format_does_not_change() {
-        let record = encode_record(
-            7,
-            RecordKind::Entry,
-            258,
-            &RaftVote {
-                term: 3,
-                node_id: 9,
-                committed: true,
-            },
-        );
+    fn on_disk_format_is_stable() {
+        let record = encode_record(7, RecordKind::Entry, 258, &VOTE);
         assert_eq!(record, [1, 182, 118, 158, 108, 8, 3, 16, 9, 24, 1]);
     }
 }

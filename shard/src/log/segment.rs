@@ -1,4 +1,6 @@
-//! Segment files: their names and headers.
+//! Names and headers of the WAL's segment files.
+//!
+//! Segments are numbered consecutively. A file's name is its number in eight hexadecimal digits, as in `0000000a.log`.
 
 use std::fs::File;
 use std::io;
@@ -9,23 +11,38 @@ use bytes::{Buf, BufMut};
 
 use crate::store::StoreError;
 
-/// Size of a segment's header. The frames follow.
+/// Size of a segment header. The first frame starts right after it.
 pub(super) const SEGMENT_HEADER_BYTES: usize = 32;
+/// Offset of the checksum in a segment header. The checksum covers all bytes before it.
+const CHECKSUM_OFFSET: usize = 28;
 const MAGIC: &[u8; 8] = b"OMMA log";
-const VERSION: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 const EXTENSION: &str = ".log";
 
-/// A segment's header: magic (8 bytes), version (4), salt (4), number of its first frame (8), size (4), CRC-32 of all that
-/// (4); little endian. Other versions keep this layout.
+/// The header at the start of every segment.
+///
+/// Integers are little-endian. Future format versions must keep this layout, so that an older program can tell a newer
+/// format from damage.
+///
+/// | bytes | field |
+/// |--:|---|
+/// | 8 | magic number |
+/// | 4 | format version |
+/// | 4 | `salt` |
+/// | 8 | `first_frame` |
+/// | 4 | `preallocated_bytes` |
+/// | 4 | CRC-32 of the preceding fields |
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
-    /// Random for each segment; see [`super::frame`].
+    /// A random value that is mixed into the checksum of each frame header. See [`super::frame::header_checksum`].
     pub(super) salt: u32,
-    pub(super) first: u64,
-    /// Size to which the file was preallocated. It never gets shorter.
-    pub(super) size: u32,
+    /// Sequence number of the segment's first frame.
+    pub(super) first_frame: u64,
+    /// Size to which the file was preallocated. A segment never shrinks, so a shorter file is damaged.
+    pub(super) preallocated_bytes: u32,
 }
 
+/// Returns the error for a damaged segment at `path`.
 pub(super) fn damaged(path: &Path, reason: impl ToString) -> StoreError {
     StoreError::Damaged {
         path: path.to_owned(),
@@ -34,60 +51,83 @@ pub(super) fn damaged(path: &Path, reason: impl ToString) -> StoreError {
 }
 
 impl SegmentHeader {
-    pub(super) fn write(self) -> Vec<u8> {
+    pub(super) fn encode(self) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
-        bytes.put_u32_le(VERSION);
+        bytes.put_u32_le(FORMAT_VERSION);
         bytes.put_u32_le(self.salt);
-        bytes.put_u64_le(self.first);
-        bytes.put_u32_le(self.size);
+        bytes.put_u64_le(self.first_frame);
+        bytes.put_u32_le(self.preallocated_bytes);
         bytes.put_u32_le(crc32fast::hash(&bytes));
         bytes
     }
 
-    /// Reads the header at the beginning of the segment `path`.
-    pub(super) fn read(path: &Path, segment: &[u8]) -> Result<Self, StoreError> {
+    /// Decodes the header at the start of `segment`. `path` is used only in errors.
+    ///
+    /// # Errors
+    /// Returns [`StoreError::Damaged`] if the header is incomplete or has a wrong magic number or checksum, and
+    /// [`StoreError::Open`] if its format version is unknown.
+    pub(super) fn decode(path: &Path, segment: &[u8]) -> Result<Self, StoreError> {
         let header = segment
             .first_chunk::<SEGMENT_HEADER_BYTES>()
-            .ok_or_else(|| damaged(path, "it is truncated"))?;
+            .ok_or_else(|| damaged(path, "the segment is truncated"))?;
+
         let mut fields = &header[MAGIC.len()..];
-        let (version, salt) = (fields.get_u32_le(), fields.get_u32_le());
-        let (first, size) = (fields.get_u64_le(), fields.get_u32_le());
-        if !header.starts_with(MAGIC) || fields.get_u32_le() != crc32fast::hash(&header[..28]) {
-            return Err(damaged(path, "its header is damaged"));
+        let version = fields.get_u32_le();
+        let salt = fields.get_u32_le();
+        let first_frame = fields.get_u64_le();
+        let preallocated_bytes = fields.get_u32_le();
+        let checksum = fields.get_u32_le();
+
+        if !header.starts_with(MAGIC) || checksum != crc32fast::hash(&header[..CHECKSUM_OFFSET]) {
+            return Err(damaged(path, "the segment header is invalid"));
         }
-        if version != VERSION {
-            let reason = format!("it has format {version}, which needs a newer version of this program");
+        if version != FORMAT_VERSION {
+            let reason = format!("the segment has format version {version}, which requires a newer version of Omma");
             return Err(StoreError::Open {
                 path: path.to_owned(),
                 source: Arc::new(io::Error::other(reason)),
             });
         }
-        Ok(Self { salt, first, size })
+
+        Ok(Self {
+            salt,
+            first_frame,
+            preallocated_bytes,
+        })
     }
 }
 
-pub(super) fn path(folder: &Path, number: u32) -> PathBuf {
-    folder.join(format!("{number:08x}{EXTENSION}"))
+/// Returns the path of segment `number` in `dir`.
+pub(super) fn path(dir: &Path, number: u32) -> PathBuf {
+    dir.join(format!("{number:08x}{EXTENSION}"))
 }
 
-/// Numbers of the segments in `folder`, ascending.
-pub(super) fn numbers(folder: &Path) -> io::Result<Vec<u32>> {
+/// Lists the numbers of the segments in `dir` in ascending order. Other files are ignored.
+pub(super) fn list(dir: &Path) -> io::Result<Vec<u32>> {
     let mut numbers = Vec::new();
-    for file in std::fs::read_dir(folder)? {
-        let name = file?.file_name();
-        let digits = name
-            .to_str()
-            .and_then(|name| name.strip_suffix(EXTENSION))
-            .filter(|digits| digits.len() == 8);
-        numbers.extend(digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()));
+    for entry in std::fs::read_dir(dir)? {
+        let name = entry?.file_name();
+        if let Some(number) = name.to_str().and_then(parse_file_name) {
+            numbers.push(number);
+        }
     }
+
     numbers.sort_unstable();
     Ok(numbers)
 }
 
-/// Syncs `folder`, so that a crash does not undo the creation, renaming or deletion of its files.
-pub(crate) fn sync_folder(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
+/// Returns the segment number in a file name, or `None` if the file is not a segment.
+fn parse_file_name(name: &str) -> Option<u32> {
+    let digits = name.strip_suffix(EXTENSION)?;
+    if digits.len() != 8 {
+        return None;
+    }
+    u32::from_str_radix(digits, 16).ok()
+}
+
+/// Fsyncs a directory, so that a crash cannot undo the creation, renaming or deletion of its files.
+pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
 }
 
 #[cfg(test)]
@@ -95,42 +135,43 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_damaged_segment_header_is_reported() {
-        let start = SegmentHeader {
+    fn damaged_or_newer_segment_header_is_rejected() {
+        let header = SegmentHeader {
             salt: 7,
-            first: 1 << 40 | 3,
-            size: 40,
+            first_frame: 1 << 40 | 3,
+            preallocated_bytes: 40,
         };
-        let (path, mut segment) = (Path::new("0000000a.log"), start.write());
-        assert!(matches!(
-            SegmentHeader::read(path, &segment[..31]),
-            Err(StoreError::Damaged { .. })
-        ));
+        let path = Path::new("0000000a.log");
+        let mut segment = header.encode();
+
+        let truncated = SegmentHeader::decode(path, &segment[..31]);
+        assert!(matches!(truncated, Err(StoreError::Damaged { .. })));
+
         segment.resize(40, 0);
-        assert_eq!(SegmentHeader::read(path, &segment).unwrap(), start);
-        for at in 0..SEGMENT_HEADER_BYTES {
-            segment[at] ^= 4;
-            assert!(
-                matches!(SegmentHeader::read(path, &segment), Err(StoreError::Damaged { .. })),
-                "{at}"
-            );
-            segment[at] ^= 4;
+        assert_eq!(SegmentHeader::decode(path, &segment).unwrap(), header);
+
+        for offset in 0..SEGMENT_HEADER_BYTES {
+            segment[offset] ^= 4;
+            let flipped = SegmentHeader::decode(path, &segment);
+            assert!(matches!(flipped, Err(StoreError::Damaged { .. })), "offset {offset}");
+            segment[offset] ^= 4;
         }
+
+        // An intact header of format version 2.
         segment[8] = 2;
-        let crc = crc32fast::hash(&segment[..28]);
-        segment[28..32].copy_from_slice(&crc.to_le_bytes());
-        assert!(matches!(
-            SegmentHeader::read(path, &segment),
-            Err(StoreError::Open { .. })
-        ));
+        let checksum = crc32fast::hash(&segment[..28]);
+        segment[28..32].copy_from_slice(&checksum.to_le_bytes());
+        let newer = SegmentHeader::decode(path, &segment);
+        assert!(matches!(newer, Err(StoreError::Open { .. })));
     }
 
     #[test]
-    fn other_files_are_ignored() {
+    fn list_ignores_files_that_are_not_segments() {
         let dir = tempfile::tempdir().unwrap();
         for name in ["0000000a.log", "00000009.log", "lock", "spare", "9.log", "0000000g.log"] {
             std::fs::write(dir.path().join(name), b"").unwrap();
         }
-        assert_eq!(numbers(dir.path()).unwrap(), [9, 10]);
+
+        assert_eq!(list(dir.path()).unwrap(), [9, 10]);
     }
 }

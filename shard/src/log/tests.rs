@@ -1,137 +1,160 @@
-//! The whole log on disk: compared with a model, torn, damaged, and with groups that lag.
+//! Tests of the WAL on disk: comparison with an in-memory model, torn writes, damage, and compaction.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use omma_common::ids::GroupId;
 use proptest::prelude::*;
 
+use super::frame::FrameReader;
+use super::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
 use super::*;
 use crate::disk_space::DiskSpace;
 use crate::store::StoreError;
 
-const SEGMENT: usize = 4096;
+/// A tiny segment size, so that a few writes span several segments.
+const TEST_SEGMENT_BYTES: usize = 4096;
 
-fn opened(folder: &Path) -> Result<Opened, StoreError> {
-    super::open(folder, SEGMENT, DiskSpace::unchecked())
+fn open_log(dir: &Path) -> Result<OpenedLog, StoreError> {
+    super::open(dir, TEST_SEGMENT_BYTES, DiskSpace::unchecked())
 }
 
-fn value(group: GroupId, index: u64, length: usize) -> Vec<u8> {
+/// Returns `length` deterministic bytes that depend on `group` and `index`.
+fn test_value(group: GroupId, index: u64, length: usize) -> Vec<u8> {
     (0..length)
         .map(|i| (i as u64 ^ index.wrapping_mul(31)) as u8 ^ group as u8)
         .collect()
 }
 
+/// The expected contents of one group's log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Group {
+struct GroupModel {
     metadata_by_kind: BTreeMap<u8, Vec<u8>>,
     entries: BTreeMap<u64, Vec<u8>>,
-    /// Next index of an empty log.
-    next: u64,
+    /// Index of the next entry to append.
+    next_index: u64,
 }
 
-type Model = BTreeMap<GroupId, Group>;
+/// The expected contents of the WAL.
+type Model = BTreeMap<GroupId, GroupModel>;
 
-fn matches(model: &Model, log: &Reader) -> Result<(), String> {
+/// Compares the WAL with `model`, and describes the first difference.
+fn compare_with_model(model: &Model, reader: &Reader) -> Result<(), String> {
     for (id, group) in model {
-        let ends = group
-            .entries
-            .keys()
-            .next()
-            .zip(group.entries.keys().last())
-            .map(|(first, last)| (*first, last + 1));
-        let range = log.index().range(*id);
-        if range != ends {
-            return Err(format!("group {id}: entries {range:?}, not {ends:?}"));
+        let first_index = group.entries.keys().next().copied();
+        let end_index = group.entries.keys().last().map(|last| last + 1);
+        let expected_range = first_index.zip(end_index);
+        let range = reader.index().entry_range(*id);
+        if range != expected_range {
+            return Err(format!("group {id} has entries {range:?}, expected {expected_range:?}"));
         }
+
         for (index, value) in &group.entries {
-            if log.entry(*id, *index).unwrap().as_ref() != Some(value) {
-                return Err(format!("group {id}: entry {index}"));
+            if reader.read_entry(*id, *index).unwrap().as_ref() != Some(value) {
+                return Err(format!("entry {index} of group {id} differs"));
             }
         }
+
         for kind in 0..4 {
-            if log.index().group_metadata(*id, kind) != group.metadata_by_kind.get(&kind).map(Vec::as_slice) {
-                return Err(format!("group {id}: metadata {kind}"));
+            let expected = group.metadata_by_kind.get(&kind).map(Vec::as_slice);
+            if reader.index().group_metadata(*id, kind) != expected {
+                return Err(format!("metadata {kind} of group {id} differs"));
             }
         }
     }
     Ok(())
 }
 
+/// Opens the WAL in `dir` and compares it with `model`.
+fn reopen_and_compare(model: &Model, dir: &Path) -> Result<(), String> {
+    let log = open_log(dir).unwrap();
+    compare_with_model(model, &log.reader)
+}
+
+/// An operation on the WAL and on the model.
 #[derive(Debug, Clone)]
 enum Step {
-    Append {
-        group: GroupId,
-        lengths: Vec<usize>,
-    },
-    /// Removes this `part` of the entries, from the end or from the beginning.
-    Truncate {
-        group: GroupId,
-        part: f64,
-    },
-    Purge {
-        group: GroupId,
-        part: f64,
-    },
-    GroupMetadata {
-        group: GroupId,
-        kind: u8,
-        length: usize,
-    },
+    /// Appends one entry for each of the `lengths`.
+    Append { group: GroupId, lengths: Vec<usize> },
+    /// Removes this `fraction` of the entries from the end.
+    Truncate { group: GroupId, fraction: f64 },
+    /// Removes this `fraction` of the entries from the start. A fraction above 1 purges past the last entry.
+    Purge { group: GroupId, fraction: f64 },
+    /// Sets metadata of `length` bytes, or removes it if `length` is 0.
+    GroupMetadata { group: GroupId, kind: u8, length: usize },
+    /// Closes the WAL and opens it again.
     Reopen,
 }
 
-fn step() -> impl Strategy<Value = Step> {
+impl Step {
+    fn append(group: GroupId, lengths: &[usize]) -> Self {
+        Self::Append {
+            group,
+            lengths: lengths.to_vec(),
+        }
+    }
+
+    fn purge(group: GroupId, fraction: f64) -> Self {
+        Self::Purge { group, fraction }
+    }
+}
+
+fn any_step() -> impl Strategy<Value = Step> {
     let group = || 0..4u32;
+    let lengths = prop::collection::vec(1usize..900, 1..5);
     prop_oneof![
-        8 => (group(), prop::collection::vec(1usize..900, 1..5)).prop_map(|(group, lengths)| Step::Append { group, lengths }),
-        1 => (group(), 0.0..1.0).prop_map(|(group, part)| Step::Truncate { group, part }),
-        2 => (group(), 0.0..1.1).prop_map(|(group, part)| Step::Purge { group, part }),
+        8 => (group(), lengths).prop_map(|(group, lengths)| Step::Append { group, lengths }),
+        1 => (group(), 0.0..1.0).prop_map(|(group, fraction)| Step::Truncate { group, fraction }),
+        2 => (group(), 0.0..1.1).prop_map(|(group, fraction)| Step::Purge { group, fraction }),
         1 => (group(), 0..4u8, 0usize..40).prop_map(|(group, kind, length)| Step::GroupMetadata { group, kind, length }),
         1 => Just(Step::Reopen),
     ]
 }
 
-/// Applies the step to the model; returns the changes for the log.
-fn take(model: &mut Model, step: &Step) -> Vec<Change> {
+/// Applies `step` to the model, and returns the equivalent changes for the WAL.
+fn apply_to_model(model: &mut Model, step: &Step) -> Vec<Change> {
     match step {
         Step::Append { group: id, lengths } => {
             let group = model.entry(*id).or_default();
-            let append = |length: &usize| {
-                let (index, value) = (group.next, value(*id, group.next, *length));
-                group.next += 1;
+            let mut changes = Vec::new();
+            for length in lengths {
+                let index = group.next_index;
+                let value = test_value(*id, index, *length);
+                group.next_index += 1;
                 group.entries.insert(index, value.clone());
-                Change::Entry {
+                changes.push(Change::Entry {
                     group: *id,
                     index,
                     value,
-                }
-            };
-            lengths.iter().map(append).collect()
+                });
+            }
+            changes
         }
-        Step::Truncate { group: id, part } => {
+        Step::Truncate { group: id, fraction } => {
             let group = model.entry(*id).or_default();
-            group.next -= (group.entries.len() as f64 * part) as u64;
-            group.entries.split_off(&group.next);
+            group.next_index -= (group.entries.len() as f64 * fraction) as u64;
+            group.entries.split_off(&group.next_index);
             vec![Change::Truncate {
                 group: *id,
-                from: group.next,
+                from: group.next_index,
             }]
         }
-        Step::Purge { group: id, part } => {
+        Step::Purge { group: id, fraction } => {
             let group = model.entry(*id).or_default();
-            let to = group.next - group.entries.len() as u64 + (group.entries.len() as f64 * part) as u64;
+            let first_index = group.next_index - group.entries.len() as u64;
+            let to = first_index + (group.entries.len() as f64 * fraction) as u64;
             group.entries = group.entries.split_off(&to);
-            group.next = group.next.max(to);
+            group.next_index = group.next_index.max(to);
             vec![Change::Purge { group: *id, to }]
         }
         Step::GroupMetadata { group, kind, length } => {
-            let value = value(*group, u64::from(*kind), *length);
+            let value = test_value(*group, u64::from(*kind), *length);
             let metadata_by_kind = &mut model.entry(*group).or_default().metadata_by_kind;
-            match length {
-                0 => metadata_by_kind.remove(kind),
-                _ => metadata_by_kind.insert(*kind, value.clone()),
-            };
+            if value.is_empty() {
+                metadata_by_kind.remove(kind);
+            } else {
+                metadata_by_kind.insert(*kind, value.clone());
+            }
             vec![Change::GroupMetadata {
                 group: *group,
                 kind: *kind,
@@ -142,326 +165,335 @@ fn take(model: &mut Model, step: &Step) -> Vec<Change> {
     }
 }
 
-fn size(folder: &Path) -> u64 {
-    let numbers = segment::numbers(folder).unwrap();
-    numbers
-        .iter()
-        .map(|number| std::fs::metadata(segment::path(folder, *number)).map_or(0, |file| file.len()))
+/// Applies `step` to both the model and the WAL.
+fn write_step(writer: &mut Writer, model: &mut Model, step: &Step) -> Result<(), StoreError> {
+    let changes = apply_to_model(model, step);
+    writer.write(&changes)
+}
+
+/// Returns the total size of the segments in `dir`, in bytes.
+fn disk_usage(dir: &Path) -> u64 {
+    segment::list(dir)
+        .unwrap()
+        .into_iter()
+        .map(|number| std::fs::metadata(segment::path(dir, number)).map_or(0, |metadata| metadata.len()))
         .sum()
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 40, ..ProptestConfig::default() })]
     #[test]
-    fn behaves_like_a_model(steps in prop::collection::vec(step(), 1..150)) {
+    fn random_operations_match_the_model(steps in prop::collection::vec(any_step(), 1..150)) {
         let dir = tempfile::tempdir().unwrap();
-        let (mut model, mut log) = (Model::new(), Some(opened(dir.path()).unwrap()));
+        let mut model = Model::new();
+        let mut log = open_log(dir.path()).unwrap();
+
         for step in steps {
             if let Step::Reopen = step {
-                // As a kill does: nothing more is written.
-                drop(log.take());
-                log = Some(opened(dir.path()).unwrap());
+                // Dropping the WAL writes no frame, so this is equivalent to killing the process.
+                drop(log);
+                log = open_log(dir.path()).unwrap();
             } else {
-                let Opened { writer, .. } = log.as_mut().unwrap();
-                writer.write(&take(&mut model, &step)).unwrap();
-                writer.compact(|| matches!(step, Step::Purge { .. })).unwrap();
+                write_step(&mut log.writer, &mut model, &step).unwrap();
+                let is_idle = matches!(step, Step::Purge { .. });
+                log.writer.compact(|| is_idle).unwrap();
             }
-            let matched = matches(&model, &log.as_ref().unwrap().reader);
-            prop_assert!(matched.is_ok(), "after {:?}: {:?}", step, matched);
+
+            let comparison = compare_with_model(&model, &log.reader);
+            prop_assert!(comparison.is_ok(), "after {:?}: {:?}", step, comparison);
         }
     }
 }
 
-/// Writes a log of several segments; returns its contents. The last write has two entries.
-fn example(folder: &Path) -> Model {
-    let (mut model, mut log) = (Model::new(), opened(folder).unwrap().writer);
+/// Writes a WAL of several segments for group 1, and returns its contents. The last frame has two entries.
+fn write_sample_log(dir: &Path) -> Model {
+    let mut model = Model::new();
+    let mut writer = open_log(dir).unwrap().writer;
     for round in 0..12 {
-        let lengths = vec![300 + round, 500];
-        for step in [
-            Step::GroupMetadata {
-                group: 1,
-                kind: 0,
-                length: 9 + round,
-            },
-            Step::Append { group: 1, lengths },
-        ] {
-            log.write(&take(&mut model, &step)).unwrap();
-        }
+        let set_metadata = Step::GroupMetadata {
+            group: 1,
+            kind: 0,
+            length: 9 + round,
+        };
+        write_step(&mut writer, &mut model, &set_metadata).unwrap();
+        write_step(&mut writer, &mut model, &Step::append(1, &[300 + round, 500])).unwrap();
     }
     model
 }
 
-/// The newest segment: its path, its bytes, and the offsets of its frames.
-fn newest(folder: &Path) -> (std::path::PathBuf, Vec<u8>, Vec<usize>) {
-    let path = segment::path(folder, *segment::numbers(folder).unwrap().last().unwrap());
+/// A segment as it was read from disk.
+struct SegmentFile {
+    path: PathBuf,
+    bytes: Vec<u8>,
+    /// The offset of each frame, followed by the offset at which another frame would start.
+    frame_offsets: Vec<usize>,
+}
+
+fn read_newest_segment(dir: &Path) -> SegmentFile {
+    let number = *segment::list(dir).unwrap().last().unwrap();
+    let path = segment::path(dir, number);
     let bytes = std::fs::read(&path).unwrap();
-    let start = segment::SegmentHeader::read(&path, &bytes).unwrap();
-    let mut frames = frame::Frames::new(&bytes, segment::SEGMENT_HEADER_BYTES, start.salt, start.first, None);
-    let mut locations = vec![frames.at];
+
+    let header = SegmentHeader::decode(&path, &bytes).unwrap();
+    let mut frames = FrameReader::new(&bytes, SEGMENT_HEADER_BYTES, header.salt, header.first_frame, None);
+    let mut frame_offsets = vec![frames.offset];
     while frames.next().is_some() {
-        locations.push(frames.at);
+        frame_offsets.push(frames.offset);
     }
-    (path, bytes, locations)
+
+    SegmentFile {
+        path,
+        bytes,
+        frame_offsets,
+    }
 }
 
 #[test]
-fn a_torn_last_write_is_complete_or_absent() {
+fn torn_last_write_is_discarded_entirely() {
     let dir = tempfile::tempdir().unwrap();
-    let whole = example(dir.path());
-    let mut without = whole.clone();
-    let group = without.get_mut(&1).unwrap();
+    let mut model_before_last_write = write_sample_log(dir.path());
+    let group = model_before_last_write.get_mut(&1).unwrap();
     group.entries.pop_last();
     group.entries.pop_last();
-    let (path, bytes, locations) = newest(dir.path());
-    let [.., begin, end] = locations[..] else {
-        panic!("{locations:?}")
+    group.next_index -= 2;
+
+    let newest = read_newest_segment(dir.path());
+    let [.., last_frame_start, last_frame_end] = newest.frame_offsets[..] else {
+        panic!("no frame among the offsets {:?}", newest.frame_offsets)
     };
-    // The tests of frames try every byte. Padding after the last frame does not belong to it.
-    for cut in (begin..end - 64).step_by(37) {
+
+    // Sample the cuts, because the frame tests already try every byte. Stop before the padding that follows the frame.
+    for cut in (last_frame_start..last_frame_end - 64).step_by(37) {
         let copy = tempfile::tempdir().unwrap();
         for file in std::fs::read_dir(dir.path()).unwrap().map(Result::unwrap) {
             std::fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
         }
-        let mut torn = bytes.clone();
+        let mut torn = newest.bytes.clone();
         torn[cut..].fill(0);
-        std::fs::write(copy.path().join(path.file_name().unwrap()), torn).unwrap();
-        let mut log = opened(copy.path()).unwrap();
-        matches(&without, &log.reader).unwrap_or_else(|why| panic!("{cut}: {why}"));
-        // What was removed does not disturb later writes.
-        let mut model = without.clone();
-        model.get_mut(&1).unwrap().next -= 2;
-        log.writer
-            .write(&take(
-                &mut model,
-                &Step::Append {
-                    group: 1,
-                    lengths: vec![10],
-                },
-            ))
-            .unwrap();
+        std::fs::write(copy.path().join(newest.path.file_name().unwrap()), torn).unwrap();
+
+        let mut model = model_before_last_write.clone();
+        let mut log = open_log(copy.path()).unwrap();
+        assert_eq!(compare_with_model(&model, &log.reader), Ok(()), "cut at {cut}");
+
+        // The remains of the torn write must not corrupt a later, shorter write.
+        write_step(&mut log.writer, &mut model, &Step::append(1, &[10])).unwrap();
         drop(log);
-        matches(&model, &opened(copy.path()).unwrap().reader).unwrap_or_else(|why| panic!("{cut}: {why}"));
+        assert_eq!(reopen_and_compare(&model, copy.path()), Ok(()), "cut at {cut}");
     }
 }
 
 #[test]
-fn a_flipped_bit_is_harmless_or_reported() {
+fn flipped_bit_is_detected_or_harmless() {
     let dir = tempfile::tempdir().unwrap();
-    let model = example(dir.path());
-    let mut outcomes = [0; 3];
-    for number in segment::numbers(dir.path()).unwrap() {
+    let model = write_sample_log(dir.path());
+    let expected_entries = &model[&1].entries;
+
+    let mut damaged_segments = 0;
+    let mut damaged_entries = 0;
+    let mut harmless_flips = 0;
+    for number in segment::list(dir.path()).unwrap() {
         let path = segment::path(dir.path(), number);
         let bytes = std::fs::read(&path).unwrap();
-        for at in (0..bytes.len()).step_by(23) {
+
+        for offset in (0..bytes.len()).step_by(23) {
             let mut flipped = bytes.clone();
-            flipped[at] ^= 1 << (at % 8);
+            flipped[offset] ^= 1 << (offset % 8);
             std::fs::write(&path, flipped).unwrap();
-            let outcome = match opened(dir.path()) {
-                Err(StoreError::Damaged { path: named, .. }) => {
-                    assert_eq!(named, path);
-                    0
+
+            let context = format!("segment {number}, offset {offset}");
+            match open_log(dir.path()) {
+                Err(StoreError::Damaged { path: reported, .. }) => {
+                    assert_eq!(reported, path);
+                    damaged_segments += 1;
                 }
-                Err(other) => panic!("{at}: {other}"),
-                Ok(log) if log.suspects.is_empty() => {
-                    matches(&model, &log.reader).unwrap_or_else(|why| panic!("{number}, {at}: {why}"));
-                    1
+                Err(other) => panic!("{context}: {other}"),
+                Ok(log) if log.suspect_entries.is_empty() => {
+                    assert_eq!(compare_with_model(&model, &log.reader), Ok(()), "{context}");
+                    harmless_flips += 1;
                 }
                 Ok(log) => {
-                    let mut others = model.clone();
-                    let there = &mut others.get_mut(&1).unwrap().entries;
-                    let differs =
-                        |(_, index): &(GroupId, u64)| log.reader.entry(1, *index).unwrap().as_ref() != there.get(index);
-                    assert_eq!(
-                        log.suspects.iter().filter(|suspect| differs(suspect)).count(),
-                        1,
-                        "{number}, {at}"
-                    );
-                    2
+                    let changed_suspects = log.suspect_entries.iter().filter(|(_, index)| {
+                        log.reader.read_entry(1, *index).unwrap().as_ref() != expected_entries.get(index)
+                    });
+                    assert_eq!(changed_suspects.count(), 1, "{context}");
+                    damaged_entries += 1;
                 }
-            };
-            outcomes[outcome] += 1;
+            }
         }
+
         std::fs::write(&path, &bytes).unwrap();
     }
-    assert!(outcomes.iter().all(|count| *count > 0), "{outcomes:?}");
+
+    assert!(damaged_segments > 0);
+    assert!(damaged_entries > 0);
+    assert!(harmless_flips > 0);
 }
 
 #[test]
-fn a_missing_or_shortened_segment_is_damage() {
+fn missing_or_truncated_segment_is_detected() {
     let dir = tempfile::tempdir().unwrap();
-    let model = example(dir.path());
-    let numbers = segment::numbers(dir.path()).unwrap();
+    let model = write_sample_log(dir.path());
+    let numbers = segment::list(dir.path()).unwrap();
     assert!(numbers.len() > 2);
-    for number in &numbers[..numbers.len() - 1] {
+
+    let sealed_segments = &numbers[..numbers.len() - 1];
+    for number in sealed_segments {
         let path = segment::path(dir.path(), *number);
         let bytes = std::fs::read(&path).unwrap();
+
         std::fs::remove_file(&path).unwrap();
         assert!(
-            matches!(opened(dir.path()), Err(StoreError::Damaged { .. })),
-            "{number}"
+            matches!(open_log(dir.path()), Err(StoreError::Damaged { .. })),
+            "segment {number} is missing"
         );
+
         std::fs::write(&path, &bytes[..bytes.len() / 2]).unwrap();
-        // If only entries are cut off, reading them reports it.
-        let told = match opened(dir.path()) {
+        let detected = match open_log(dir.path()) {
+            // If only the payloads of entries were cut off, the WAL opens, and reading those entries fails.
             Ok(log) => log
-                .suspects
+                .suspect_entries
                 .iter()
-                .any(|(group, index)| log.reader.entry(*group, *index).is_err()),
+                .any(|(group, index)| log.reader.read_entry(*group, *index).is_err()),
             Err(error) => matches!(error, StoreError::Damaged { .. }),
         };
-        assert!(told, "{number}");
+        assert!(detected, "segment {number} is truncated");
+
         std::fs::write(&path, &bytes).unwrap();
     }
-    matches(&model, &opened(dir.path()).unwrap().reader).unwrap();
+
+    reopen_and_compare(&model, dir.path()).unwrap();
 }
 
 #[test]
-fn a_group_that_lags_does_not_keep_the_space_of_others() {
+fn group_that_never_purges_does_not_pin_old_segments() {
     let dir = tempfile::tempdir().unwrap();
     let mut model = Model::new();
-    for part in 0..5 {
-        let mut log = opened(dir.path()).unwrap();
+
+    for restart in 0..5 {
+        let mut log = open_log(dir.path()).unwrap();
         for round in 0..200 {
-            let mut steps = vec![
-                Step::Append {
-                    group: 1,
-                    lengths: vec![200, 150],
-                },
-                Step::Purge { group: 1, part: 0.3 },
-            ];
-            // This group grows now and then, and keeps everything.
+            let mut steps = vec![Step::append(1, &[200, 150]), Step::purge(1, 0.3)];
+            // Group 2 appends occasionally, and never purges.
             if round % 20 == 0 {
-                steps.push(Step::Append {
-                    group: 2,
-                    lengths: vec![100],
-                });
+                steps.push(Step::append(2, &[100]));
             }
             for step in steps {
-                log.writer.write(&take(&mut model, &step)).unwrap();
+                write_step(&mut log.writer, &mut model, &step).unwrap();
                 log.writer.compact(|| false).unwrap();
             }
         }
-        // All deletions are finished after this.
+        // Dropping the WAL waits for pending deletions.
         drop(log);
-        let live: usize = model
+
+        let live_bytes: usize = model
             .values()
             .flat_map(|group| group.entries.values())
             .map(Vec::len)
             .sum();
-        // Besides the allowed size: the segment that is written, and what is written while the oldest is cleared.
-        let allowed = 2 * live + 4 * SEGMENT + 3 * SEGMENT;
+        let compaction_budget = 2 * live_bytes + 4 * TEST_SEGMENT_BYTES;
+        // Add the active segment, and the two that can fill up while the oldest one is rewritten.
+        let max_bytes = compaction_budget + 3 * TEST_SEGMENT_BYTES;
+        let used_bytes = disk_usage(dir.path());
         assert!(
-            size(dir.path()) <= allowed as u64,
-            "part {part}: {} bytes, {live} live",
-            size(dir.path())
+            used_bytes <= max_bytes as u64,
+            "restart {restart}: {used_bytes} bytes used, {live_bytes} live"
         );
     }
-    matches(&model, &opened(dir.path()).unwrap().reader).unwrap();
+
+    reopen_and_compare(&model, dir.path()).unwrap();
 }
 
-/// A full disk refuses the writes that would otherwise drive the compaction.
+/// When the disk is full, the node rejects the writes that would otherwise drive compaction.
 #[test]
-fn a_purge_frees_its_space_without_further_writes() {
+fn purge_reclaims_space_without_further_writes() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut model, mut log) = (Model::new(), opened(dir.path()).unwrap());
-    // Each segment gets a few entries of a group that keeps them.
+    let mut model = Model::new();
+    let mut log = open_log(dir.path()).unwrap();
+
+    // Every segment gets a few small entries of group 2, which never purges.
     for (group, length) in [(2, 10), (1, 1_500)].repeat(40) {
-        log.writer
-            .write(&take(
-                &mut model,
-                &Step::Append {
-                    group,
-                    lengths: vec![length],
-                },
-            ))
-            .unwrap();
+        write_step(&mut log.writer, &mut model, &Step::append(group, &[length])).unwrap();
         log.writer.compact(|| true).unwrap();
     }
-    assert!(size(dir.path()) > 15 * SEGMENT as u64);
-    log.writer
-        .write(&take(&mut model, &Step::Purge { group: 1, part: 0.99 }))
-        .unwrap();
+    assert!(disk_usage(dir.path()) > 15 * TEST_SEGMENT_BYTES as u64);
+
+    write_step(&mut log.writer, &mut model, &Step::purge(1, 0.99)).unwrap();
     log.writer.compact(|| true).unwrap();
     drop(log);
-    assert!(size(dir.path()) <= 6 * SEGMENT as u64, "{} bytes", size(dir.path()));
-    matches(&model, &opened(dir.path()).unwrap().reader).unwrap();
+
+    let used_bytes = disk_usage(dir.path());
+    assert!(used_bytes <= 6 * TEST_SEGMENT_BYTES as u64, "{used_bytes} bytes");
+    reopen_and_compare(&model, dir.path()).unwrap();
 }
 
 #[test]
-fn only_one_process_has_the_log_open_and_the_next_waits() {
+fn open_is_exclusive_and_waits_for_the_lock() {
     let dir = tempfile::tempdir().unwrap();
-    let log = opened(dir.path()).unwrap();
-    let error = opened(dir.path()).err().unwrap();
+    let log = open_log(dir.path()).unwrap();
+
+    let error = open_log(dir.path()).err().unwrap();
     assert!(
         matches!(error, StoreError::Open { .. }) && error.to_string().contains("another process"),
         "{error}"
     );
+
     std::thread::scope(|scope| {
-        let next = scope.spawn(|| opened(dir.path()).is_ok());
+        let second_open = scope.spawn(|| open_log(dir.path()).is_ok());
         drop(log);
-        assert!(next.join().unwrap());
+        assert!(second_open.join().unwrap());
     });
 }
 
 #[test]
-fn a_write_larger_than_a_segment_gets_its_own_segment() {
+fn write_can_be_larger_than_a_segment() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut model, mut log) = (Model::new(), opened(dir.path()).unwrap().writer);
-    for lengths in [vec![100], vec![3 * SEGMENT; 2], vec![100]] {
-        log.write(&take(&mut model, &Step::Append { group: 1, lengths }))
-            .unwrap();
-        log.compact(|| false).unwrap();
+    let mut model = Model::new();
+    let mut writer = open_log(dir.path()).unwrap().writer;
+
+    for lengths in [vec![100], vec![3 * TEST_SEGMENT_BYTES; 2], vec![100]] {
+        write_step(&mut writer, &mut model, &Step::append(1, &lengths)).unwrap();
+        writer.compact(|| false).unwrap();
     }
-    drop(log);
-    matches(&model, &opened(dir.path()).unwrap().reader).unwrap();
+    drop(writer);
+
+    reopen_and_compare(&model, dir.path()).unwrap();
 }
 
 #[test]
-fn a_full_disk_stops_preallocation_but_not_the_log() {
+fn low_disk_space_stops_preallocation_but_not_writes() {
     let dir = tempfile::tempdir().unwrap();
     let disk_space = DiskSpace::with_free(1 << 20, 1 << 19);
     let mut model = Model::new();
-    let mut log = super::open(dir.path(), SEGMENT, disk_space).unwrap();
+    let mut log = super::open(dir.path(), TEST_SEGMENT_BYTES, disk_space).unwrap();
+
     for _ in 0..30 {
-        log.writer
-            .write(&take(
-                &mut model,
-                &Step::Append {
-                    group: 1,
-                    lengths: vec![700],
-                },
-            ))
-            .unwrap();
+        write_step(&mut log.writer, &mut model, &Step::append(1, &[700])).unwrap();
     }
-    assert!(size(dir.path()) < 30 * 1000, "{} bytes", size(dir.path()));
+    let used_bytes = disk_usage(dir.path());
+    assert!(used_bytes < 30 * 1000, "{used_bytes} bytes");
     drop(log);
-    matches(&model, &opened(dir.path()).unwrap().reader).unwrap();
+
+    reopen_and_compare(&model, dir.path()).unwrap();
 }
 
 #[test]
-fn nothing_is_written_after_a_failure() {
+fn all_writes_are_rejected_after_a_failure() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut model, mut log) = (Model::new(), opened(dir.path()).unwrap());
-    log.writer
-        .write(&take(
-            &mut model,
-            &Step::Append {
-                group: 1,
-                lengths: vec![700],
-            },
-        ))
-        .unwrap();
-    let kept = model.clone();
-    // The next segment cannot be created.
-    let folder = dir.path().with_extension("moved");
-    std::fs::rename(dir.path(), &folder).unwrap();
-    let more = Step::Append {
-        group: 1,
-        lengths: vec![SEGMENT],
-    };
-    assert!(log.writer.write(&take(&mut model, &more)).is_err());
-    std::fs::rename(&folder, dir.path()).unwrap();
-    assert!(log.writer.write(&[Change::Truncate { group: 1, from: 0 }]).is_err() && log.reader.fatal_error().is_some());
+    let mut model = Model::new();
+    let mut log = open_log(dir.path()).unwrap();
+    write_step(&mut log.writer, &mut model, &Step::append(1, &[700])).unwrap();
+    let model_before_failure = model.clone();
+
+    // Move the directory away, so that the next segment cannot be created.
+    let moved_dir = dir.path().with_extension("moved");
+    std::fs::rename(dir.path(), &moved_dir).unwrap();
+    assert!(write_step(&mut log.writer, &mut model, &Step::append(1, &[TEST_SEGMENT_BYTES])).is_err());
+    std::fs::rename(&moved_dir, dir.path()).unwrap();
+
+    assert!(log.writer.write(&[Change::Truncate { group: 1, from: 0 }]).is_err());
+    assert!(log.reader.fatal_error().is_some());
     drop(log);
-    matches(&kept, &opened(dir.path()).unwrap().reader).unwrap();
+
+    reopen_and_compare(&model_before_failure, dir.path()).unwrap();
 }

@@ -1,281 +1,354 @@
-//! Writes the log, and keeps it small.
+//! Appends frames to the WAL, rolls over to new segments, and compacts old ones.
+//!
+//! Compaction has two parts. It *deletes* the oldest segments once they have no live entries. If a few live entries
+//! keep an old segment from being deleted, it *rewrites* them: it appends copies, a chunk at a time, which replace the
+//! originals in the index.
 
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use omma_common::ids::GroupId;
 
 use super::change::{Change, FrameContents};
-use super::frame::{Frame, HEADER, aligned, frame};
+use super::frame::{FRAME_HEADER_BYTES, Frame, align_up, encode_frame, encoded_frame_len};
 use super::preallocator::SegmentPreallocator;
-use super::reader::{Reader, Shared};
+use super::reader::Reader;
 use super::segment::{self, SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::disk_space::DiskSpace;
 use crate::store::StoreError;
 
-/// Segments may take twice the bytes of their live entries, and this many segments more.
-const EXTRA_SEGMENTS: u64 = 4;
-/// Live entries are written again in pieces of a segment divided by this number. Half as many bytes of other writes come
-/// before each piece. So a write waits for at most one piece, and a segment is cleared before the next two are full.
-const REWRITE_PIECES: usize = 16;
-/// Name of a segment that was not prepared, until it has its first frame.
+/// Compaction lets the sealed segments take twice the size of all live entries, plus this many segments.
+const SLACK_SEGMENTS: u64 = 4;
+/// Live entries are rewritten in chunks of `segment size / REWRITE_CHUNKS_PER_SEGMENT` bytes. Under load, one chunk is
+/// rewritten for every half chunk of regular writes. A write therefore waits for at most one chunk, and an old segment
+/// is emptied before two new ones have filled up.
+const REWRITE_CHUNKS_PER_SEGMENT: usize = 16;
+/// Temporary name of a segment that was not preallocated, until its first frame is durable.
 const NEW_SEGMENT_NAME: &str = "new";
 
-/// The segment that is being written.
+/// The newest segment, to which frames are appended. All other segments are *sealed*.
 pub(super) struct ActiveSegment {
     pub(super) number: u32,
     pub(super) file: Arc<File>,
+    /// See [`SegmentHeader::salt`].
     pub(super) salt: u32,
-    /// Offset of the next frame.
-    pub(super) at: usize,
-    /// Size to which the file was preallocated; 0 if it grows.
-    pub(super) prepared: u32,
+    /// Byte offset of the next frame.
+    pub(super) write_offset: usize,
+    /// Size to which the file was preallocated, or 0 if it grows with each write.
+    pub(super) preallocated_bytes: u32,
 }
 
-/// The only writer of the log. Dropping it releases the folder.
+/// Progress of rewriting the live entries of one segment.
+#[derive(Default)]
+struct Rewrite {
+    segment: u32,
+    /// Group and log index of the entries that have not been copied yet. Empty if no rewrite is in progress.
+    pending_entries: VecDeque<(GroupId, u64)>,
+}
+
+/// The single writer of the WAL. Dropping it releases the directory lock.
 pub(crate) struct Writer {
     reader: Reader,
     active: ActiveSegment,
-    /// Number of the next frame.
-    next: u64,
+    /// Sequence number of the next frame.
+    next_frame: u64,
     segment_bytes: usize,
-    preallocated: SegmentPreallocator,
-    /// A segment, and its entries that are still to be written again.
-    rewriting: (u32, VecDeque<(GroupId, u64)>),
-    /// Bytes written since entries were last written again, or did not have to be.
-    since_rewrite: usize,
-    /// Whether entries or segments may have been removed since then.
-    has_removed: bool,
-    _lock: File,
+    preallocator: SegmentPreallocator,
+    rewrite: Rewrite,
+    /// Bytes appended since the last call of [`Self::rewrite_next_chunk`].
+    bytes_since_rewrite: usize,
+    /// Whether entries or segments may have been removed since the last call of [`Self::rewrite_next_chunk`].
+    removed_since_rewrite: bool,
+    /// Declared last, so that the lock is released only after the preallocator's threads have finished.
+    _lock_file: File,
 }
 
 impl Writer {
-    /// Continues after frame `next - 1`, which is the last of the segment `last`.
+    /// Creates a writer that appends to `last_segment`, starting with sequence number `next_frame`. If the WAL is new
+    /// and has no segment, creates the first one.
     pub(super) fn new(
         reader: Reader,
-        last: Option<ActiveSegment>,
-        next: u64,
+        last_segment: Option<ActiveSegment>,
+        mut next_frame: u64,
         segment_bytes: usize,
         disk_space: DiskSpace,
-        lock: File,
+        lock_file: File,
     ) -> io::Result<Self> {
-        let (active, next) = match last {
-            Some(last) => (last, next),
-            None => (create_segment(&reader, 0, next, None)?, next + 1),
+        let active = match last_segment {
+            Some(segment) => segment,
+            None => {
+                let segment = create_segment(&reader, 0, next_frame, None)?;
+                next_frame += 1;
+                segment
+            }
         };
-        let preallocated = SegmentPreallocator::start(&reader.0.folder, segment_bytes, disk_space);
-        let (rewriting, since_rewrite, has_removed) = (Default::default(), 0, true);
+        let preallocator = SegmentPreallocator::start(&reader.0.dir, segment_bytes, disk_space);
+
         Ok(Self {
             reader,
             active,
-            next,
+            next_frame,
             segment_bytes,
-            preallocated,
-            rewriting,
-            since_rewrite,
-            has_removed,
-            _lock: lock,
+            preallocator,
+            rewrite: Rewrite::default(),
+            bytes_since_rewrite: 0,
+            removed_since_rewrite: true,
+            _lock_file: lock_file,
         })
     }
 
-    /// Writes `changes`, all or none. They are on disk when it returns. After a failure the log accepts nothing more.
+    /// Writes `changes` atomically. They are durable when this returns.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, now or in any earlier operation: after the first failure, the WAL rejects all writes.
     pub(crate) fn write(&mut self, changes: &[Change]) -> Result<(), StoreError> {
         let mut contents = FrameContents::default();
-        changes.iter().for_each(|change| contents.add(change));
-        self.has_removed |= changes
-            .iter()
-            .any(|change| matches!(change, Change::Purge { .. } | Change::Truncate { .. }));
-        self.attempt(|log| log.append(&contents))
+        for change in changes {
+            contents.push(change);
+            if matches!(change, Change::Purge { .. } | Change::Truncate { .. }) {
+                self.removed_since_rewrite = true;
+            }
+        }
+
+        self.run_unless_failed(|writer| writer.append_frame(&contents))
     }
 
-    /// Frees disk space. Call this after each write, once its callers have their answers.
+    /// Reclaims disk space. Call this after each write, once the write has been acknowledged.
     ///
-    /// While `is_idle` says that no write waits, it goes on until it is done: on a full disk no further write may come.
+    /// Under load, compaction is paced by the volume of writes. While `is_idle` reports that no write is waiting, it
+    /// runs to completion instead, because on a full disk there may be no further write to drive it.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, now or in any earlier operation: after the first failure, the WAL rejects all writes.
     pub(crate) fn compact(&mut self, is_idle: impl Fn() -> bool) -> Result<(), StoreError> {
-        self.attempt(|log| {
-            // What this call writes again is not cleared by it, so that it ends.
-            let end = log.active.number;
+        self.run_unless_failed(|writer| {
+            // The segments that receive this call's copies are not rewritten by it, so the loop terminates.
+            let end_segment = writer.active.number;
             loop {
-                log.delete_obsolete_segments()?;
-                let is_due = log.since_rewrite >= log.piece() / 2;
-                let goes_on = (log.has_removed || !log.rewriting.1.is_empty()) && is_idle();
-                if !((is_due || goes_on) && log.rewrite_live_entries(end)?) {
+                writer.delete_obsolete_segments()?;
+
+                let is_chunk_due = writer.bytes_since_rewrite >= writer.rewrite_chunk_bytes() / 2;
+                let may_have_work = writer.removed_since_rewrite || !writer.rewrite.pending_entries.is_empty();
+                let has_idle_work = may_have_work && is_idle();
+                if !is_chunk_due && !has_idle_work {
+                    return Ok(());
+                }
+
+                let made_progress = writer.rewrite_next_chunk(end_segment)?;
+                if !made_progress {
                     return Ok(());
                 }
             }
         })
     }
 
-    /// Bytes of entries that are written again at once.
-    fn piece(&self) -> usize {
-        self.segment_bytes / REWRITE_PIECES
+    /// Returns how many bytes of entries are rewritten in one frame.
+    fn rewrite_chunk_bytes(&self) -> usize {
+        self.segment_bytes / REWRITE_CHUNKS_PER_SEGMENT
     }
 
-    fn attempt(&mut self, work: impl FnOnce(&mut Self) -> io::Result<()>) -> Result<(), StoreError> {
+    /// Runs `operation` unless the WAL has already failed. An error from `operation` becomes the WAL's fatal error.
+    fn run_unless_failed(&mut self, operation: impl FnOnce(&mut Self) -> io::Result<()>) -> Result<(), StoreError> {
         if let Some(fatal_error) = self.reader.fatal_error() {
             return Err(fatal_error);
         }
-        let done = work(self);
-        let Shared {
-            folder, fatal_error, ..
-        } = &*self.reader.0;
-        done.map_err(|source| fatal_error.get_or_init(|| StoreError::of(folder, source)).clone())
+
+        let Err(source) = operation(self) else {
+            return Ok(());
+        };
+        let shared = &self.reader.0;
+        let fatal_error = shared.fatal_error.get_or_init(|| StoreError::of(&shared.dir, source));
+        Err(fatal_error.clone())
     }
 
-    fn append(&mut self, contents: &FrameContents) -> io::Result<()> {
-        let length = HEADER + contents.record_headers.len() + contents.entries.len() + 1;
-        // A segment that grows is slow: a prepared one replaces it as soon as possible.
-        if self.active.at + length > self.segment_bytes || self.active.prepared == 0 && self.preallocated.is_ready() {
-            self.start_next_segment()?;
+    /// Appends one frame, fsyncs it, and then applies it to the index.
+    fn append_frame(&mut self, contents: &FrameContents) -> io::Result<()> {
+        let is_full = self.active.write_offset + encoded_frame_len(contents) > self.segment_bytes;
+        // Fsyncing a growing file is slow, so such a segment is sealed as soon as a preallocated one is ready.
+        let is_growing = self.active.preallocated_bytes == 0;
+        if is_full || (is_growing && self.preallocator.is_ready()) {
+            self.roll_over()?;
         }
+
         let active = &mut self.active;
-        let bytes = frame(contents, active.at, active.salt, self.next);
-        active.file.write_all_at(&bytes, active.at as u64)?;
-        // Even the broken node keeps its votes: without them it could not start again.
+        let bytes = encode_frame(contents, active.write_offset, active.salt, self.next_frame);
+        active.file.write_all_at(&bytes, active.write_offset as u64)?;
+        // The injected `no-fsync` fault still fsyncs frames without entries, because a node that loses its votes cannot
+        // restart.
         if !crate::broken::skips_fsync() || contents.entries.is_empty() {
             active.file.sync_data()?;
         }
-        let entries = active.at + HEADER + contents.record_headers.len();
-        let written = Frame {
+
+        let entries_start = active.write_offset + FRAME_HEADER_BYTES + contents.record_headers.len();
+        let frame = Frame {
             record_headers: &contents.record_headers,
-            entries: entries..entries + contents.entries.len(),
-            intact: true,
+            entries: entries_start..entries_start + contents.entries.len(),
+            entries_intact: true,
         };
-        let applied = self.reader.index().apply(active.number, &written);
-        applied.ok_or_else(|| io::Error::other("the written frame is invalid"))?;
-        active.at = aligned(active.at + bytes.len());
-        self.next += 1;
-        self.since_rewrite += bytes.len();
+        let applied = self.reader.index().apply(active.number, &frame);
+        if applied.is_none() {
+            return Err(io::Error::other("the written frame is invalid"));
+        }
+
+        active.write_offset = align_up(active.write_offset + bytes.len());
+        self.next_frame += 1;
+        self.bytes_since_rewrite += bytes.len();
         Ok(())
     }
 
-    fn start_next_segment(&mut self) -> io::Result<()> {
-        let next = create_segment(
-            &self.reader,
-            self.active.number + 1,
-            self.next,
-            self.preallocated.take(),
-        )?;
-        self.next += 1;
-        self.preallocated.prepare();
-        self.active = next;
+    /// Seals the active segment and starts the next one.
+    fn roll_over(&mut self) -> io::Result<()> {
+        let preallocated = self.preallocator.take();
+        let segment = create_segment(&self.reader, self.active.number + 1, self.next_frame, preallocated)?;
+        self.next_frame += 1;
+
+        self.preallocator.preallocate_next();
+        self.active = segment;
         Ok(())
     }
 
-    /// The oldest segment, if its live entries should be written again: they are few, or old segments take much more than their
-    /// live entries. Not for every write: this asks the file system about every segment while readers wait.
-    fn segment_to_clear(&self) -> Option<u32> {
+    /// Returns the oldest segment with live entries if it is worth rewriting: either its live entries fit in one chunk,
+    /// or the sealed segments exceed their space budget (see [`SLACK_SEGMENTS`]).
+    ///
+    /// This is too expensive to call on every write, because it calls `fstat` on each segment while it blocks all
+    /// readers.
+    fn pick_segment_to_rewrite(&self) -> Option<u32> {
         let contents = self.reader.0.contents.lock();
-        let oldest = contents.index.first_needed()?;
-        let full = contents
+        let oldest = contents.index.oldest_live_segment()?;
+
+        let sealed_bytes: u64 = contents
             .segments
             .iter()
-            .filter(|(number, _)| **number != self.active.number);
-        let taken: u64 = full.map(|(_, file)| file.metadata().map_or(0, |file| file.len())).sum();
-        let allowed = 2 * contents.index.live_bytes() + EXTRA_SEGMENTS * self.segment_bytes as u64;
-        (taken > allowed || contents.index.live_bytes_of(oldest) <= self.piece() as u64).then_some(oldest)
+            .filter(|(number, _)| **number != self.active.number)
+            .map(|(_, file)| file.metadata().map_or(0, |metadata| metadata.len()))
+            .sum();
+        let budget_bytes = 2 * contents.index.live_bytes() + SLACK_SEGMENTS * self.segment_bytes as u64;
+        let fits_in_one_chunk = contents.index.live_bytes_in(oldest) <= self.rewrite_chunk_bytes() as u64;
+
+        (sealed_bytes > budget_bytes || fits_in_one_chunk).then_some(oldest)
     }
 
-    /// Writes some entries of the oldest segment again, if it is before segment `end` and worth it. Returns whether it was.
-    fn rewrite_live_entries(&mut self, end: u32) -> io::Result<bool> {
-        (self.since_rewrite, self.has_removed) = (0, false);
-        if self.rewriting.1.is_empty() {
-            let Some(oldest) = self.segment_to_clear().filter(|oldest| *oldest < end) else {
+    /// Copies the next chunk of live entries from an old segment to the end of the WAL. If no rewrite is in progress,
+    /// starts one, but only of a segment before `end_segment`.
+    ///
+    /// Returns `false` if there was nothing to rewrite.
+    fn rewrite_next_chunk(&mut self, end_segment: u32) -> io::Result<bool> {
+        self.bytes_since_rewrite = 0;
+        self.removed_since_rewrite = false;
+
+        if self.rewrite.pending_entries.is_empty() {
+            let Some(segment) = self.pick_segment_to_rewrite().filter(|segment| *segment < end_segment) else {
                 return Ok(false);
             };
-            self.rewriting = (oldest, self.reader.index().entries_of(oldest));
+            let pending_entries = self.reader.index().live_entries_in(segment);
+            self.rewrite = Rewrite {
+                segment,
+                pending_entries,
+            };
         }
+
         let mut contents = FrameContents::default();
-        while contents.entries.len() < self.piece()
-            && let Some((group, index)) = self.rewriting.1.pop_front()
+        while contents.entries.len() < self.rewrite_chunk_bytes()
+            && let Some((group, index)) = self.rewrite.pending_entries.pop_front()
         {
+            // The entry may have been removed or replaced since the rewrite started.
             let location = self.reader.index().location(group, index);
-            // It may have been removed since.
-            if location.is_some_and(|location| location.segment == self.rewriting.0)
-                && let Some(value) = self.reader.entry(group, index).map_err(io::Error::other)?
+            if location.is_some_and(|location| location.segment == self.rewrite.segment)
+                && let Some(value) = self.reader.read_entry(group, index).map_err(io::Error::other)?
             {
-                contents.add(&Change::Entry { group, index, value });
+                contents.push(&Change::Entry { group, index, value });
             }
         }
         if !contents.record_headers.is_empty() {
-            self.append(&contents)?;
+            self.append_frame(&contents)?;
         }
-        self.since_rewrite = 0;
+
+        // The copies do not count as regular writes.
+        self.bytes_since_rewrite = 0;
         Ok(true)
     }
 
-    /// Deletes the segments before the first with live entries, once the log itself says that they are not needed.
+    /// Deletes all segments before the oldest one that has live entries.
     fn delete_obsolete_segments(&mut self) -> io::Result<()> {
         let index = self.reader.index();
-        let needed = index.first_needed().unwrap_or(self.active.number);
-        if needed <= index.oldest {
+        let oldest_needed = index.oldest_live_segment().unwrap_or(self.active.number);
+        if oldest_needed <= index.oldest_segment {
             return Ok(());
         }
         drop(index);
-        self.has_removed = true;
-        let mut contents = FrameContents::default();
-        contents.oldest(needed);
-        self.append(&contents)?;
+
+        // The marker must be durable before any file is deleted. Otherwise recovery would report a missing segment.
+        self.removed_since_rewrite = true;
+        let mut marker = FrameContents::default();
+        marker.push_oldest_segment(oldest_needed);
+        self.append_frame(&marker)?;
+
         let mut contents = self.reader.0.contents.lock();
-        let kept = contents.segments.split_off(&needed);
-        let old = std::mem::replace(&mut contents.segments, kept).into_keys();
-        self.preallocated
-            .remove(old.map(|number| segment::path(&self.reader.0.folder, number)).collect());
+        let kept = contents.segments.split_off(&oldest_needed);
+        let obsolete = std::mem::replace(&mut contents.segments, kept);
+        let paths = obsolete
+            .into_keys()
+            .map(|number| segment::path(&self.reader.0.dir, number))
+            .collect();
+        self.preallocator.delete_segments(paths);
         Ok(())
     }
 }
 
-/// Creates a segment, from a prepared file if there is one. The file gets its final name once it has its first frame, which
-/// contains all metadata.
+/// Creates segment `number`, from the `preallocated` file if there is one.
+///
+/// The segment's first frame holds all metadata, and gets the sequence number `first_frame`. The file is renamed to its
+/// final name only after that frame is durable, so recovery never sees a partially created segment.
 fn create_segment(
     reader: &Reader,
     number: u32,
-    first: u64,
-    prepared: Option<(File, PathBuf)>,
+    first_frame: u64,
+    preallocated: Option<(File, PathBuf)>,
 ) -> io::Result<ActiveSegment> {
-    let folder = &reader.0.folder;
-    let (file, path) = match prepared {
-        Some(prepared) => prepared,
-        None => {
-            let path = folder.join(NEW_SEGMENT_NAME);
-            (
-                File::options()
-                    .read(true)
-                    .write(true)
-                    .create(true)
-                    .truncate(true)
-                    .open(&path)?,
-                path,
-            )
-        }
+    let dir = &reader.0.dir;
+    let (file, temporary_path) = match preallocated {
+        Some(preallocated) => preallocated,
+        None => create_empty_file(dir)?,
     };
-    let size = file.metadata()?.len() as u32;
-    let start = SegmentHeader {
+
+    let preallocated_bytes = file.metadata()?.len() as u32;
+    let header = SegmentHeader {
         salt: rand::random(),
-        first,
-        size,
+        first_frame,
+        preallocated_bytes,
     };
-    let metadata_snapshot = reader.index().metadata_snapshot();
-    let bytes = [
-        &start.write()[..],
-        &frame(&metadata_snapshot, SEGMENT_HEADER_BYTES, start.salt, first),
-    ]
-    .concat();
+    let metadata = reader.index().metadata_snapshot();
+    let mut bytes = header.encode();
+    bytes.extend(encode_frame(&metadata, SEGMENT_HEADER_BYTES, header.salt, first_frame));
+
     file.write_all_at(&bytes, 0)?;
     file.sync_all()?;
-    std::fs::rename(path, segment::path(folder, number))?;
-    segment::sync_folder(folder)?;
+    std::fs::rename(temporary_path, segment::path(dir, number))?;
+    segment::sync_dir(dir)?;
+
     let file = Arc::new(file);
     reader.0.contents.lock().segments.insert(number, file.clone());
     Ok(ActiveSegment {
         number,
         file,
-        salt: start.salt,
-        at: aligned(bytes.len()),
-        prepared: size,
+        salt: header.salt,
+        write_offset: align_up(bytes.len()),
+        preallocated_bytes,
     })
+}
+
+/// Creates the file for a segment that is not preallocated, and returns it with its temporary path.
+fn create_empty_file(dir: &Path) -> io::Result<(File, PathBuf)> {
+    let path = dir.join(NEW_SEGMENT_NAME);
+    let file = File::options()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(&path)?;
+    Ok((file, path))
 }

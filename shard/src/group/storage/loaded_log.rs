@@ -44,7 +44,7 @@ impl LoadedLog {
         let committed = metadata(db, group, RecordKind::Committed)?.map(wire::read_log_id);
         let purged = metadata(db, group, RecordKind::Purged)?.map(wire::read_log_id);
         let erased = metadata(db, group, RecordKind::Erased)?.map(wire::read_log_id);
-        let (first, range) = (purged.next_index(), db.log.index().range(group));
+        let (first, range) = (purged.next_index(), db.log.index().entry_range(group));
         let last = match range {
             None => purged,
             Some((begin, _)) if begin > first => {
@@ -77,7 +77,7 @@ impl LoadedLog {
         let (first, index) = db
             .log
             .index()
-            .range(group)
+            .entry_range(group)
             .map_or((0, u64::MAX), |(first, end)| (first, end - 1));
         let last = vote.map(|vote| LogId {
             leader_id: vote.leader_id,

@@ -15,13 +15,13 @@ use crate::group::error::GroupError;
 use crate::group::types::Entry;
 use crate::group::wire;
 use crate::log::damage::{Damage, DamageRegistry};
-use crate::log::queue::{self, Job};
+use crate::log::queue::{self, WriterRequest};
 use crate::log::record::{RecordKind, damaged, decode_record};
-use crate::log::{self, Opened, Reader, SEGMENT_BYTES};
+use crate::log::{self, OpenedLog, Reader, SEGMENT_BYTES};
 
 /// The store of all logs.
 pub(in crate::group) struct LogDb {
-    pub(in crate::group) jobs: mpsc::Sender<Job>,
+    pub(in crate::group) jobs: mpsc::Sender<WriterRequest>,
     pub(in crate::group) log: Reader,
     pub(in crate::group) damage: DamageRegistry,
     /// Bytes of entries in memory, over all groups.
@@ -31,21 +31,21 @@ pub(in crate::group) struct LogDb {
 impl LogDb {
     /// Opens or creates the store in `folder` and starts the writer. Blocks.
     pub(in crate::group) fn open(folder: &Path, disk_space: DiskSpace) -> Result<Arc<Self>, GroupError> {
-        let Opened {
+        let OpenedLog {
             writer,
             reader: log,
-            suspects,
+            suspect_entries,
         } = log::open(folder, SEGMENT_BYTES, disk_space)?;
         let damage = DamageRegistry::default();
-        for (group, index) in suspects {
+        for (group, index) in suspect_entries {
             // It may have been removed since.
-            if let Some(record) = log.entry(group, index)?
+            if let Some(record) = log.read_entry(group, index)?
                 && let Err(found) = read_entry(group, index, &record)
             {
-                damage.note(group, found);
+                damage.record(group, found);
             }
         }
-        let (jobs, waiting) = mpsc::channel(queue::QUEUE_LENGTH);
+        let (jobs, waiting) = mpsc::channel(queue::QUEUE_CAPACITY);
         let thread = std::thread::Builder::new()
             .name("raft-log".into())
             .spawn(move || queue::run(waiting, writer));
@@ -61,13 +61,13 @@ impl LogDb {
     /// Writes what waits, and closes the store. Later operations fail.
     pub(in crate::group) async fn close(&self) {
         // An error means that the writer has already ended.
-        let _ = self.jobs.send(Job::Stop).await;
+        let _ = self.jobs.send(WriterRequest::Stop).await;
         self.jobs.closed().await;
     }
 
     /// An entry and its size in bytes. Blocks.
     pub(in crate::group) fn entry(&self, group: GroupId, index: u64) -> Result<(Entry, usize), GroupError> {
-        let record = self.log.entry(group, index)?;
+        let record = self.log.read_entry(group, index)?;
         let record = record.ok_or_else(|| damaged(group, RecordKind::Entry, index, "it is missing"))?;
         Ok((read_entry(group, index, &record)?, record.len()))
     }
@@ -75,7 +75,7 @@ impl LogDb {
     /// Notes that `error` damages the copy of `group`, if it does.
     pub(in crate::group) fn note_damage(&self, group: GroupId, error: &GroupError) {
         if let GroupError::Damaged(found) = error {
-            self.damage.note(group, found.clone());
+            self.damage.record(group, found.clone());
         }
     }
 

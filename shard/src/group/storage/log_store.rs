@@ -27,7 +27,7 @@ use crate::group::proposal_trace::ProposalTrace;
 use crate::group::types::{Config, Entry, LogId, Vote};
 use crate::group::wire;
 use crate::log::Change;
-use crate::log::queue::{Job, OnDone, WriteOperation};
+use crate::log::queue::{CompletionCallback, WriteOperation, WriterRequest};
 use crate::log::record::{RecordKind, encode_record};
 
 /// Most bytes of entries that a group keeps in memory, besides those that wait for the writer.
@@ -81,25 +81,37 @@ impl LogStore {
 
     /// Reserves space in the writer's queue. Callers do that first, so that memory and queue change together even if
     /// the caller is cancelled.
-    async fn permit(&self) -> io::Result<mpsc::Permit<'_, Job>> {
+    async fn permit(&self) -> io::Result<mpsc::Permit<'_, WriterRequest>> {
         self.db.jobs.reserve().await.map_err(closed)
     }
 
-    fn job(&self, number: u64, changes: Vec<Change>, callback: IOFlushed<Config>, traces: Vec<ProposalTrace>) -> Job {
+    fn job(
+        &self,
+        number: u64,
+        changes: Vec<Change>,
+        callback: IOFlushed<Config>,
+        traces: Vec<ProposalTrace>,
+    ) -> WriterRequest {
         let queued = Instant::now();
-        let done: OnDone = Box::new(move |flush, result| {
+        let done: CompletionCallback = Box::new(move |flush, result| {
             traces.iter().for_each(|trace| trace.flushed(queued, flush));
             callback.io_completed(result);
         });
-        Job::Write(WriteOperation {
+        WriterRequest::Write(WriteOperation {
             changes,
-            written: (self.written.clone(), number),
-            done,
+            sequence: number,
+            durable_sequence: self.written.clone(),
+            on_complete: done,
         })
     }
 
     /// Queues an operation, and waits until it is on disk.
-    async fn write(&self, permit: mpsc::Permit<'_, Job>, number: u64, changes: Vec<Change>) -> io::Result<()> {
+    async fn write(
+        &self,
+        permit: mpsc::Permit<'_, WriterRequest>,
+        number: u64,
+        changes: Vec<Change>,
+    ) -> io::Result<()> {
         let (sender, done) = Config::oneshot::<io::Result<()>>();
         permit.send(self.job(number, changes, IOFlushed::signal(sender), Vec::new()));
         done.await.map_err(closed)?
@@ -278,7 +290,7 @@ impl RaftLogStorage<Config> for LogStore {
             if let (Some(first), true) = (entries.first(), log.end() == log.first) {
                 log.first = first.log_id.index;
             }
-            for (entry, bytes) in entries.into_iter().zip(changes.iter().map(Change::bytes)) {
+            for (entry, bytes) in entries.into_iter().zip(changes.iter().map(Change::encoded_len)) {
                 log.last = Some(entry.log_id);
                 log.cache.push(entry, bytes, number);
             }

@@ -25,7 +25,7 @@ struct Guard {
 impl Drop for Guard {
     fn drop(&mut self) {
         // Here nothing can wait until it is closed.
-        let _ = self.db.jobs.try_send(Job::Stop);
+        let _ = self.db.jobs.try_send(WriterRequest::Stop);
     }
 }
 
