@@ -22,7 +22,7 @@ func (f Filter) Proto() (*ommav1.Filter, error) { return f.encoded, f.err }
 type Params = map[string]any
 
 // Where is a filter as text, such as "colour in $colours and price < $most". It has =, !=, <, <=, >, >=, between, in,
-// exists(…), contains, begins with, within … km of (…), and, or, not and parentheses. The word id means the image's id.
+// exists(…), has words, begins with, within … km of (…), and, or, not and parentheses. The word id means the image's id.
 //
 // Never paste a value into the text: a parameter needs no quotes, and cannot change what the filter means. If the text has
 // no parameters, params may be nil.

@@ -122,7 +122,7 @@ pub(super) fn compared(filter: &Filter) -> Vec<(&str, Option<&AttributeValue>)> 
             (None, None) => vec![(&c.attribute, None)],
         },
         Some(Condition::Exists(c)) => vec![(&c.attribute, None)],
-        Some(Condition::Contains(c) | Condition::BeginsWith(c)) => {
+        Some(Condition::HasWords(c) | Condition::BeginsWith(c)) => {
             Vec::from_iter((!c.attribute.is_empty()).then_some((c.attribute.as_str(), None)))
         }
         Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().flat_map(compared).collect(),

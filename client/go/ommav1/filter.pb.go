@@ -42,7 +42,7 @@ type Filter struct {
 	//	*Filter_Text
 	//	*Filter_Within
 	//	*Filter_Ids
-	//	*Filter_Contains
+	//	*Filter_HasWords
 	//	*Filter_BeginsWith
 	Condition isFilter_Condition `protobuf_oneof:"condition"`
 	// The value of each $name in this message's own text, without the "$": ASCII letters, digits and "_".
@@ -181,10 +181,10 @@ func (x *Filter) GetIds() *IdCondition {
 	return nil
 }
 
-func (x *Filter) GetContains() *TextCondition {
+func (x *Filter) GetHasWords() *TextCondition {
 	if x != nil {
-		if x, ok := x.Condition.(*Filter_Contains); ok {
-			return x.Contains
+		if x, ok := x.Condition.(*Filter_HasWords); ok {
+			return x.HasWords
 		}
 	}
 	return nil
@@ -250,7 +250,7 @@ type Filter_Not struct {
 
 type Filter_Text struct {
 	// A filter as text, such as "colour = 'red' and price < $most". It has =, !=, <, <=, >, >=, between, in (…), in $list,
-	// exists(…), contains, begins with, within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
+	// exists(…), has words, begins with, within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
 	// it cannot change what the other parts mean. An empty text is no filter: it may stand alone, or in all_of.
 	Text string `protobuf:"bytes,8,opt,name=text,proto3,oneof"`
 }
@@ -263,10 +263,11 @@ type Filter_Ids struct {
 	Ids *IdCondition `protobuf:"bytes,10,opt,name=ids,proto3,oneof"`
 }
 
-type Filter_Contains struct {
-	// A string, or the strings of a list together, have all words of the text, in any order. Case and accents do not matter, and
-	// words end at signs and where letters meet digits. The first 8 KiB of an attribute count. The text has 1 to 32 words.
-	Contains *TextCondition `protobuf:"bytes,13,opt,name=contains,proto3,oneof"`
+type Filter_HasWords struct {
+	// A string, or the strings of a list together, have all words of the text, in any order. This is not a substring match:
+	// case, accents and punctuation are ignored, so "2019-07-03" also matches "2019-03-07". Words end at punctuation and where
+	// letters meet digits. Only the first 8 KiB of an attribute are searched. The text has 1 to 32 words.
+	HasWords *TextCondition `protobuf:"bytes,13,opt,name=has_words,json=hasWords,proto3,oneof"`
 }
 
 type Filter_BeginsWith struct {
@@ -294,7 +295,7 @@ func (*Filter_Within) isFilter_Condition() {}
 
 func (*Filter_Ids) isFilter_Condition() {}
 
-func (*Filter_Contains) isFilter_Condition() {}
+func (*Filter_HasWords) isFilter_Condition() {}
 
 func (*Filter_BeginsWith) isFilter_Condition() {}
 
@@ -858,7 +859,7 @@ var File_omma_v1_filter_proto protoreflect.FileDescriptor
 
 const file_omma_v1_filter_proto_rawDesc = "" +
 	"\n" +
-	"\x14omma/v1/filter.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\xfa\x06\n" +
+	"\x14omma/v1/filter.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\xfb\x06\n" +
 	"\x06Filter\x122\n" +
 	"\x06equals\x18\x01 \x01(\v2\x18.omma.v1.EqualsConditionH\x00R\x06equals\x12&\n" +
 	"\x02in\x18\x02 \x01(\v2\x14.omma.v1.InConditionH\x00R\x02in\x12/\n" +
@@ -870,8 +871,8 @@ const file_omma_v1_filter_proto_rawDesc = "" +
 	"\x04text\x18\b \x01(\tH\x00R\x04text\x122\n" +
 	"\x06within\x18\t \x01(\v2\x18.omma.v1.WithinConditionH\x00R\x06within\x12(\n" +
 	"\x03ids\x18\n" +
-	" \x01(\v2\x14.omma.v1.IdConditionH\x00R\x03ids\x124\n" +
-	"\bcontains\x18\r \x01(\v2\x16.omma.v1.TextConditionH\x00R\bcontains\x129\n" +
+	" \x01(\v2\x14.omma.v1.IdConditionH\x00R\x03ids\x125\n" +
+	"\thas_words\x18\r \x01(\v2\x16.omma.v1.TextConditionH\x00R\bhasWords\x129\n" +
 	"\vbegins_with\x18\x0e \x01(\v2\x16.omma.v1.TextConditionH\x00R\n" +
 	"beginsWith\x12?\n" +
 	"\n" +
@@ -955,7 +956,7 @@ var file_omma_v1_filter_proto_depIdxs = []int32{
 	0,  // 6: omma.v1.Filter.not:type_name -> omma.v1.Filter
 	9,  // 7: omma.v1.Filter.within:type_name -> omma.v1.WithinCondition
 	2,  // 8: omma.v1.Filter.ids:type_name -> omma.v1.IdCondition
-	3,  // 9: omma.v1.Filter.contains:type_name -> omma.v1.TextCondition
+	3,  // 9: omma.v1.Filter.has_words:type_name -> omma.v1.TextCondition
 	3,  // 10: omma.v1.Filter.begins_with:type_name -> omma.v1.TextCondition
 	10, // 11: omma.v1.Filter.parameters:type_name -> omma.v1.Filter.ParametersEntry
 	11, // 12: omma.v1.Filter.list_parameters:type_name -> omma.v1.Filter.ListParametersEntry
@@ -993,7 +994,7 @@ func file_omma_v1_filter_proto_init() {
 		(*Filter_Text)(nil),
 		(*Filter_Within)(nil),
 		(*Filter_Ids)(nil),
-		(*Filter_Contains)(nil),
+		(*Filter_HasWords)(nil),
 		(*Filter_BeginsWith)(nil),
 	}
 	file_omma_v1_filter_proto_msgTypes[7].OneofWrappers = []any{

@@ -44,7 +44,7 @@ class Condition:
 Filter: TypeAlias = str | Mapping[str, Any] | Condition
 """A filter on attributes: a text such as `price < 10 and colour = 'red'`, a dict, or a result of `where`.
 
-Texts support `=`, `!=`, `<`, `<=`, `>`, `>=`, `between`, `in (…)`, `exists(…)`, `contains`, `begins with`, `and`, `or`,
+Texts support `=`, `!=`, `<`, `<=`, `>`, `>=`, `between`, `in (…)`, `exists(…)`, `has words`, `begins with`, `and`, `or`,
 `not` and parentheses. Strings are quoted. Times are written as `2024-05-01`, which means the whole day in UTC, or
 `2024-05-01T12:00:00Z`. A mistake raises InvalidArgumentError, which shows its position. Places are found by
 `place within 5 km of (48.14, 11.58)`.

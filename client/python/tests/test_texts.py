@@ -11,7 +11,7 @@ def test_a_title_and_a_named_attribute_find_their_image(db: omma.Client) -> None
     hits = shop.search(text="kettle zorbiz")
     assert hits[0].matches == (TextMatch("title", ("kettle",), "exact"), TextMatch("brand", ("Zorbix",), "typo"))
     assert hits.to_pandas()["matched"][0] == "title: kettle; brand: Zorbix"
-    assert shop.count("title contains 'red'") == shop.count("brand begins with 'Quu'") == 1
+    assert shop.count("title has words 'red'") == shop.count("brand begins with 'Quu'") == 1
     assert shop.info().text_attributes == ("brand",)
     assert shop.update(picture_url="").text_attributes == ("brand",)
     assert shop.update(text_attributes=[]).text_attributes == ()

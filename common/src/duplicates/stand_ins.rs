@@ -87,7 +87,7 @@ pub fn conditions_on_hidden(filter: &Filter) -> usize {
         ) => usize::from(attribute == HIDDEN),
         // They never hold for a bool.
         Some(Condition::Range(_) | Condition::Within(_) | Condition::Text(_) | Condition::Ids(_)) | None => 0,
-        Some(Condition::Contains(_) | Condition::BeginsWith(_)) => 0,
+        Some(Condition::HasWords(_) | Condition::BeginsWith(_)) => 0,
     }
 }
 

@@ -20,7 +20,7 @@ use omma_proto::v1::{
     AttributeValue, EqualsCondition, ExistsCondition, Filter, FilterList, IdCondition, InCondition, RangeCondition,
     TextCondition, WithinCondition,
 };
-pub use parse::{GRAMMAR, ParseError, parse, parse_with};
+pub use parse::{GRAMMAR, NO_SUBSTRING_OPERATOR, ParseError, parse, parse_with};
 
 fn of(condition: Condition) -> Filter {
     Filter::from(condition)
@@ -108,17 +108,17 @@ pub fn exists(attribute: impl Into<String>) -> Filter {
     }))
 }
 
-/// The strings of the attribute have all words of the text. An empty name means the image's id.
-pub fn contains(attribute: impl Into<String>, text: impl Into<String>) -> Filter {
-    of(Condition::Contains(TextCondition {
+/// Matches if the attribute's strings have all words of `text`, in any order. An empty name means the image's id.
+pub fn has_words(attribute: impl Into<String>, text: impl Into<String>) -> Filter {
+    of(Condition::HasWords(TextCondition {
         attribute: attribute.into(),
         text: text.into(),
     }))
 }
 
-/// One of the attributes [`contains`] the words.
-pub fn any_contains(attributes: &[String], words: &str) -> Filter {
-    any_of(attributes.iter().map(|name| contains(name, words)))
+/// Matches if at least one of the attributes has all the words. See [`has_words`].
+pub fn any_has_words(attributes: &[String], words: &str) -> Filter {
+    any_of(attributes.iter().map(|name| has_words(name, words)))
 }
 
 /// A string of the attribute begins with the text. An empty name means the image's id.

@@ -7,7 +7,7 @@ use prost_types::Timestamp;
 
 use super::lex::{Token, no_order, number_or_time, tokens};
 use super::{
-    all_of, any_of, at_least, at_most, begins_with, between, contains, equals, exists, greater_than, ids, is_in,
+    all_of, any_of, at_least, at_most, begins_with, between, equals, exists, greater_than, has_words, ids, is_in,
     less_than, not,
 };
 use crate::limits::MAX_ATTRIBUTE_NAME_BYTES;
@@ -21,11 +21,15 @@ part       = condition { and condition }
 condition  = not condition | ( filter ) | exists( name ) | name = value | name != value
            | name < value | name <= value | name > value | name >= value | name between value and value
            | name [not] in list | name within number km|m|mi of ( latitude , longitude )
-           | name contains 'words' | name begins with 'text'
-           | id with =, !=, [not] in, contains or begins with (the image's id; an attribute of that name is `id`)
+           | name has words 'words in any order' | name begins with 'text'
+           | id with =, !=, [not] in, has words or begins with (the image's id; an attribute of that name is `id`)
 list       = ( value { , value } )
 name       = letters, digits and _ - . : after a letter or _; anything else in `back-quotes`
 value      = 'Levi\\'s' | \"text\" | 3 | -2.5 | true | false | 2024-05-01 (the whole day, UTC) | 2024-05-01T12:00:00Z";
+
+/// The error message for `contains` and similar operators, which suggest a substring match that Omma does not have.
+pub const NO_SUBSTRING_OPERATOR: &str = "filters cannot match substrings: use `has words` to match whole words in any \
+    order, ignoring case and punctuation; `begins with` to match an exact prefix; or `=` to match a whole string or list item";
 
 /// Deepest nesting of parentheses. The server allows less nesting of conditions.
 const DEEPEST: usize = 32;
@@ -135,8 +139,8 @@ fn on_ids(filter: Filter) -> Option<Filter> {
     match filter.condition? {
         Condition::Equals(one) => Some(ids([id(one.value?)?])),
         Condition::In(list) => list.values.into_iter().map(id).collect::<Option<Vec<_>>>().map(ids),
-        Condition::Contains(own) => Some(contains(words::ID, own.text)),
-        Condition::BeginsWith(own) => Some(begins_with(words::ID, own.text)),
+        Condition::HasWords(condition) => Some(has_words(words::ID, condition.text)),
+        Condition::BeginsWith(condition) => Some(begins_with(words::ID, condition.text)),
         Condition::Not(part) => on_ids(*part).map(not),
         _ => None,
     }
@@ -155,6 +159,11 @@ impl Parser {
 
     fn is_word(&self, word: &str) -> bool {
         matches!(self.peek(), Token::Word(w) if w.eq_ignore_ascii_case(word))
+    }
+
+    /// Whether the next token is an operator that other query languages use to match substrings.
+    fn is_substring_operator(&self) -> bool {
+        ["contains", "like", "ilike"].iter().any(|word| self.is_word(word))
     }
 
     fn took_word(&mut self, word: &str) -> bool {
@@ -238,7 +247,7 @@ impl Parser {
         );
         let name = self.name()?;
         let filter = self.comparison(name)?;
-        let problem = "an image's id is only compared with texts, by =, !=, in, contains or begins with; for an attribute of that name, write `id`";
+        let problem = "an image's id is only compared with texts, by =, !=, in, has words or begins with; for an attribute of that name, write `id`";
         if is_id {
             on_ids(filter).ok_or_else(|| Problem::at(at, problem))
         } else {
@@ -264,8 +273,14 @@ impl Parser {
         if self.took_word("within") {
             return self.circle(name);
         }
-        if self.took_word("contains") {
-            return Ok(contains(name, self.text()?));
+        if self.is_substring_operator() {
+            return Err(Problem::at(self.tokens[self.next].0, NO_SUBSTRING_OPERATOR));
+        }
+        if self.took_word("has") {
+            if !self.took_word("words") {
+                return Err(self.expected("\"words\""));
+            }
+            return Ok(has_words(name, self.text()?));
         }
         if self.took_word("begins") || self.took_word("starts") {
             return if self.took_word("with") {
@@ -278,6 +293,9 @@ impl Parser {
             return Ok(any_value(name, self.values()?));
         }
         if self.took_word("not") {
+            if self.is_substring_operator() {
+                return Err(Problem::at(self.tokens[self.next].0, NO_SUBSTRING_OPERATOR));
+            }
             return match self.took_word("in") {
                 true => Ok(not(any_value(name, self.values()?))),
                 false => Err(self.expected("\"in\"")),

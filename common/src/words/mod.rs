@@ -44,10 +44,10 @@ pub fn indexed(value: &AttributeValue) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Whether `texts` together have all words of `wanted`, which has some.
-pub fn contain<'a>(texts: impl Iterator<Item = &'a str>, wanted: &str) -> bool {
+/// Returns whether `texts` together have all words of `wanted`. Returns false if `wanted` has no words.
+pub fn has_all<'a>(texts: impl Iterator<Item = &'a str>, wanted: &str) -> bool {
     let mut lacking = asked(wanted);
     let has_words = !lacking.is_empty();
-    texts.for_each(|text| written(text, |word| lacking.retain(|own| own != word)));
+    texts.for_each(|text| written(text, |word| lacking.retain(|missing| missing != word)));
     has_words && lacking.is_empty()
 }

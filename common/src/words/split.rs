@@ -137,7 +137,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::words::contain;
+    use crate::words::has_all;
 
     #[test]
     fn words_end_at_signs_and_digits() {
@@ -157,19 +157,19 @@ mod tests {
 
     #[test]
     fn joined_words_and_parts_of_an_unspaced_text_are_found() {
-        assert!(contain(
+        assert!(has_all(
             ["A T-Shirt", "photo\u{2010}synthesis"].into_iter(),
             "tshirt photosynthesis synthesis"
         ));
-        let has = |wanted| contain(["我的猫在睡觉"].into_iter(), wanted);
+        let has = |wanted| has_all(["我的猫在睡觉"].into_iter(), wanted);
         assert!(has("猫") && has("睡觉") && has("猫在睡") && !has("觉睡") && !has("狗") && !has("!"));
     }
 
     proptest! {
         #[test]
-        fn each_text_contains_itself(text in "\\PC{0,80}") {
+        fn each_text_has_its_own_words(text in "\\PC{0,80}") {
             let words = asked(&text);
-            prop_assert_eq!(contain([text.as_str()].into_iter(), &text), !words.is_empty());
+            prop_assert_eq!(has_all([text.as_str()].into_iter(), &text), !words.is_empty());
             prop_assert!(words.iter().all(|word| (1..=MAX_WORD_BYTES).contains(&word.len())));
         }
     }

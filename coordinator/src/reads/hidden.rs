@@ -5,7 +5,7 @@ use std::sync::Arc;
 use omma_common::duplicates::stand_ins::{Vacancies, asks_for_hidden, conditions_on_hidden};
 use omma_common::duplicates::state::HIDDEN;
 use omma_common::error::ApiError;
-use omma_common::filter::{all_of, any_contains, exists};
+use omma_common::filter::{all_of, any_has_words, exists};
 use omma_common::limits::MAX_JOB_FILTER_BYTES;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1::Filter;
@@ -86,7 +86,7 @@ pub(crate) async fn within(
             filter
                 .into_iter()
                 .cloned()
-                .chain([any_contains(&words.attributes, &text)]),
+                .chain([any_has_words(&words.attributes, &text)]),
         );
         selections.extend([(Some(with_all), None), (filter.cloned(), Some(words))]);
     }
@@ -99,7 +99,7 @@ pub(crate) async fn within(
 
 fn is_by_filing(filter: &Filter) -> bool {
     let is_by_text = |(leaf, is_negated): (&Condition, bool)| {
-        !is_negated && matches!(leaf, Condition::Contains(_) | Condition::BeginsWith(_))
+        !is_negated && matches!(leaf, Condition::HasWords(_) | Condition::BeginsWith(_))
     };
     leaves(filter).into_iter().any(is_by_text)
         || attributes(filter, false)

@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use omma_common::error::{ApiError, Reason};
-use omma_common::filter::{all_of, any_contains, any_of};
+use omma_common::filter::{all_of, any_has_words, any_of};
 use omma_common::schema::FieldView;
 use omma_common::{duplicates, plan};
 use omma_proto::internal::v1::{Collapse, GroupQuery, ScoreScale};
@@ -35,7 +35,7 @@ pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query)
         .iter()
         .filter(|_| text_weight > 0.0)
         .filter_map(reading::as_written);
-    let written = written.map(|date| any_contains(&words::searched(reader.collection), date));
+    let written = written.map(|date| any_has_words(&words::searched(reader.collection), date));
     let period = period.map(|taken| any_of(written.chain([taken])));
     Ok(Plan {
         reading,

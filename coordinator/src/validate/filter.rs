@@ -75,7 +75,7 @@ pub(crate) fn attributes(filter: &Filter, negated: bool) -> BTreeSet<String> {
         Condition::In(c) => Some(c.attribute.clone()),
         Condition::Range(c) => Some(c.attribute.clone()),
         Condition::Exists(c) => Some(c.attribute.clone()),
-        Condition::Contains(c) | Condition::BeginsWith(c) => Some(c.attribute.clone()).filter(|name| name != words::ID),
+        Condition::HasWords(c) | Condition::BeginsWith(c) => Some(c.attribute.clone()).filter(|name| name != words::ID),
         Condition::Within(c) => Some(format!("{}.latitude", c.attribute)),
         Condition::Ids(_) | Condition::Text(_) | Condition::Not(_) | Condition::AllOf(_) | Condition::AnyOf(_) => None,
     };
@@ -180,7 +180,7 @@ impl Reader<'_> {
             Condition::Range(c) => range(&at("range"), c)?,
             Condition::Exists(c) => attribute(&at("exists"), &c.attribute)?,
             Condition::Within(c) => circle(&at("within"), c)?,
-            Condition::Contains(c) => contains(&at("contains"), c)?,
+            Condition::HasWords(c) => has_words(&at("has_words"), c)?,
             Condition::BeginsWith(c) => begins_with(&at("begins_with"), c)?,
         }
         self.bytes += filter.encoded_len();
@@ -325,7 +325,7 @@ fn attribute_or_id(field: &str, name: &str) -> Result<(), ApiError> {
     }
 }
 
-fn contains(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
+fn has_words(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
     attribute_or_id(field, attribute)?;
     let field = format!("{field}.text");
     validate::bytes_at_most(

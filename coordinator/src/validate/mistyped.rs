@@ -72,7 +72,7 @@ pub(crate) fn under_negations(filter: &Filter) -> Vec<(String, Filter)> {
                     .map(|(Upper::LessThan(value) | Upper::AtMost(value))| value);
                 (&range.attribute, lower.chain(upper).collect())
             }
-            Condition::Contains(own) | Condition::BeginsWith(own) if !own.attribute.is_empty() => {
+            Condition::HasWords(own) | Condition::BeginsWith(own) if !own.attribute.is_empty() => {
                 (&own.attribute, vec![&text])
             }
             _ => continue,

@@ -95,7 +95,7 @@ async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
         .store("photos", [images()?, gone.collect()].concat(), PATIENCE)
         .await?;
     three.kill(2)?;
-    omma.delete_matching("photos", filter::parse("id contains 'zorbix'")?, |_| {})
+    omma.delete_matching("photos", filter::parse("id has words 'zorbix'")?, |_| {})
         .await?;
     three.restart(2)?;
     three.wait_converged(PATIENCE).await?;
@@ -206,10 +206,10 @@ async fn better_matches_come_first_and_say_what_has_matched() -> Result<()> {
 
     for (condition, count) in [
         ("id begins with 'trip-1/'", 15),
-        ("id contains '0417 img'", 1),
+        ("id has words '0417 img'", 1),
         ("keywords begins with 'Zorbix'", 10),
-        ("keywords contains 'zorbix'", 5),
-        ("not keywords contains 'BRULEE'", 25),
+        ("keywords has words 'zorbix'", 5),
+        ("not keywords has words 'BRULEE'", 25),
     ] {
         let options = ListOptions {
             filter: Some(filter::text(condition, [])),
@@ -221,7 +221,7 @@ async fn better_matches_come_first_and_say_what_has_matched() -> Result<()> {
             "{condition}"
         );
     }
-    for everything in ["id contains '*'", "id begins with ''", "not brand contains ''"] {
+    for everything in ["id has words '*'", "id begins with ''", "not brand has words ''"] {
         ensure!(
             omma.delete_matching("named", filter::text(everything, []), |_| {})
                 .await
@@ -267,7 +267,7 @@ async fn a_hidden_copy_is_found_by_a_name_that_only_it_has() -> Result<()> {
     home.says("duplicates hide Zorbix.jpg", "")?;
     let omma = home.client().await?;
     let filtered = Query {
-        filter: Some(filter::parse("id contains 'zorbix'")?),
+        filter: Some(filter::parse("id has words 'zorbix'")?),
         ..query::text("a ship", 1)
     };
     let by_words = ["zorbix", "zorb", "zorbiz", "zorbix ship", "zorbix.jpg"].map(|text| query::text(text, 1));

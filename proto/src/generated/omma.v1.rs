@@ -347,7 +347,7 @@ pub mod filter {
         #[prost(message, tag = "7")]
         Not(::prost::alloc::boxed::Box<super::Filter>),
         /// A filter as text, such as "colour = 'red' and price < $most". It has =, !=, <, <=, >, >=, between, in (…), in $list,
-        /// exists(…), contains, begins with, within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
+        /// exists(…), has words, begins with, within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
         /// it cannot change what the other parts mean. An empty text is no filter: it may stand alone, or in all_of.
         #[prost(string, tag = "8")]
         Text(::prost::alloc::string::String),
@@ -355,10 +355,11 @@ pub mod filter {
         Within(super::WithinCondition),
         #[prost(message, tag = "10")]
         Ids(super::IdCondition),
-        /// A string, or the strings of a list together, have all words of the text, in any order. Case and accents do not matter, and
-        /// words end at signs and where letters meet digits. The first 8 KiB of an attribute count. The text has 1 to 32 words.
+        /// A string, or the strings of a list together, have all words of the text, in any order. This is not a substring match:
+        /// case, accents and punctuation are ignored, so "2019-07-03" also matches "2019-03-07". Words end at punctuation and where
+        /// letters meet digits. Only the first 8 KiB of an attribute are searched. The text has 1 to 32 words.
         #[prost(message, tag = "13")]
-        Contains(super::TextCondition),
+        HasWords(super::TextCondition),
         /// A string, or one of a list, begins with exactly these bytes: 1 to 128, or for ids up to 256.
         #[prost(message, tag = "14")]
         BeginsWith(super::TextCondition),

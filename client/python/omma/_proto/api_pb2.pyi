@@ -461,7 +461,7 @@ class GroupFailure(_message.Message):
     def __init__(self, group_id: _Optional[int] = ..., code: _Optional[int] = ..., message: _Optional[str] = ...) -> None: ...
 
 class Filter(_message.Message):
-    __slots__ = ("equals", "range", "exists", "all_of", "any_of", "text", "within", "ids", "contains", "begins_with", "parameters", "list_parameters")
+    __slots__ = ("equals", "range", "exists", "all_of", "any_of", "text", "within", "ids", "has_words", "begins_with", "parameters", "list_parameters")
     class ParametersEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -486,7 +486,7 @@ class Filter(_message.Message):
     TEXT_FIELD_NUMBER: _ClassVar[int]
     WITHIN_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
-    CONTAINS_FIELD_NUMBER: _ClassVar[int]
+    HAS_WORDS_FIELD_NUMBER: _ClassVar[int]
     BEGINS_WITH_FIELD_NUMBER: _ClassVar[int]
     PARAMETERS_FIELD_NUMBER: _ClassVar[int]
     LIST_PARAMETERS_FIELD_NUMBER: _ClassVar[int]
@@ -498,11 +498,11 @@ class Filter(_message.Message):
     text: str
     within: WithinCondition
     ids: IdCondition
-    contains: TextCondition
+    has_words: TextCondition
     begins_with: TextCondition
     parameters: _containers.MessageMap[str, AttributeValue]
     list_parameters: _containers.MessageMap[str, ValueList]
-    def __init__(self, equals: _Optional[_Union[EqualsCondition, _Mapping]] = ..., range: _Optional[_Union[RangeCondition, _Mapping]] = ..., exists: _Optional[_Union[ExistsCondition, _Mapping]] = ..., all_of: _Optional[_Union[FilterList, _Mapping]] = ..., any_of: _Optional[_Union[FilterList, _Mapping]] = ..., text: _Optional[str] = ..., within: _Optional[_Union[WithinCondition, _Mapping]] = ..., ids: _Optional[_Union[IdCondition, _Mapping]] = ..., contains: _Optional[_Union[TextCondition, _Mapping]] = ..., begins_with: _Optional[_Union[TextCondition, _Mapping]] = ..., parameters: _Optional[_Mapping[str, AttributeValue]] = ..., list_parameters: _Optional[_Mapping[str, ValueList]] = ..., **kwargs) -> None: ...
+    def __init__(self, equals: _Optional[_Union[EqualsCondition, _Mapping]] = ..., range: _Optional[_Union[RangeCondition, _Mapping]] = ..., exists: _Optional[_Union[ExistsCondition, _Mapping]] = ..., all_of: _Optional[_Union[FilterList, _Mapping]] = ..., any_of: _Optional[_Union[FilterList, _Mapping]] = ..., text: _Optional[str] = ..., within: _Optional[_Union[WithinCondition, _Mapping]] = ..., ids: _Optional[_Union[IdCondition, _Mapping]] = ..., has_words: _Optional[_Union[TextCondition, _Mapping]] = ..., begins_with: _Optional[_Union[TextCondition, _Mapping]] = ..., parameters: _Optional[_Mapping[str, AttributeValue]] = ..., list_parameters: _Optional[_Mapping[str, ValueList]] = ..., **kwargs) -> None: ...
 
 class ValueList(_message.Message):
     __slots__ = ("values",)

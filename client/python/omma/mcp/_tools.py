@@ -21,7 +21,8 @@ _MAX_FILE_BYTES = 64 << 20
 
 _FILTER = (
     "Such as: price < 10 and colour in ('red', 'blue') and taken >= 2024-05-01 and not exists(sold). It also has or, !=, "
-    "parentheses, id = 'a.jpg', and: place within 5 km of (48.14, 11.58)"
+    "parentheses, id = 'a.jpg', title has words 'red kettle' (whole words in any order), folder begins with '2024/', "
+    "and: place within 5 km of (48.14, 11.58)"
 )
 _Filter: TypeAlias = Annotated[str, Field(description=_FILTER)]
 _Limit: TypeAlias = Annotated[int, Field(ge=1, le=_MAX_IMAGES, description="The most images to return")]

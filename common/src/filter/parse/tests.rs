@@ -60,6 +60,10 @@ fn everything_in_the_grammar_is_understood() {
         ),
         ("a in ('x', \"y\")", is_in("a", [string("x"), string("y")])),
         ("a not in (1)", not(is_in("a", [integer(1)]))),
+        ("a HAS words 'x y'", has_words("a", "x y")),
+        ("not id has words 'x'", not(has_words(words::ID, "x"))),
+        ("has has words 'words'", has_words("has", "words")),
+        ("contains = 1", equals("contains", integer(1))),
         ("not exists(sold)", not(exists("sold"))),
         ("exists = 'exists'", equals("exists", string("exists"))),
         ("`odd name, and` = 'it\\'s'", equals("odd name, and", string("it's"))),
@@ -106,6 +110,7 @@ fn errors_point_at_the_place() {
             16,
             "a number and a time cannot be compared",
         ),
+        ("a has 'x'", 6, "expected \"words\""),
         ("a = 1 && b = 2", 6, "unexpected '&'"),
         ("not", 3, "the name of an attribute"),
         ("and = 1", 0, "the name of an attribute"),
@@ -117,6 +122,20 @@ fn errors_point_at_the_place() {
     }
     let shown = parse("größe = rot").unwrap_err().to_string();
     assert!(shown.ends_with("\n  größe = rot\n          ^"), "{shown}");
+}
+
+#[test]
+fn substring_operators_are_rejected_with_the_alternatives() {
+    for name in ["id", "title", "not title", "a = 1 or `odd name`"] {
+        for operator in ["contains", "CONTAINS", "not contains", "like", "not like", "ILIKE"] {
+            let text = format!("{name} {operator} '2019-07-03'");
+            let message = parse(&text).unwrap_err().to_string();
+
+            for alternative in ["`has words`", "`begins with`", "`=`"] {
+                assert!(message.contains(alternative), "{text}: {message}");
+            }
+        }
+    }
 }
 
 #[test]

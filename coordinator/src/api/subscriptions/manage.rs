@@ -160,7 +160,7 @@ async fn compared(reader: GroupReader<'_>, query: &pb::Query) -> Result<Subscrip
         search::plan_literally(reader, QUERY, query).await.map_err(of_request)?,
     );
     if let Some(word) = plan.unknown_words.first() {
-        let advice = "a subscription compares what pictures show, so ask for names and texts with a filter such as keywords contains '…'";
+        let advice = "a subscription compares what pictures show, so ask for names and texts with a filter such as keywords has words '…'";
         return Err(ApiError::field(
             "text",
             format!("has a word that the model does not know: {word:.40?}; {advice}"),

@@ -59,8 +59,8 @@ async function facetsOf(info, ids, filter) {
 /** The names of attributes in a filter: words that are neither quoted values nor keywords.
  * @param {string} filter */
 function namesIn(filter) {
-  const parts = filter.replace(/\s+within\s+\S+\s+\w+\s+of\b/gi, '.latitude').matchAll(/'(?:\\.|[^'])*'|"(?:\\.|[^"])*"|`((?:\\.|[^`])*)`|[\d.+-][^\s(),=<>!"'`]*|([\p{L}_][\p{L}\p{N}_.:-]*)/gsu);
-  const names = [...parts].map(([, quoted, word]) => quoted?.replace(/\\(.)/gs, '$1') ?? (/^(and|or|not|in|id|between|exists|contains|begins|with|true|false)$/i.test(word) ? '' : word));
+  const parts = filter.replace(/\s+within\s+\S+\s+\w+\s+of\b/gi, '.latitude').replace(/\s+(has\s+words|(begins|starts)\s+with)\b/gi, ' = ').matchAll(/'(?:\\.|[^'])*'|"(?:\\.|[^"])*"|`((?:\\.|[^`])*)`|[\d.+-][^\s(),=<>!"'`]*|([\p{L}_][\p{L}\p{N}_.:-]*)/gsu);
+  const names = [...parts].map(([, quoted, word]) => quoted?.replace(/\\(.)/gs, '$1') ?? (/^(and|or|not|in|id|between|exists|true|false)$/i.test(word) ? '' : word));
   return [...new Set(names.filter(Boolean))];
 }
 

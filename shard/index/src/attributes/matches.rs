@@ -32,10 +32,10 @@ pub fn matches(filter: &Filter, id: &str, attributes: &BTreeMap<String, Attribut
         Some(Condition::Ids(c)) => c.ids.iter().any(|wanted| wanted == id),
         Some(Condition::Exists(c)) => attributes.contains_key(&c.attribute),
         Some(Condition::Within(circle)) => super::places::matches(circle, attributes),
-        Some(Condition::Contains(c)) if c.attribute == ID => words::contain([id].into_iter(), &c.text),
-        Some(Condition::Contains(c)) => attributes
+        Some(Condition::HasWords(c)) if c.attribute == ID => words::has_all([id].into_iter(), &c.text),
+        Some(Condition::HasWords(c)) => attributes
             .get(&c.attribute)
-            .is_some_and(|own| words::contain(words::indexed(own), &c.text)),
+            .is_some_and(|own| words::has_all(words::indexed(own), &c.text)),
         Some(Condition::BeginsWith(c)) if c.attribute == ID => id.starts_with(&c.text),
         Some(Condition::BeginsWith(c)) => attributes
             .get(&c.attribute)

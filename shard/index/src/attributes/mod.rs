@@ -256,7 +256,7 @@ impl AttributeIndex {
             Some(Condition::Range(c)) => column(&c.attribute).map(|f| f.within(c, count)).unwrap_or_default(),
             Some(Condition::Exists(c)) => column(&c.attribute).map(Column::present).unwrap_or_default(),
             Some(Condition::Within(circle)) => places::rows(circle, column),
-            Some(Condition::Contains(c)) => column(&c.attribute)
+            Some(Condition::HasWords(c)) => column(&c.attribute)
                 .map(|f| f.texts.containing(&c.text))
                 .unwrap_or_default(),
             Some(Condition::BeginsWith(c)) if c.attribute == ID => self

@@ -94,7 +94,7 @@ pub(crate) fn filter(rng: &mut StdRng, depth: usize) -> Filter {
                 text: ["re", "red", "green red"].choose(rng).unwrap().to_string(),
             };
             if rng.random() {
-                Condition::Contains(own)
+                Condition::HasWords(own)
             } else {
                 Condition::BeginsWith(own)
             }
