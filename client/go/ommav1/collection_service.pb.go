@@ -152,7 +152,8 @@ type Collection struct {
 	// URL of the original pictures, for people: "https://…/{id}", where {id} stands for the image's id. May be empty.
 	PictureUrl string `protobuf:"bytes,8,opt,name=picture_url,json=pictureUrl,proto3" json:"picture_url,omitempty"`
 	// Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-	// without the attribute, or with another type, do not expire. At most 256 bytes. Empty: no image expires.
+	// without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
+	// At most 256 bytes. Empty: no image expires.
 	ExpiryAttribute string `protobuf:"bytes,9,opt,name=expiry_attribute,json=expiryAttribute,proto3" json:"expiry_attribute,omitempty"`
 	// Changes with every image that is added, changed or deleted: if it is the same as before, so are all images. Only
 	// returned by GetCollection, and empty while a shard group has no leader.
@@ -834,7 +835,8 @@ func (*DeleteCollectionResponse) Descriptor() ([]byte, []int) {
 type UpdateCollectionRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// See Collection.expiry_attribute. Empty: images no longer expire. Absent: unchanged.
+	// See Collection.expiry_attribute. Empty: images no longer expire. Absent: unchanged. Rejected if a stored image
+	// has a value in this attribute that is not a timestamp.
 	ExpiryAttribute *string `protobuf:"bytes,2,opt,name=expiry_attribute,json=expiryAttribute,proto3,oneof" json:"expiry_attribute,omitempty"`
 	// See CreateCollectionRequest.picture_url. Absent: unchanged.
 	PictureUrl *string `protobuf:"bytes,3,opt,name=picture_url,json=pictureUrl,proto3,oneof" json:"picture_url,omitempty"`

@@ -12,18 +12,39 @@ use omma_proto::v1::attribute_value::Kind;
 
 use super::at_most;
 use crate::Limits;
+use crate::cluster_map::Collection;
 
 /// Checks the attributes of a put or an update.
 pub(super) fn of_caller(
     field: &str,
     given: &BTreeMap<String, AttributeValue>,
-    schema: Schema,
+    collection: &Collection,
     limits: &Limits,
 ) -> Result<(), ApiError> {
     attributes(field, given, limits)?;
     list_strings(field, given, limits)?;
     name_lengths(field, given)?;
-    reserved_names(field, given, schema)
+    reserved_names(field, given, collection.schema())?;
+    expiry_time(field, given, &collection.entry.expiry_attribute)
+}
+
+/// Rejects a value of the expiry attribute that is not a timestamp, because the image would never expire.
+///
+/// Restores are exempt: a backup must be restorable whatever it contains.
+fn expiry_time(field: &str, given: &BTreeMap<String, AttributeValue>, expiry_attribute: &str) -> Result<(), ApiError> {
+    let found = match given.get(expiry_attribute).and_then(|value| value.kind.as_ref()) {
+        None | Some(Kind::TimestampValue(_)) => return Ok(()),
+        Some(Kind::StringValue(_)) => "a string",
+        Some(Kind::IntegerValue(_) | Kind::FloatValue(_)) => "a number",
+        Some(Kind::BoolValue(_)) => "a boolean",
+        Some(Kind::StringListValue(_)) => "a list",
+    };
+
+    let problem = format!(
+        "is the expiry attribute and must be a time, not {found}: send {{\"time\": \"2030-01-31T12:00:00Z\"}} in JSON, \
+         2030-01-31T12:00:00Z on the command line, timestamp_value in gRPC, or a datetime or Date in a client library"
+    );
+    Err(ApiError::field(format!("{field}[{expiry_attribute:?}]"), problem))
 }
 
 /// Checks the attributes of a new image.
@@ -142,5 +163,80 @@ pub(super) fn attribute(value: &AttributeValue) -> Result<(), &'static str> {
             Err("is not between the years 1 and 9999")
         }
         Some(_) => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_proto::attributes::{boolean, float, integer, string, strings, timestamp};
+    use omma_proto::v1::new_image::Content;
+    use omma_proto::v1::{AttributeUpdate, BackupImage, BackupValue, NewImage};
+
+    use super::*;
+    use crate::validate::{self, images, updates, values};
+
+    /// Validates a write of `value` to the attribute `name` as a put, an update by id, and an update by filter.
+    fn validate_writes(collection: &Collection, name: &str, value: &AttributeValue) -> [Result<(), ApiError>; 3] {
+        let limits = Limits::default();
+        let attributes = BTreeMap::from([(name.to_owned(), value.clone())]);
+        let mut image = NewImage {
+            id: "a".into(),
+            content: Some(Content::Picture(vec![1].into())),
+            attributes: attributes.clone(),
+            ..NewImage::default()
+        };
+        let update = AttributeUpdate {
+            id: "a".into(),
+            set: attributes,
+            ..AttributeUpdate::default()
+        };
+
+        [
+            images::image("image", &mut image, collection, &limits),
+            updates::read(std::slice::from_ref(&update), collection, &limits).map(drop),
+            updates::change(&update, collection, &limits),
+        ]
+    }
+
+    #[test]
+    fn only_a_restore_may_store_an_expiry_value_that_is_not_a_time() {
+        let mut collection = validate::tests::collection(2);
+        collection.entry.expiry_attribute = "until".into();
+
+        for result in validate_writes(&collection, "until", &timestamp(prost_types::Timestamp::default())) {
+            result.unwrap();
+        }
+
+        let time = "2020-01-01T00:00:00Z";
+        for value in [
+            string(time),
+            string(""),
+            strings([time]),
+            integer(1_577_836_800),
+            float(1.5),
+            boolean(false),
+        ] {
+            for result in validate_writes(&collection, "until", &value) {
+                let message = result.unwrap_err().message;
+                assert!(
+                    message.contains("until") && message.contains(r#"{"time": "#),
+                    "{message}"
+                );
+            }
+            for result in validate_writes(&collection, "other", &value) {
+                result.unwrap();
+            }
+
+            let attributes = [("until".to_owned(), value)].into();
+            let backup = BackupImage {
+                id: "a".into(),
+                values: vec![BackupValue {
+                    field: "omma.attributes".into(),
+                    value: omma_common::schema::values::of_attributes(attributes, bytes::Bytes::new()),
+                }],
+                ..BackupImage::default()
+            };
+            values::backup_image("image", &backup, &collection, &Limits::default()).unwrap();
+        }
     }
 }

@@ -46,12 +46,7 @@ pub(crate) fn image(
     limits: &Limits,
 ) -> Result<(), ApiError> {
     new_id(&format!("{path}.id"), &image.id, limits)?;
-    of_caller(
-        &format!("{path}.attributes"),
-        &image.attributes,
-        collection.schema(),
-        limits,
-    )?;
+    of_caller(&format!("{path}.attributes"), &image.attributes, collection, limits)?;
     of_file(&format!("{path}.file_attributes"), &image.file_attributes)?;
     if !image.file_attributes.is_empty() && !matches!(image.content, Some(Content::Picture(_))) {
         return Err(ApiError::field(format!("{path}.file_attributes"), "need a picture"));

@@ -7,7 +7,6 @@ use omma_common::duplicates::state::HIDDEN;
 use omma_common::error::ApiError;
 use omma_common::file_attributes::BOXES;
 use omma_common::limits::{MAX_ATTRIBUTES, MAX_IDS};
-use omma_common::schema::Schema;
 use omma_proto::internal::v1::AttributeLimits;
 use omma_proto::v1::{AttributeUpdate, Filter};
 use prost::Message;
@@ -15,6 +14,7 @@ use prost::Message;
 use super::attributes::{of_caller, of_file, reserved_name};
 use super::images::MAX_ETAG_BYTES;
 use super::{all, at_most, attribute_name, bytes_at_most, count, filter, image_id};
+use crate::cluster_map::Collection;
 use crate::config::Limits;
 
 const MAX_CONDITION_BYTES: usize = 4 << 10;
@@ -33,7 +33,7 @@ pub(crate) fn limits_of_image(limits: &Limits) -> AttributeLimits {
 /// Checks the updates of one request, and returns them with their conditions parsed.
 pub(crate) fn read(
     given: &[AttributeUpdate],
-    schema: Schema,
+    collection: &Collection,
     limits: &Limits,
 ) -> Result<Vec<AttributeUpdate>, ApiError> {
     count("updates", given.len(), "ids", MAX_IDS)?;
@@ -53,7 +53,7 @@ pub(crate) fn read(
     all(given.iter().enumerate().map(|(i, update)| {
         let checked = match seen.insert(&update.id, i) {
             Some(first) => Err(ApiError::field("id", format!("is the same as updates[{first}].id"))),
-            None => one(update, schema, limits).map(|parsed| updates.push(parsed)),
+            None => one(update, collection, limits).map(|parsed| updates.push(parsed)),
         };
         // Writing the paths of valid fields, too, would cost more than checking them.
         checked.map_err(|mut error| {
@@ -70,7 +70,7 @@ pub(crate) fn read(
     Ok(updates)
 }
 
-fn one(update: &AttributeUpdate, schema: Schema, limits: &Limits) -> Result<AttributeUpdate, ApiError> {
+fn one(update: &AttributeUpdate, collection: &Collection, limits: &Limits) -> Result<AttributeUpdate, ApiError> {
     image_id("id", &update.id)?;
     bytes_at_most("if_match", update.if_match.len(), "etag bytes", MAX_ETAG_BYTES)?;
     of_file("file_attributes", &update.file_attributes)?;
@@ -81,7 +81,7 @@ fn one(update: &AttributeUpdate, schema: Schema, limits: &Limits) -> Result<Attr
         ));
     }
     let condition = condition(update.condition.as_ref())?;
-    change(update, schema, limits)?;
+    change(update, collection, limits)?;
     Ok(AttributeUpdate {
         condition,
         ..update.clone()
@@ -116,7 +116,7 @@ fn condition(given: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
 }
 
 /// Checks what an update sets and removes.
-pub(crate) fn change(update: &AttributeUpdate, schema: Schema, limits: &Limits) -> Result<(), ApiError> {
+pub(crate) fn change(update: &AttributeUpdate, collection: &Collection, limits: &Limits) -> Result<(), ApiError> {
     let AttributeUpdate {
         set,
         remove,
@@ -124,11 +124,11 @@ pub(crate) fn change(update: &AttributeUpdate, schema: Schema, limits: &Limits) 
         file_attributes,
         ..
     } = update;
-    of_caller("set", set, schema, limits)?;
+    of_caller("set", set, collection, limits)?;
     at_most("remove", ["has", "entries"], remove.len(), "attributes", MAX_ATTRIBUTES)?;
     for name in remove {
         attribute_name("remove", name)?;
-        reserved_name("remove", name, schema)?;
+        reserved_name("remove", name, collection.schema())?;
         if set.contains_key(name) {
             return Err(ApiError::field("remove", format!("has {name:?}, which is also in set")));
         }

@@ -4957,7 +4957,8 @@ pub struct Collection {
     #[prost(string, tag = "8")]
     pub picture_url: ::prost::alloc::string::String,
     /// Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-    /// without the attribute, or with another type, do not expire. At most 256 bytes. Empty: no image expires.
+    /// without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
+    /// At most 256 bytes. Empty: no image expires.
     #[prost(string, tag = "9")]
     pub expiry_attribute: ::prost::alloc::string::String,
     /// Changes with every image that is added, changed or deleted: if it is the same as before, so are all images. Only
@@ -5220,7 +5221,8 @@ impl ::prost::Name for DeleteCollectionResponse {
 pub struct UpdateCollectionRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// See Collection.expiry_attribute. Empty: images no longer expire. Absent: unchanged.
+    /// See Collection.expiry_attribute. Empty: images no longer expire. Absent: unchanged. Rejected if a stored image
+    /// has a value in this attribute that is not a timestamp.
     #[prost(string, optional, tag = "2")]
     pub expiry_attribute: ::core::option::Option<::prost::alloc::string::String>,
     /// See CreateCollectionRequest.picture_url. Absent: unchanged.

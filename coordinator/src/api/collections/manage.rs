@@ -13,7 +13,7 @@ use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRefusal};
 use omma_proto::v1 as pb;
 
-use super::define;
+use super::{define, expiry};
 use crate::api::call::propose::{Done, change, propose, refresh_map};
 use crate::api::call::refusals::{not_created, refused};
 use crate::api::call::request_id::identity;
@@ -159,16 +159,10 @@ pub(crate) async fn update(
     validate::target_recall("target_recall", target_recall)?;
     validate::text_attributes("text_attributes", &values)?;
     let text_attributes = (clear_text_attributes || !values.is_empty()).then_some(pb::StringList { values });
-    let map = context.cluster().map().await?;
-    let namesake = map
-        .collection(&name)
-        .and_then(|known| known.schema().with_attribute(expiry_attribute.as_ref()?));
-    if namesake.is_some() {
-        return Err(ApiError::field(
-            "expiry_attribute",
-            "is the name of a field that Omma computes: choose another",
-        ));
+    if let Some(attribute) = expiry_attribute.as_deref().filter(|attribute| !attribute.is_empty()) {
+        expiry::check_new_attribute(&context, &name, attribute).await?;
     }
+
     let update = node::UpdateCollection {
         name: name.clone(),
         expiry_attribute,

@@ -2,6 +2,7 @@
 
 pub(super) mod aliases;
 pub(super) mod define;
+mod expiry;
 pub(super) mod fields;
 pub(super) mod learn;
 pub(super) mod manage;

@@ -91,7 +91,7 @@ pub(crate) async fn update_matching_images(
         remove: request.remove.clone(),
         ..Default::default()
     };
-    updates::change(&update, collection.schema(), limits)?;
+    updates::change(&update, &collection, limits)?;
     let reader = GroupReader {
         context: &context,
         collection: &collection,

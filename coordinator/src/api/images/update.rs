@@ -25,7 +25,7 @@ pub(crate) async fn update_attributes(
     request: Arc<pb::UpdateAttributesRequest>,
 ) -> Result<pb::UpdateAttributesResponse, ApiError> {
     let write = WriteId::new(&context, &request.collection, &request.request_id)?;
-    let all = updates::read(&request.updates, collection.schema(), &context.coordinator.limits)?;
+    let all = updates::read(&request.updates, &collection, &context.coordinator.limits)?;
     let limits = Some(updates::limits_of_image(&context.coordinator.limits));
     let request_of = |updates| node::PutImagesRequest {
         updates,

@@ -37,7 +37,8 @@ const SHAPES: [Shape; 9] = [
         )]
         .into()
     },
-    |_, until| [(until.to_owned(), string("2001-01-01T00:00:00Z"))].into(),
+    // A string that looks like a time must stay a string.
+    |_, _| [("created".to_owned(), string("2001-01-01T00:00:00Z"))].into(),
 ];
 
 fn one_of<T: Clone, const N: usize>(rng: &mut StdRng, choices: [T; N]) -> T {

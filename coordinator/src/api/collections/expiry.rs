@@ -1,0 +1,54 @@
+//! Checks that an attribute can become the expiry attribute of an existing collection.
+
+use omma_common::error::ApiError;
+use omma_common::filter::{all_of, at_least, exists, not};
+use omma_proto::attributes::timestamp;
+use prost_types::Timestamp;
+
+use crate::context::Context;
+use crate::reads::count::count;
+use crate::router::GroupReader;
+use crate::scatter::freshness::Freshness;
+
+/// 0001-01-01, the earliest time that an attribute can have.
+const EARLIEST_TIME: Timestamp = Timestamp {
+    seconds: -62_135_596_800,
+    nanos: 0,
+};
+
+/// Checks `attribute` as the new expiry attribute of the collection `name`.
+///
+/// # Errors
+/// Fails if a computed field has that name, if a stored image has a value in it that is not a time and so would never
+/// expire, or if the images cannot be counted.
+pub(super) async fn check_new_attribute(context: &Context, name: &str, attribute: &str) -> Result<(), ApiError> {
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    // The metadata leader reports an unknown collection, or an alias.
+    let Some(collection) = map.collection(name).filter(|found| found.entry.name == name) else {
+        return Ok(());
+    };
+    if collection.entry.expiry_attribute == attribute {
+        return Ok(());
+    }
+    if collection.schema().with_attribute(attribute).is_some() {
+        let problem = "is the name of a field that Omma computes: choose another";
+        return Err(ApiError::field("expiry_attribute", problem));
+    }
+
+    let reader = GroupReader {
+        context,
+        collection,
+        freshness: &Freshness::linearizable(),
+    };
+    let is_not_a_time = all_of([exists(attribute), not(at_least(attribute, timestamp(EARLIEST_TIME)))]);
+    let image_count = count(reader, Some(&is_not_a_time), &[], 0).await?.image_count;
+    if image_count == 0 {
+        return Ok(());
+    }
+
+    let problem = format!(
+        "names an attribute that is not a time in {image_count} of the stored images, which would never expire: first set it to a \
+         time or remove it in the images that match the filter exists(`{attribute}`) and not `{attribute}` >= 0001-01-01"
+    );
+    Err(ApiError::field("expiry_attribute", problem))
+}
