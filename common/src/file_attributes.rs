@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 pub(crate) use self::dates::differ_by_zone;
 pub use self::dates::{CREATED, GUESSED, SOURCE, UTC};
 use crate::boxes;
-use crate::limits::{MAX_BOXES, MAX_INDEXED_TEXT_BYTES};
+use crate::limits::{MAX_BOXES, MAX_EXTRACTED_TEXT_BYTES};
 
 /// Values by their names.
 pub type Attributes = BTreeMap<String, AttributeValue>;
@@ -36,6 +36,9 @@ const EVIDENCE: &str = "evidence.";
 pub const IDENTITY: &str = "evidence.identity";
 /// Names and digests of what the sidecars say, and Omma does not read. The file's own are in `evidence.notes`.
 pub const SIDECAR_NOTES: &str = "evidence.sidecar_notes";
+/// Marks the file attributes of a write as read from the file system and sidecars by `omma index`, which reads them again
+/// when it renames or re-encodes the image. The marker itself is not stored.
+pub const FROM_INDEXER: &str = "evidence.from_indexer";
 /// The BLAKE3 digest of the whole file, in hex, if the image's picture is a smaller copy or a part of it.
 pub const FILE_DIGEST: &str = "file_digest";
 /// The file was not there when its folder was last indexed.
@@ -58,7 +61,7 @@ enum Type {
     Boxes,
 }
 
-const KNOWN: [(&str, Type); 43] = [
+const KNOWN: [(&str, Type); 44] = [
     ("body_part", Type::Text),
     (BOXES, Type::Boxes),
     ("bytes", Type::Integer),
@@ -66,6 +69,7 @@ const KNOWN: [(&str, Type); 43] = [
     ("caption", Type::LongText),
     ("evidence.chroma", Type::Integer),
     ("evidence.earlier_quality", Type::Integer),
+    (FROM_INDEXER, Type::Flag),
     (IDENTITY, Type::Integer),
     ("evidence.native", Type::Integer),
     ("evidence.notes", Type::Texts),
@@ -139,7 +143,7 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
             "a text of at most 1,024 bytes",
         ),
         (Type::Page, kind) => (
-            matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_INDEXED_TEXT_BYTES),
+            matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_EXTRACTED_TEXT_BYTES),
             "a text of at most 8 KiB",
         ),
         (Type::Flag, kind) => (matches!(kind, Some(Kind::BoolValue(_))), "true or false"),

@@ -79,8 +79,8 @@ pub const MAX_QUERIES: usize = 64;
 pub const MAX_TERMS: usize = 16;
 /// Most words of a query that are looked for in texts, and most of a condition.
 pub const MAX_WORDS: usize = 32;
-/// So many bytes of the strings of an attribute are split into words.
-pub const MAX_INDEXED_TEXT_BYTES: usize = 8 << 10;
+/// Maximum size of the text that is kept from a document page or from OCR, in bytes.
+pub const MAX_EXTRACTED_TEXT_BYTES: usize = 8 << 10;
 /// Most lines of text that are kept of a picture.
 pub const MAX_TEXT_LINES: usize = 512;
 /// Longest text that a filter can compare with the beginning of an attribute, in bytes.

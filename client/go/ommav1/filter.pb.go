@@ -266,7 +266,7 @@ type Filter_Ids struct {
 type Filter_HasWords struct {
 	// A string, or the strings of a list together, have all words of the text, in any order. This is not a substring match:
 	// case, accents and punctuation are ignored, so "2019-07-03" also matches "2019-03-07". Words end at punctuation and where
-	// letters meet digits. Only the first 8 KiB of an attribute are searched. The text has 1 to 32 words.
+	// letters meet digits. The text has 1 to 32 words.
 	HasWords *TextCondition `protobuf:"bytes,13,opt,name=has_words,json=hasWords,proto3,oneof"`
 }
 

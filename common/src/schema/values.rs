@@ -12,7 +12,7 @@ use super::built_in::{ATTRIBUTES, FILE};
 use crate::embeddings::Embeddings;
 use crate::file_attributes::{self, Attributes};
 use crate::ids::FieldId;
-use crate::limits::{MAX_INDEXED_TEXT_BYTES, MAX_TEXT_LINES};
+use crate::limits::{MAX_EXTRACTED_TEXT_BYTES, MAX_TEXT_LINES};
 
 /// The values of one image, by the ids of their fields.
 pub type Values = BTreeMap<FieldId, Bytes>;
@@ -40,7 +40,7 @@ pub fn of_lines(lines: impl IntoIterator<Item = TextLine>) -> Bytes {
     let (mut texts, mut boxes, mut bytes) = (Vec::new(), Vec::new(), 0);
     for TextLine { text, r#box } in lines.into_iter().take(MAX_TEXT_LINES) {
         bytes += text.len() + 1;
-        if bytes <= MAX_INDEXED_TEXT_BYTES {
+        if bytes <= MAX_EXTRACTED_TEXT_BYTES {
             texts.push(text.replace('\n', " "));
             boxes.push(r#box.unwrap_or_default());
         }

@@ -12,7 +12,6 @@ use omma_proto::v1::attribute_value::Kind;
 
 pub use self::fit::{add_compounds, fit, is_prefix, may_be_mistyped, singular};
 pub use self::split::{MAX_WORD_BYTES, asked, is_unspaced, written};
-use crate::limits::MAX_INDEXED_TEXT_BYTES;
 
 /// Stands for an image's id among the names of attributes.
 pub const ID: &str = "";
@@ -33,15 +32,6 @@ pub fn strings(value: &AttributeValue) -> &[String] {
 /// The integer that this word of a query matches. Article numbers are often stored so.
 pub fn integer(word: &str) -> Option<i64> {
     word.parse().ok()
-}
-
-/// Those parts of the [`strings`] of a value whose words count.
-pub fn indexed(value: &AttributeValue) -> impl Iterator<Item = &str> {
-    strings(value).iter().scan(MAX_INDEXED_TEXT_BYTES, |left, text| {
-        let part = &text[..text.floor_char_boundary(*left)];
-        *left -= part.len();
-        Some(part)
-    })
 }
 
 /// Returns whether `texts` together have all words of `wanted`. Returns false if `wanted` has no words.

@@ -9,7 +9,7 @@ use omma_proto::internal::v1::{Word, Words};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, TextFit, TextMatch};
 
-use super::{FOLDER, ID, fit, indexed, integer, is_unspaced, strings, written};
+use super::{FOLDER, ID, fit, integer, is_unspaced, strings, written};
 use crate::file_attributes::Attributes;
 
 /// The share of a perfect match.
@@ -82,7 +82,10 @@ fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(T
         return words.iter().map(equal).collect();
     }
     let (mut best, mut fitting) = (vec![None; words.len()], Vec::new());
-    for part in indexed(value).flat_map(|text| text.split(|c: char| c.is_whitespace() || c == '/')) {
+    for part in strings(value)
+        .iter()
+        .flat_map(|text| text.split(|c: char| c.is_whitespace() || c == '/'))
+    {
         written(part, |word| {
             fitting.extend(
                 words

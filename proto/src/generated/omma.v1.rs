@@ -357,7 +357,7 @@ pub mod filter {
         Ids(super::IdCondition),
         /// A string, or the strings of a list together, have all words of the text, in any order. This is not a substring match:
         /// case, accents and punctuation are ignored, so "2019-07-03" also matches "2019-03-07". Words end at punctuation and where
-        /// letters meet digits. Only the first 8 KiB of an attribute are searched. The text has 1 to 32 words.
+        /// letters meet digits. The text has 1 to 32 words.
         #[prost(message, tag = "13")]
         HasWords(super::TextCondition),
         /// A string, or one of a list, begins with exactly these bytes: 1 to 128, or for ids up to 256.

@@ -35,7 +35,7 @@ pub fn matches(filter: &Filter, id: &str, attributes: &BTreeMap<String, Attribut
         Some(Condition::HasWords(c)) if c.attribute == ID => words::has_all([id].into_iter(), &c.text),
         Some(Condition::HasWords(c)) => attributes
             .get(&c.attribute)
-            .is_some_and(|own| words::has_all(words::indexed(own), &c.text)),
+            .is_some_and(|value| words::has_all(words::strings(value).iter().map(String::as_str), &c.text)),
         Some(Condition::BeginsWith(c)) if c.attribute == ID => id.starts_with(&c.text),
         Some(Condition::BeginsWith(c)) => attributes
             .get(&c.attribute)

@@ -55,7 +55,9 @@ impl Texts {
         words::strings(value)
             .iter()
             .for_each(|text| change(&mut self.strings, &key(text)));
-        words::indexed(value).for_each(|text| words::written(text, |word| change(&mut self.words, word.as_bytes())));
+        for text in words::strings(value) {
+            words::written(text, |word| change(&mut self.words, word.as_bytes()));
+        }
         if score::is_long(value) {
             change(&mut self.words, LONG);
         }

@@ -13,7 +13,7 @@ const MAX_LONG: f32 = 8192.0;
 const BYTES_PER_PIXEL: u64 = 32;
 /// Memory for the pictures inside, in bytes. The sandbox spares as much again, so a scan of A4 at 600 dpi fits.
 const EMBEDDED_BYTES: u64 = 256 << 20;
-/// As `omma_common::limits::MAX_INDEXED_TEXT_BYTES`.
+/// As `omma_common::limits::MAX_EXTRACTED_TEXT_BYTES`.
 pub(super) const MAX_TEXT_BYTES: usize = 8 << 10;
 
 impl Decode<'_> {
