@@ -1,11 +1,13 @@
 //! Turns the values that shard groups return into what callers see.
 
+use bytes::Bytes;
 use omma_proto::internal::v1::{CarryOver, GroupImage, PutRecord};
 use omma_proto::v1::{Collection, Embedding, Image, NewImage};
 use prost::Message;
 use prost_types::Timestamp;
 
 use super::built_in::{ATTRIBUTES, FILE, THUMBNAIL};
+use super::file_value::FileValue;
 use super::succession::{Fate, passes_on};
 use super::values::{self, Values};
 use super::{FieldView, Schema};
@@ -62,6 +64,12 @@ impl Parts {
         };
         let mut carried = values.clone();
         carried.retain(|id, _| self.carry_over && schema.get(*id).is_some_and(is_carried_over));
+        if self.carry_over {
+            let supplied = FileValue::from_values(&values).supplied_for_rename();
+            if !supplied.is_empty() {
+                carried.insert(FILE, values::of_attributes(supplied, Bytes::new()));
+            }
+        }
         let carry_over = CarryOver {
             collection_uid: collection.uid,
             content_digest: content_digest.clone(),
@@ -99,7 +107,8 @@ impl Parts {
     }
 }
 
-/// Whether `Image.carry_over` has the field. Each put has attributes of its own.
+/// Returns whether `Image.carry_over` has the whole value of the field. It never has the attributes, which each put sends, and
+/// only the supplied part of the file attributes.
 pub fn is_carried_over(field: FieldView) -> bool {
     field.id != ATTRIBUTES && passes_on(field.origin(), Fate::Renamed)
 }

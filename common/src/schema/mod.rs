@@ -4,6 +4,7 @@
 
 pub mod built_in;
 mod field;
+pub mod file_value;
 pub mod image;
 pub mod stored;
 pub mod succession;

@@ -1,5 +1,5 @@
 //! What an image passes on to the one that takes its place. Applying a write, comparing it with subscriptions, and renaming all
-//! follow [`passes_on`].
+//! follow [`passes_on`]. File attributes are partly extracted and partly supplied: see [`super::file_value`].
 
 use omma_proto::internal::v1::{Origin, PutMode, PutRecord, StoredRecord, StoredSchema};
 use omma_proto::v1::PutEffect;

@@ -7,9 +7,10 @@ use omma_proto::v1::{AttributeUpdate, AttributeValue};
 use prost::Message;
 
 use super::built_in::{ATTRIBUTES, FILE};
+use super::file_value::FileValue;
 use super::succession::Predecessor;
 use super::values::{self, Values};
-use crate::file_attributes::{self, Attributes};
+use crate::file_attributes::Attributes;
 
 /// The size of attributes, as their limit counts it.
 pub fn byte_count(attributes: &Attributes) -> usize {
@@ -56,9 +57,9 @@ pub fn updated(old: Predecessor, update: &AttributeUpdate, limits: AttributeLimi
         if old.record.content_digest.is_empty() {
             return Err(RecordProblem::NoPicture);
         }
-        let mut file = values::attributes_value(old.values, FILE).attributes;
-        file_attributes::add(&mut file, update.file_attributes.clone());
-        new.insert(FILE, values::of_attributes(file, Bytes::new()));
+        let mut file = FileValue::from_values(old.values);
+        file.merge(update.file_attributes.clone());
+        new.insert(FILE, file.encode());
     }
     new.retain(|_, value| !value.is_empty());
     Ok(new)

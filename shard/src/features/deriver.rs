@@ -151,6 +151,8 @@ pub(crate) struct Draft<'a> {
     pub(crate) picture: Bytes,
     /// What its sender knows of its file.
     pub(crate) sent_file_attributes: Attributes,
+    /// File attributes that callers supplied earlier, if the image is being re-encoded or renamed.
+    pub(crate) inherited_file_attributes: Attributes,
     /// See `Collection.keep_gps`.
     pub(crate) keep_gps: bool,
     /// What the decoder has found; empty unless a field lacked it.
@@ -162,18 +164,18 @@ pub(crate) struct Draft<'a> {
 impl<'a> Draft<'a> {
     /// An image of which only these values are known.
     pub(crate) fn new(node: &'a Node, flow: Flow, deadline: Deadline, values: Values) -> Self {
-        let (picture, sent_file_attributes, decoded, embedded) = Default::default();
         Self {
             node,
             flow,
             of_job: None,
             deadline,
             values,
-            picture,
-            sent_file_attributes,
+            picture: Bytes::new(),
+            sent_file_attributes: Attributes::new(),
+            inherited_file_attributes: Attributes::new(),
             keep_gps: false,
-            decoded,
-            embedded,
+            decoded: Encoded::default(),
+            embedded: BTreeMap::new(),
         }
     }
 
@@ -231,8 +233,10 @@ impl<'a> Draft<'a> {
 
     /// The boxes that a sender has named in the picture: now, or else earlier.
     pub(crate) fn boxes(&self) -> Vec<BoundingBox> {
-        Some(file_attributes::boxes(&self.sent_file_attributes))
-            .filter(|sent| !sent.is_empty())
+        [&self.sent_file_attributes, &self.inherited_file_attributes]
+            .into_iter()
+            .map(file_attributes::boxes)
+            .find(|boxes| !boxes.is_empty())
             .unwrap_or_else(|| self.stored_boxes())
     }
 

@@ -7,7 +7,8 @@ use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::retry::Backoff;
-use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
+use omma_common::schema::built_in::{ATTRIBUTES, FILE, THUMBNAIL};
+use omma_common::schema::file_value::FileValue;
 use omma_common::schema::image::is_carried_over;
 use omma_common::schema::values::{self, Values};
 use omma_common::schema::{FieldView, Schema};
@@ -58,7 +59,7 @@ impl<'a> RecordBuilder<'a> {
             (draft.picture, draft.sent_file_attributes, draft.keep_gps) =
                 (picture, image.file_attributes, self.header.keep_gps);
             content_digest = self.recognise(&image.id, image.reencode, &mut draft).await?;
-            self.carry_over(&image.carry_over, &content_digest, &mut draft.values);
+            self.carry_over(&image.carry_over, &content_digest, &mut draft);
             tasks.splice(..0, self.decode(position, &mut draft).await?);
         }
         for (field, deriver) in tasks {
@@ -132,10 +133,12 @@ impl<'a> RecordBuilder<'a> {
 
     /// Returns the digest of the draft's picture. If the image has that already, the draft gets what was computed from it. The
     /// command has these values too, because the image may be gone before it is applied.
+    ///
+    /// With `reencode`, the draft gets only the file attributes that callers supplied.
     async fn recognise(&self, id: &str, reencode: bool, draft: &mut Draft<'_>) -> Result<Bytes, ApiError> {
         let computed = Schema::from(self.header)
             .all()
-            .filter(|field| field.origin() == Origin::Picture && !reencode);
+            .filter(|field| field.origin() == Origin::Picture && (!reencode || field.id == FILE));
         let (fields, picture) = (Vec::from_iter(computed.map(|field| field.id)), draft.picture.clone());
         let (state, uid, id) = (self.state.clone(), self.header.collection_uid, id.to_owned());
         let work = move || {
@@ -147,18 +150,29 @@ impl<'a> RecordBuilder<'a> {
             Ok::<_, StateError>((digest, stored))
         };
         let (digest, stored) = self.node.compute(self.flow.client, work).await?;
-        draft.values.extend(stored.unwrap_or_default().values);
+
+        let stored_values = stored.unwrap_or_default().values;
+        if reencode {
+            draft.inherited_file_attributes = FileValue::from_values(&stored_values).supplied();
+        } else {
+            draft.values.extend(stored_values);
+        }
         Ok(digest)
     }
 
     /// Adds what a renamed image passes on, unless the put has a value of its own. The coordinator has checked it.
-    fn carry_over(&self, encoded: &[u8], content_digest: &[u8], values: &mut Values) {
+    fn carry_over(&self, encoded: &[u8], content_digest: &[u8], draft: &mut Draft<'_>) {
         let carried = CarryOver::decode(encoded)
             .ok()
             .filter(|carried| carried.content_digest == content_digest);
-        for (id, value) in carried.unwrap_or_default().values {
+        let Some(carried) = carried else { return };
+
+        let file_attributes = values::attributes_value(&carried.values, FILE).attributes;
+        draft.inherited_file_attributes.extend(file_attributes);
+
+        for (id, value) in carried.values {
             if Schema::from(self.header).get(id).is_some_and(is_carried_over) {
-                values.entry(id).or_insert(value);
+                draft.values.entry(id).or_insert(value);
             }
         }
     }

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::feed_surroundings::lower_flags;
+use super::feed_surroundings::{lower_flags, mark_as_indexed};
 use super::plan::decide;
 use super::{RecordTrust, Settings, carry_over};
 use crate::attributes::Attributes;
@@ -377,7 +377,7 @@ impl Feed<'_> {
         let image = NewImage {
             id: hashed.file.id,
             content: Some(Content::Picture(picture)),
-            file_attributes,
+            file_attributes: mark_as_indexed(file_attributes),
             ..image
         };
         let sent = sender.send(image).await.is_ok();

@@ -2,7 +2,7 @@
 
 use omma_client::attributes::{boolean, integer, string};
 use omma_client::proto::Image;
-use omma_common::file_attributes::{IDENTITY, LINK, MISSING, retain_kept};
+use omma_common::file_attributes::{FROM_INDEXER, IDENTITY, LINK, MISSING, retain_kept};
 
 use super::feed::{Feed, HashedFile};
 use crate::attributes::Attributes;
@@ -18,6 +18,12 @@ pub(super) fn lower_flags(hashed: &mut HashedFile, stored: Option<&Image>) {
     {
         hashed.of_file.entry(flag.to_owned()).or_insert(boolean(false));
     }
+}
+
+/// Marks file attributes as read by the indexer, so that the server drops them when the image is re-encoded or renamed.
+pub(super) fn mark_as_indexed(mut file_attributes: Attributes) -> Attributes {
+    file_attributes.insert(FROM_INDEXER.to_owned(), boolean(true));
+    file_attributes
 }
 
 impl Feed<'_> {

@@ -7,6 +7,7 @@ use omma_client::proto::{AttributeUpdate, Image, NewImage};
 use omma_common::error::Reason;
 
 use super::feed::{Feed, HashedFile};
+use super::feed_surroundings::mark_as_indexed;
 use crate::error::is_unavailable;
 
 /// A file, and its put without the id and the picture.
@@ -32,7 +33,7 @@ impl Feed<'_> {
             set: put.attributes.clone(),
             remove_others: true,
             if_match: put.if_match.clone(),
-            file_attributes: self.kept(hashed.of_file.clone()),
+            file_attributes: mark_as_indexed(self.kept(hashed.of_file.clone())),
             ..AttributeUpdate::default()
         }));
         let mut outcomes = match self.omma.update_attributes(self.collection, updates).await {

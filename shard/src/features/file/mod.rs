@@ -1,8 +1,7 @@
-//! What the picture's file knows: what the decoder reads, and what its sender adds.
+//! File attributes: those that the decoder extracts from the image file, merged with those that callers supply.
 
-use bytes::Bytes;
-use omma_common::file_attributes;
-use omma_common::schema::{FieldView, values};
+use omma_common::schema::FieldView;
+use omma_common::schema::file_value::FileValue;
 
 use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
 
@@ -16,18 +15,21 @@ impl Deriver for File {
     }
 
     fn is_outdated(&self, image: &Draft<'_>) -> bool {
-        !image.sent_file_attributes.is_empty()
+        !image.sent_file_attributes.is_empty() || !image.inherited_file_attributes.is_empty()
     }
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
-            let mut file = match image.values.contains_key(&field.id) {
-                true => values::attributes_value(&image.values, field.id).attributes,
-                false => image.decoded.file_attributes.clone(),
+            let mut file = if image.values.contains_key(&field.id) {
+                FileValue::from_values(&image.values)
+            } else {
+                FileValue::from_extracted(image.decoded.file_attributes.clone())
             };
-            file_attributes::add(&mut file, image.sent_file_attributes.clone());
-            file_attributes::retain_kept(&mut file, image.keep_gps);
-            Ok(values::of_attributes(file, Bytes::new()))
+
+            file.merge(image.inherited_file_attributes.clone());
+            file.merge(image.sent_file_attributes.clone());
+            file.retain_kept(image.keep_gps);
+            Ok(file.encode())
         })
     }
 }

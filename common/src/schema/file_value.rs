@@ -1,0 +1,168 @@
+//! The stored value of the built-in field `omma.file`: an image's file attributes, and which of them a caller supplied.
+//!
+//! Most file attributes are extracted from the image file or read from its sidecars, and can be read again. Those that a
+//! caller supplied, such as the boxes of a detector, cannot. They are tracked so that they survive re-encoding and renaming.
+
+use std::collections::BTreeSet;
+
+use super::built_in::FILE;
+use super::values::{self, Values};
+use crate::file_attributes::{self, Attributes, FILE_DIGEST, FROM_INDEXER, LINK, MISSING, SOURCE, TAKEN};
+
+/// Attributes that describe one file or its location, and not what the image shows. A renamed image does not inherit them.
+const FILE_SPECIFIC: [&str; 11] = [
+    "bytes",
+    FILE_DIGEST,
+    "folder",
+    "format",
+    "height",
+    LINK,
+    MISSING,
+    "page",
+    "pages",
+    "quality",
+    "width",
+];
+
+/// The decoded value of `omma.file`.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct FileValue {
+    attributes: Attributes,
+    /// Names of the attributes whose current value a caller supplied. Stored in the value's payload, one per line.
+    supplied_names: BTreeSet<String>,
+}
+
+impl FileValue {
+    /// Creates a value from the attributes that the decoder extracted.
+    pub fn from_extracted(attributes: Attributes) -> Self {
+        Self {
+            attributes,
+            supplied_names: BTreeSet::new(),
+        }
+    }
+
+    /// Reads the value from an image's values. It is empty if the image has no file attributes.
+    pub fn from_values(values: &Values) -> Self {
+        let stored = values::attributes_value(values, FILE);
+        let supplied_names = String::from_utf8_lossy(&stored.payload)
+            .lines()
+            .filter(|name| stored.attributes.contains_key(*name))
+            .map(str::to_owned)
+            .collect();
+
+        Self {
+            attributes: stored.attributes,
+            supplied_names,
+        }
+    }
+
+    /// Merges the file attributes of a write, by the rules of [`file_attributes::add`].
+    ///
+    /// Each attribute that changes counts as supplied from now on, unless `sent` has the marker [`FROM_INDEXER`].
+    pub fn merge(&mut self, mut sent: Attributes) {
+        let is_from_indexer = sent.remove(FROM_INDEXER).is_some();
+        let previous = self.attributes.clone();
+        file_attributes::add(&mut self.attributes, sent.clone());
+
+        let has_changed = |name: &str| previous.get(name) != self.attributes.get(name);
+        for name in sent.into_keys() {
+            // A time and its source only make sense together.
+            let is_changed = if name == TAKEN || name == SOURCE {
+                has_changed(TAKEN) || has_changed(SOURCE)
+            } else {
+                has_changed(&name)
+            };
+
+            if is_changed && is_from_indexer {
+                self.supplied_names.remove(&name);
+            } else if is_changed {
+                self.supplied_names.insert(name);
+            }
+        }
+    }
+
+    /// Removes the location, unless the collection keeps it.
+    pub fn retain_kept(&mut self, keep_gps: bool) {
+        file_attributes::retain_kept(&mut self.attributes, keep_gps);
+    }
+
+    /// Returns the attributes that a caller supplied. The image keeps them when it is re-encoded.
+    pub fn supplied(&self) -> Attributes {
+        let mut supplied = self.attributes.clone();
+        supplied.retain(|name, _| self.supplied_names.contains(name));
+        supplied
+    }
+
+    /// Returns the supplied attributes that the image keeps when it is renamed.
+    pub fn supplied_for_rename(&self) -> Attributes {
+        let mut supplied = self.supplied();
+        supplied.retain(|name, _| !FILE_SPECIFIC.contains(&name.as_str()) && !file_attributes::is_evidence(name));
+        supplied
+    }
+
+    /// Encodes the value for storage. The result is empty if there are no attributes.
+    pub fn encode(mut self) -> bytes::Bytes {
+        self.supplied_names.retain(|name| self.attributes.contains_key(name));
+        let names: Vec<String> = self.supplied_names.into_iter().collect();
+        values::of_attributes(self.attributes, names.join("\n").into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_proto::attributes::{boolean, string};
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Generates some of a few string attributes, with so few values that writes often repeat them.
+    fn attributes() -> impl Strategy<Value = Attributes> {
+        let name = prop::sample::select(vec!["caption", "title", "camera", "folder"]).prop_map(str::to_owned);
+        prop::collection::btree_map(name, "[a-c]".prop_map(string), 0..4)
+    }
+
+    fn store_and_load(value: FileValue) -> FileValue {
+        FileValue::from_values(&[(FILE, value.encode())].into())
+    }
+
+    proptest! {
+        #[test]
+        fn reencoding_keeps_the_result_of_any_writes(extracted in attributes(), writes in prop::collection::vec(attributes(), 0..5)) {
+            let mut stored = FileValue::from_extracted(extracted.clone());
+            for sent in writes {
+                stored.merge(sent);
+                stored = store_and_load(stored);
+            }
+
+            let mut reencoded = FileValue::from_extracted(extracted);
+            reencoded.merge(stored.supplied());
+
+            prop_assert_eq!(&reencoded.attributes, &stored.attributes);
+            prop_assert!(!stored.supplied_for_rename().contains_key("folder"));
+        }
+
+        #[test]
+        fn what_the_indexer_changes_is_not_supplied(supplied in attributes(), indexed in attributes()) {
+            let mut stored = FileValue::default();
+            stored.merge(supplied.clone());
+            let mut sent = indexed.clone();
+            sent.insert(FROM_INDEXER.to_owned(), boolean(true));
+            stored.merge(sent);
+            let stored = store_and_load(stored);
+
+            let mut expected = supplied;
+            expected.retain(|name, value| indexed.get(name).is_none_or(|new| new == value));
+            prop_assert_eq!(stored.supplied(), expected);
+            prop_assert!(!stored.attributes.contains_key(FROM_INDEXER));
+        }
+
+        #[test]
+        fn sending_the_stored_values_changes_nothing(extracted in attributes()) {
+            let stored = FileValue::from_extracted(extracted.clone());
+            let mut repeated = stored.clone();
+            repeated.merge(extracted);
+
+            prop_assert_eq!(repeated.encode(), stored.encode());
+        }
+    }
+}
