@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use omma_proto::v1::{
-    CompareCollectionsRequest, CompareCollectionsResponse, DecideDuplicatesRequest, Duplicate, DuplicateKind,
+    CompareCollectionsRequest, CompareCollectionsResponse, DecideDuplicatesRequest, DuplicateKind,
     FindDuplicatesRequest, Job, ListDuplicatesRequest, ListDuplicatesResponse, SearchDuplicatesRequest,
+    SearchDuplicatesResponse,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -68,7 +69,7 @@ impl Omma {
         &self,
         collection: &str,
         picture: impl Into<Bytes>,
-    ) -> Result<Vec<Duplicate>, ClientError> {
+    ) -> Result<SearchDuplicatesResponse, ClientError> {
         self.search_duplicates(SearchDuplicatesRequest {
             collection: collection.to_owned(),
             picture: picture.into(),
@@ -77,12 +78,12 @@ impl Omma {
         .await
     }
 
-    /// The same for a stored image.
+    /// Returns the stored copies and other shots of the image `id`, closest first.
     pub async fn duplicates_of_image(
         &self,
         collection: &str,
         id: impl Into<String>,
-    ) -> Result<Vec<Duplicate>, ClientError> {
+    ) -> Result<SearchDuplicatesResponse, ClientError> {
         self.search_duplicates(SearchDuplicatesRequest {
             collection: collection.to_owned(),
             picture: Bytes::new(),
@@ -91,9 +92,12 @@ impl Omma {
         .await
     }
 
-    async fn search_duplicates(&self, request: SearchDuplicatesRequest) -> Result<Vec<Duplicate>, ClientError> {
+    async fn search_duplicates(
+        &self,
+        request: SearchDuplicatesRequest,
+    ) -> Result<SearchDuplicatesResponse, ClientError> {
         let send = |request| async move { self.duplicates().search_duplicates(request).await };
-        Ok(self.call("SearchDuplicates", request, send).await?.duplicates)
+        self.call("SearchDuplicates", request, send).await
     }
 
     /// Looks for a page of the images of `collection` in `reference`. The first page has an empty token.

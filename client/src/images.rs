@@ -73,6 +73,8 @@ pub struct PutOutcome {
     pub result: Result<PutEffect, ClientError>,
     /// Its copies that were stored already, if the image has asked with `find_duplicates`.
     pub duplicates: Vec<Duplicate>,
+    /// Whether `duplicates` may be incomplete, for example because the collection has no thumbnails.
+    pub duplicates_incomplete: bool,
     /// The fields whose values have ended with the replaced image, such as supplied embeddings of another picture.
     pub dropped_fields: Vec<String>,
 }
@@ -87,6 +89,7 @@ impl PutOutcome {
             id: result.id,
             result: outcome,
             duplicates: result.duplicates,
+            duplicates_incomplete: result.duplicates_incomplete,
             dropped_fields: result.dropped_fields,
         }
     }

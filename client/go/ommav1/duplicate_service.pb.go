@@ -1037,7 +1037,11 @@ func (x *SearchDuplicatesRequest) GetImageId() string {
 type SearchDuplicatesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Up to 16, the closest first. Hidden images are among them.
-	Duplicates    []*Duplicate `protobuf:"bytes,1,rep,name=duplicates,proto3" json:"duplicates,omitempty"`
+	Duplicates []*Duplicate `protobuf:"bytes,1,rep,name=duplicates,proto3" json:"duplicates,omitempty"`
+	// True if duplicates may be missing, because the image could not be compared with all similar images. This happens if it or
+	// one of them has no thumbnail, if it has no embedding in the vector space of the collection, or if the collection's
+	// embeddings are still being backfilled.
+	Incomplete    bool `protobuf:"varint,2,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1077,6 +1081,13 @@ func (x *SearchDuplicatesResponse) GetDuplicates() []*Duplicate {
 		return x.Duplicates
 	}
 	return nil
+}
+
+func (x *SearchDuplicatesResponse) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
 }
 
 type CompareCollectionsRequest struct {
@@ -1159,7 +1170,8 @@ type CompareCollectionsResponse struct {
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// Images that this page has looked for.
 	CheckedCount uint32 `protobuf:"varint,3,opt,name=checked_count,json=checkedCount,proto3" json:"checked_count,omitempty"`
-	// How many of them have no thumbnail, so that at most identical ones were found.
+	// How many of them could not be compared fully, so that their duplicates may be missing. The cause can be in either
+	// collection: see SearchDuplicatesResponse.incomplete.
 	SkippedCount  uint32 `protobuf:"varint,4,opt,name=skipped_count,json=skippedCount,proto3" json:"skipped_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1227,7 +1239,9 @@ type DuplicatesOfImage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// See SearchDuplicatesResponse.duplicates.
-	Duplicates    []*Duplicate `protobuf:"bytes,2,rep,name=duplicates,proto3" json:"duplicates,omitempty"`
+	Duplicates []*Duplicate `protobuf:"bytes,2,rep,name=duplicates,proto3" json:"duplicates,omitempty"`
+	// See SearchDuplicatesResponse.incomplete.
+	Incomplete    bool `protobuf:"varint,3,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1274,6 +1288,13 @@ func (x *DuplicatesOfImage) GetDuplicates() []*Duplicate {
 		return x.Duplicates
 	}
 	return nil
+}
+
+func (x *DuplicatesOfImage) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
 }
 
 var File_omma_v1_duplicate_service_proto protoreflect.FileDescriptor
@@ -1347,11 +1368,14 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x12\x18\n" +
 	"\apicture\x18\x02 \x01(\fR\apicture\x12\x19\n" +
-	"\bimage_id\x18\x03 \x01(\tR\aimageId\"N\n" +
+	"\bimage_id\x18\x03 \x01(\tR\aimageId\"n\n" +
 	"\x18SearchDuplicatesResponse\x122\n" +
 	"\n" +
 	"duplicates\x18\x01 \x03(\v2\x12.omma.v1.DuplicateR\n" +
-	"duplicates\"\x95\x01\n" +
+	"duplicates\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x02 \x01(\bR\n" +
+	"incomplete\"\x95\x01\n" +
 	"\x19CompareCollectionsRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -1364,12 +1388,15 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\x06images\x18\x01 \x03(\v2\x1a.omma.v1.DuplicatesOfImageR\x06images\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12#\n" +
 	"\rchecked_count\x18\x03 \x01(\rR\fcheckedCount\x12#\n" +
-	"\rskipped_count\x18\x04 \x01(\rR\fskippedCount\"W\n" +
+	"\rskipped_count\x18\x04 \x01(\rR\fskippedCount\"w\n" +
 	"\x11DuplicatesOfImage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
 	"\n" +
 	"duplicates\x18\x02 \x03(\v2\x12.omma.v1.DuplicateR\n" +
-	"duplicates*Y\n" +
+	"duplicates\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x03 \x01(\bR\n" +
+	"incomplete*Y\n" +
 	"\aVerdict\x12\x17\n" +
 	"\x13VERDICT_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fVERDICT_KEEP\x10\x01\x12\x11\n" +

@@ -144,7 +144,7 @@ type NewImage struct {
 	// name may begin with "omma.", or be that of a field of the kind NUMBER or KEYWORDS.
 	Attributes map[string]*AttributeValue `protobuf:"bytes,4,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Encodes the picture even if the same one is stored under this id: its embedding and thumbnail may be of an older
-	// version of Omma. Without effect on an embedding.
+	// version of Omma. Supplied embeddings, boxes and file attributes are kept. Without effect on an embedding.
 	Reencode bool `protobuf:"varint,5,opt,name=reencode,proto3" json:"reencode,omitempty"`
 	// Stores the image only if the stored one has this Image.etag, so that no change of another client is undone. Otherwise
 	// its error is IMAGE_CHANGED: read the image again. Empty: no condition.
@@ -167,7 +167,8 @@ type NewImage struct {
 	// picture does. The collection must have regions: see Field.source.
 	Boxes []*BoundingBox `protobuf:"bytes,12,rep,name=boxes,proto3" json:"boxes,omitempty"`
 	// Renames an image: the Image.carry_over that it had under its old id, in this collection. If the picture is the same, the
-	// new image gets the old one's supplied embeddings, and what is known and decided about its duplicates.
+	// new image gets the old one's supplied embeddings, boxes and file attributes (except those that describe the old file, such as
+	// folder and bytes), and what is known and decided about its duplicates.
 	CarryOver []byte `protobuf:"bytes,13,opt,name=carry_over,json=carryOver,proto3" json:"carry_over,omitempty"`
 	// Lets embeddings replace an image that was stored as a picture, which loses its thumbnail, its digest and all else that came
 	// from the picture. Otherwise the error of such a put is IMAGE_HAS_PICTURE.
@@ -346,8 +347,10 @@ type PutResult struct {
 	// The fields in which the replaced image had a value, and in which this one neither has one nor will get one: such as supplied
 	// embeddings of another picture, or omma.thumbnail.
 	DroppedFields []string `protobuf:"bytes,5,rep,name=dropped_fields,json=droppedFields,proto3" json:"dropped_fields,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// With find_duplicates: see SearchDuplicatesResponse.incomplete.
+	DuplicatesIncomplete bool `protobuf:"varint,6,opt,name=duplicates_incomplete,json=duplicatesIncomplete,proto3" json:"duplicates_incomplete,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *PutResult) Reset() {
@@ -413,6 +416,13 @@ func (x *PutResult) GetDroppedFields() []string {
 		return x.DroppedFields
 	}
 	return nil
+}
+
+func (x *PutResult) GetDuplicatesIncomplete() bool {
+	if x != nil {
+		return x.DuplicatesIncomplete
+	}
+	return false
 }
 
 type PutImagesRequest struct {
@@ -2230,7 +2240,7 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x13FileAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\t\n" +
-	"\acontent\"\xc9\x01\n" +
+	"\acontent\"\xfe\x01\n" +
 	"\tPutResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
 	"\x06effect\x18\x02 \x01(\x0e2\x12.omma.v1.PutEffectR\x06effect\x12%\n" +
@@ -2238,7 +2248,8 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\n" +
 	"duplicates\x18\x04 \x03(\v2\x12.omma.v1.DuplicateR\n" +
 	"duplicates\x12%\n" +
-	"\x0edropped_fields\x18\x05 \x03(\tR\rdroppedFields\"|\n" +
+	"\x0edropped_fields\x18\x05 \x03(\tR\rdroppedFields\x123\n" +
+	"\x15duplicates_incomplete\x18\x06 \x01(\bR\x14duplicatesIncomplete\"|\n" +
 	"\x10PutImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +

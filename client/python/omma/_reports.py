@@ -28,10 +28,13 @@ class PutResult:
     effect: Effect
     duplicates: list[Duplicate]
     """See `Duplicates.search`. Images that are stored at the same time do not find each other."""
+    incomplete: bool = False
+    """Whether `duplicates` may lack some copies, for example because the collection has no thumbnails."""
 
     @staticmethod
     def _from_proto(result: pb.PutResult) -> PutResult:
-        return PutResult(EFFECTS[result.effect], [Duplicate._from_proto(copy) for copy in result.duplicates])
+        duplicates = [Duplicate._from_proto(copy) for copy in result.duplicates]
+        return PutResult(EFFECTS[result.effect], duplicates, result.duplicates_incomplete)
 
 
 @dataclass(frozen=True)
@@ -71,6 +74,8 @@ class Report:
     seconds: float = 0.0
     duplicates: dict[str, list[Duplicate]] = field(default_factory=dict)
     """With `find_duplicates=True`: the images that have copies or other shots, by their ids. See `PutResult.duplicates`."""
+    duplicates_incomplete: int = 0
+    """With `find_duplicates=True`: the number of images whose copies may be missing. See `PutResult.incomplete`."""
     dropped_fields: Counter[str] = field(default_factory=Counter)
     """How many replaced images have lost their value of each field, such as your own embedding of their old picture."""
 
@@ -85,6 +90,8 @@ class Report:
         )
         if self.duplicates:
             counts += f", {len(self.duplicates):,} with copies or other shots"
+        if self.duplicates_incomplete:
+            counts += f", {self.duplicates_incomplete:,} not fully checked for copies"
         counts += "".join(f", {count:,} lost their {name}" for name, count in self.dropped_fields.items())
         if self.skipped:
             counts += f", {self.skipped:,} other files skipped"
@@ -98,5 +105,6 @@ class Report:
         outcome = PutResult._from_proto(result)
         setattr(self, outcome.effect, getattr(self, outcome.effect) + 1)
         self.dropped_fields.update(result.dropped_fields)
+        self.duplicates_incomplete += outcome.incomplete
         if outcome.duplicates:
             self.duplicates[result.id] = outcome.duplicates

@@ -149,7 +149,7 @@ def test_copies_in_another_collection(db: omma.Client, photos: omma.Collection, 
     assert [(id, [(copy.id, copy.kind) for copy in copies]) for id, copies in leaks] == expected
     assert (leaks.checked, leaks.skipped) == (3, 0)
     photos.put("bare", photos.get("b", embeddings=True).embedding)
-    with pytest.warns(UserWarning, match="1 of 4 images have no thumbnail"):
+    with pytest.warns(UserWarning, match="1 of 4 images could not be compared fully"):
         assert [id for id, _ in leaks] == ["a", "c"]
     assert (leaks.checked, leaks.skipped) == (4, 1)
     with pytest.raises(errors.NotFoundError):

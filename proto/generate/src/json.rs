@@ -102,7 +102,8 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
             Some("crate::json::is_default")
         }
         "attributes" | "image_deleted" if message == "Event" => Some("crate::json::is_default"),
-        "duplicates" | "dropped_fields" if message == "PutResult" => Some("crate::json::is_default"),
+        "duplicates" | "duplicates_incomplete" | "dropped_fields" if message == "PutResult" => Some("crate::json::is_default"),
+        "incomplete" if message.contains("Duplicates") => Some("crate::json::is_default"),
         "gated" | "lines" | "matches" | "mistyped_attributes" | "recalls" | "text_attributes" => {
             Some("crate::json::is_default")
         }

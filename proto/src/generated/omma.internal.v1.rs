@@ -2725,6 +2725,9 @@ pub struct PutRecord {
     /// It must not replace an image that has a picture.
     #[prost(bool, tag = "13")]
     pub keeps_picture: bool,
+    /// See omma.v1.PutResult.duplicates_incomplete.
+    #[prost(bool, tag = "14")]
+    pub duplicates_incomplete: bool,
 }
 impl ::prost::Name for PutRecord {
     const NAME: &'static str = "PutRecord";

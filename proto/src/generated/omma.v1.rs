@@ -8395,7 +8395,7 @@ pub struct NewImage {
         AttributeValue,
     >,
     /// Encodes the picture even if the same one is stored under this id: its embedding and thumbnail may be of an older
-    /// version of Omma. Without effect on an embedding.
+    /// version of Omma. Supplied embeddings, boxes and file attributes are kept. Without effect on an embedding.
     #[prost(bool, tag = "5")]
     pub reencode: bool,
     /// Stores the image only if the stored one has this Image.etag, so that no change of another client is undone. Otherwise
@@ -8432,7 +8432,8 @@ pub struct NewImage {
     #[prost(message, repeated, tag = "12")]
     pub boxes: ::prost::alloc::vec::Vec<BoundingBox>,
     /// Renames an image: the Image.carry_over that it had under its old id, in this collection. If the picture is the same, the
-    /// new image gets the old one's supplied embeddings, and what is known and decided about its duplicates.
+    /// new image gets the old one's supplied embeddings, boxes and file attributes (except those that describe the old file, such as
+    /// folder and bytes), and what is known and decided about its duplicates.
     #[prost(bytes = "vec", tag = "13")]
     pub carry_over: ::prost::alloc::vec::Vec<u8>,
     /// Lets embeddings replace an image that was stored as a picture, which loses its thumbnail, its digest and all else that came
@@ -8490,6 +8491,10 @@ pub struct PutResult {
     #[prost(string, repeated, tag = "5")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub dropped_fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// With find_duplicates: see SearchDuplicatesResponse.incomplete.
+    #[prost(bool, tag = "6")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub duplicates_incomplete: bool,
 }
 impl ::prost::Name for PutResult {
     const NAME: &'static str = "PutResult";
@@ -11401,6 +11406,12 @@ pub struct SearchDuplicatesResponse {
     /// Up to 16, the closest first. Hidden images are among them.
     #[prost(message, repeated, tag = "1")]
     pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
+    /// True if duplicates may be missing, because the image could not be compared with all similar images. This happens if it or
+    /// one of them has no thumbnail, if it has no embedding in the vector space of the collection, or if the collection's
+    /// embeddings are still being backfilled.
+    #[prost(bool, tag = "2")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub incomplete: bool,
 }
 impl ::prost::Name for SearchDuplicatesResponse {
     const NAME: &'static str = "SearchDuplicatesResponse";
@@ -11453,7 +11464,8 @@ pub struct CompareCollectionsResponse {
     /// Images that this page has looked for.
     #[prost(uint32, tag = "3")]
     pub checked_count: u32,
-    /// How many of them have no thumbnail, so that at most identical ones were found.
+    /// How many of them could not be compared fully, so that their duplicates may be missing. The cause can be in either
+    /// collection: see SearchDuplicatesResponse.incomplete.
     #[prost(uint32, tag = "4")]
     pub skipped_count: u32,
 }
@@ -11476,6 +11488,10 @@ pub struct DuplicatesOfImage {
     /// See SearchDuplicatesResponse.duplicates.
     #[prost(message, repeated, tag = "2")]
     pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
+    /// See SearchDuplicatesResponse.incomplete.
+    #[prost(bool, tag = "3")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub incomplete: bool,
 }
 impl ::prost::Name for DuplicatesOfImage {
     const NAME: &'static str = "DuplicatesOfImage";

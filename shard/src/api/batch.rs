@@ -3,7 +3,7 @@
 use futures::StreamExt;
 use omma_common::error::{ApiError, Reason};
 use omma_proto::internal::v1::PutRecord;
-use omma_proto::v1::{Duplicate, NewImage};
+use omma_proto::v1::{DuplicatesOfImage, NewImage};
 use tonic::Code;
 
 use super::duplicates::duplicates_of;
@@ -18,7 +18,7 @@ const AT_ONCE: usize = 16;
 pub(super) struct Batch {
     pub(super) records: Vec<ApiResult<PutRecord>>,
     /// They are found before the write, so that two copies never name each other.
-    pub(super) duplicates: Vec<Vec<Duplicate>>,
+    pub(super) duplicates: Vec<DuplicatesOfImage>,
 }
 
 impl Batch {
@@ -64,7 +64,9 @@ impl Batch {
                     .into_iter()
                     .map(|record| record.map_err(ApiError::unfinished_if_late)),
             );
-            batch.duplicates.resize(batch.records.len(), Vec::new());
+            batch
+                .duplicates
+                .resize(batch.records.len(), DuplicatesOfImage::default());
             // Raft runs on the same threads.
             if batch.records.len() < count {
                 tokio::task::yield_now().await;

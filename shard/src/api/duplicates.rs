@@ -10,7 +10,7 @@ use omma_proto::internal::v1::{
     ChangeDuplicatesRequest, ChangeDuplicatesResponse, GetStandInsRequest, GetStandInsResponse, LocatePictureRequest,
     LocatePictureResponse, MatchPicturesRequest, MatchPicturesResponse, PutRecord,
 };
-use omma_proto::v1::{Duplicate, DuplicatesOfImage};
+use omma_proto::v1::DuplicatesOfImage;
 
 use super::read::{ResponseBudget, barrier};
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
@@ -79,9 +79,7 @@ impl ShardApi {
             .into_iter()
             .zip(images.into_iter().map(|image| image.id).chain([String::new()]));
         Ok(MatchPicturesResponse {
-            found: found
-                .map(|(duplicates, id)| DuplicatesOfImage { id, duplicates })
-                .collect(),
+            found: found.map(|(result, id)| DuplicatesOfImage { id, ..result }).collect(),
         })
     }
 
@@ -157,9 +155,9 @@ pub(super) async fn duplicates_of(
     put: &RecordBuilder<'_>,
     records: &[ApiResult<PutRecord>],
     asks: &[bool],
-) -> ApiResult<Vec<Vec<Duplicate>>> {
+) -> ApiResult<Vec<DuplicatesOfImage>> {
     if !asks.contains(&true) {
-        return Ok(vec![Vec::new(); records.len()]);
+        return Ok(vec![DuplicatesOfImage::default(); records.len()]);
     }
     let finder = Finder::new(
         put.node,
@@ -173,5 +171,10 @@ pub(super) async fn duplicates_of(
         Ok(record) if *asks => Subject::new(&record.id, &record.content_digest, &record.values, finder.field()),
         _ => Subject::default(),
     };
-    finder.copies(records.iter().zip(asks).map(subject).collect()).await
+    let mut results = finder.copies(records.iter().zip(asks).map(subject).collect()).await?;
+
+    for (result, is_requested) in results.iter_mut().zip(asks) {
+        result.incomplete &= *is_requested;
+    }
+    Ok(results)
 }

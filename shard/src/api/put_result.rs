@@ -19,11 +19,11 @@ pub(super) fn result(
     if effect == 0 {
         return failure(id, &error(record, remark.problem()));
     }
-    let duplicates = outcome
+    let found = outcome
         .duplicates
         .iter()
-        .find(|of| of.id == id)
-        .map(|of| of.duplicates.clone())
+        .find(|found| found.id == id)
+        .cloned()
         .unwrap_or_default();
     let dropped = remark
         .dropped_field_ids
@@ -33,7 +33,8 @@ pub(super) fn result(
         id,
         effect,
         error: None,
-        duplicates,
+        duplicates: found.duplicates,
+        duplicates_incomplete: found.incomplete,
         dropped_fields: dropped.map(|field| field.name.clone()).collect(),
     }
 }

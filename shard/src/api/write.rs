@@ -73,11 +73,12 @@ impl ShardApi {
             group_commit::delay(self.node.encoder.backlog(flow), builder.deadline).await;
         }
         let mut intents = request.intents.into_iter();
-        let records = Vec::from_iter(prepared.iter().zip(duplicates).filter_map(|(record, duplicates)| {
+        let records = Vec::from_iter(prepared.iter().zip(duplicates).filter_map(|(record, found)| {
             let intent = intents.next().unwrap_or_default();
             Some(PutRecord {
                 intent,
-                duplicates,
+                duplicates: found.duplicates,
+                duplicates_incomplete: found.incomplete,
                 ..record.as_ref().ok()?.clone()
             })
         }));

@@ -15,13 +15,16 @@ use crate::progress;
 use crate::table::Table;
 use crate::text::{count, thousands};
 
+/// Explains why a search for copies can be incomplete.
+const INCOMPLETE_CAUSES: &str = "Both images of a pair need a thumbnail and an embedding in the same vector space. Without thumbnails, only identical files are found.";
+
 /// `omma search --copies`. `parts`: the query's targets, with their weights.
 pub(in crate::commands) async fn search_duplicates(
     context: &Context,
     collection: &str,
     parts: Vec<(Part, f32)>,
 ) -> Result<(), CliError> {
-    let copies = match &parts[..] {
+    let response = match &parts[..] {
         [(Part::Picture(picture), 1.0)] => {
             context
                 .connect()
@@ -32,18 +35,27 @@ pub(in crate::commands) async fn search_duplicates(
         [(Part::ImageId(id), 1.0)] => context.connect().await?.duplicates_of_image(collection, id).await?,
         _ => return Err(CliError::Usage("--copies takes one picture, or one --id".into())),
     };
+    if response.incomplete {
+        note(format!(
+            "Copies may be missing: the image could not be compared with all similar images. {INCOMPLETE_CAUSES}"
+        ));
+    }
+
+    let copies = &response.duplicates;
     let mut table = Table::new(&["id", ">score", "to the query"]);
     copies
         .iter()
         .for_each(|copy| table.row([copy.id.clone(), format!("{:.4}", copy.score), described(copy)]));
     let for_people = || {
-        if copies.is_empty() {
+        if copies.is_empty() && response.incomplete {
+            format!("Found no copy of it in {collection}.")
+        } else if copies.is_empty() {
             format!("{collection} has no copy of it.")
         } else {
             table.render()
         }
     };
-    context.output.result(|| json!({ "duplicates": copies }), for_people)
+    context.output.result(|| json!(response), for_people)
 }
 
 fn described(copy: &Duplicate) -> String {
@@ -81,7 +93,7 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
     bar.finish_and_clear();
     if skipped > 0 {
         note(format!(
-            "Of {} without a thumbnail, at most identical ones are found.",
+            "Copies may be missing: {} could not be compared with all similar images of {reference}. {INCOMPLETE_CAUSES}",
             count(skipped, "image", "images")
         ));
     }

@@ -1089,18 +1089,20 @@ class NewImage(_message.Message):
     def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., update_mask: _Optional[_Iterable[str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_duplicates: bool = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ..., carry_over: _Optional[bytes] = ..., drop_picture: bool = ...) -> None: ...
 
 class PutResult(_message.Message):
-    __slots__ = ("id", "effect", "error", "duplicates", "dropped_fields")
+    __slots__ = ("id", "effect", "error", "duplicates", "dropped_fields", "duplicates_incomplete")
     ID_FIELD_NUMBER: _ClassVar[int]
     EFFECT_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     DUPLICATES_FIELD_NUMBER: _ClassVar[int]
     DROPPED_FIELDS_FIELD_NUMBER: _ClassVar[int]
+    DUPLICATES_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     id: str
     effect: PutEffect
     error: Status
     duplicates: _containers.RepeatedCompositeFieldContainer[Duplicate]
     dropped_fields: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., effect: _Optional[_Union[PutEffect, str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ..., dropped_fields: _Optional[_Iterable[str]] = ...) -> None: ...
+    duplicates_incomplete: bool
+    def __init__(self, id: _Optional[str] = ..., effect: _Optional[_Union[PutEffect, str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ..., dropped_fields: _Optional[_Iterable[str]] = ..., duplicates_incomplete: bool = ...) -> None: ...
 
 class PutImagesRequest(_message.Message):
     __slots__ = ("collection", "images", "request_id")
@@ -2408,10 +2410,12 @@ class SearchDuplicatesRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., picture: _Optional[bytes] = ..., image_id: _Optional[str] = ...) -> None: ...
 
 class SearchDuplicatesResponse(_message.Message):
-    __slots__ = ("duplicates",)
+    __slots__ = ("duplicates", "incomplete")
     DUPLICATES_FIELD_NUMBER: _ClassVar[int]
+    INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     duplicates: _containers.RepeatedCompositeFieldContainer[Duplicate]
-    def __init__(self, duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ...) -> None: ...
+    incomplete: bool
+    def __init__(self, duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ..., incomplete: bool = ...) -> None: ...
 
 class CompareCollectionsRequest(_message.Message):
     __slots__ = ("collection", "reference", "page_size", "page_token")
@@ -2438,12 +2442,14 @@ class CompareCollectionsResponse(_message.Message):
     def __init__(self, images: _Optional[_Iterable[_Union[DuplicatesOfImage, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., checked_count: _Optional[int] = ..., skipped_count: _Optional[int] = ...) -> None: ...
 
 class DuplicatesOfImage(_message.Message):
-    __slots__ = ("id", "duplicates")
+    __slots__ = ("id", "duplicates", "incomplete")
     ID_FIELD_NUMBER: _ClassVar[int]
     DUPLICATES_FIELD_NUMBER: _ClassVar[int]
+    INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     id: str
     duplicates: _containers.RepeatedCompositeFieldContainer[Duplicate]
-    def __init__(self, id: _Optional[str] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ...) -> None: ...
+    incomplete: bool
+    def __init__(self, id: _Optional[str] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ..., incomplete: bool = ...) -> None: ...
 
 class Subscription(_message.Message):
     __slots__ = ("name", "text", "image_id", "field", "min_score", "filter", "retention", "create_time")

@@ -23,6 +23,10 @@ if TYPE_CHECKING:
 
 _MAX_DECIDED_IDS = 1000
 # Groups, and images that are looked for, per call. 0 is the server's default.
+_INCOMPLETE_CAUSES = (
+    "both images of a pair need a thumbnail and an embedding in the same vector space; "
+    "without thumbnails, only identical files are found"
+)
 _PAGE_SIZE = 0
 
 
@@ -99,7 +103,7 @@ class Duplicates:
 
     async def search(self, picture: Picture | None = None, /, *, image_id: str | None = None) -> list[Duplicate]:
         """Returns up to 16 stored copies and other shots of one picture, the closest first, hidden ones too. Needs no
-        `find`, and stores nothing.
+        `find`, and stores nothing. Warns if copies may be missing, for example because the collection has no thumbnails.
 
         - `picture`: a picture, but no embedding; or
         - `image_id`: that of a stored image, which is not returned itself. Raises NotFoundError if it does not exist.
@@ -115,6 +119,8 @@ class Duplicates:
         else:
             raise invalid_argument("an embedding cannot be looked at: pass a picture, or search with min_score=")
         response = await self._connection.call("DuplicateService/SearchDuplicates", request, pb.SearchDuplicatesResponse)
+        if response.incomplete:
+            warnings.warn(f"copies may be missing: {_INCOMPLETE_CAUSES}", stacklevel=2)
         return [Duplicate._from_proto(copy) for copy in response.duplicates]
 
     def compare(self, reference: CollectionCalls | str) -> Comparison:
@@ -142,13 +148,13 @@ class Duplicates:
 
 class Comparison:
     """The result of `Duplicates.compare`. Iterating over it yields `(id, copies)` for each image that has copies or other
-    shots in the other collection, in the order of the ids. Warns at the end if images had no thumbnail.
+    shots in the other collection, in the order of the ids. Warns at the end if copies may be missing.
     """
 
     checked: int = 0
     """Images that were looked for so far."""
     skipped: int = 0
-    """How many of them have no thumbnail, so that at most identical ones were found."""
+    """How many of them could not be compared fully, for example because either collection has no thumbnails."""
 
     def __init__(self, connection: Connection, collection: str, reference: str) -> None:
         self._connection, self._collection, self._reference = connection, collection, reference
@@ -170,5 +176,5 @@ class Comparison:
                 break
             request.page_token = response.next_page_token
         if self.skipped:
-            counts = f"{self.skipped:,} of {self.checked:,} images have no thumbnail"
-            warnings.warn(f"{counts}: of these, only identical copies were found", stacklevel=2)
+            counts = f"{self.skipped:,} of {self.checked:,} images could not be compared fully"
+            warnings.warn(f"{counts}, so copies may be missing: {_INCOMPLETE_CAUSES}", stacklevel=2)

@@ -56,12 +56,11 @@ pub(crate) async fn search_duplicates(
             ));
         }
     };
+
+    let found = find(&context, &collection, wanted).await?.pop().unwrap_or_default();
     Ok(pb::SearchDuplicatesResponse {
-        duplicates: find(&context, &collection, wanted)
-            .await?
-            .pop()
-            .unwrap_or_default()
-            .duplicates,
+        duplicates: found.duplicates,
+        incomplete: found.incomplete,
     })
 }
 
@@ -89,10 +88,6 @@ pub(crate) async fn compare_collections(
         next_page_token,
         ..
     } = list::page(&context, collection, &wanted, compared_fields).await?;
-    let skipped_count = images
-        .iter()
-        .filter(|image| !image.values.contains_key(&THUMBNAIL))
-        .count() as u32;
     let checked_count = images.len() as u32;
     let images = images
         .into_iter()
@@ -104,6 +99,7 @@ pub(crate) async fn compare_collections(
         ..Default::default()
     };
     let mut images = find(&context, &reference, wanted).await?;
+    let skipped_count = images.iter().filter(|image| image.incomplete).count() as u32;
     images.retain(|image| !image.duplicates.is_empty());
     let next_page_token = write_token(&request, &reference, &next_page_token);
     Ok(pb::CompareCollectionsResponse {

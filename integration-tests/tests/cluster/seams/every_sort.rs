@@ -328,9 +328,13 @@ impl Sort<'_> {
             };
             Vec::from_iter(found.iter().filter(is_identical).map(|one| one.id.clone()))
         };
-        let found = self.omma.duplicates_of_picture(NAME, picture("long")?).await?;
+        let found = self
+            .omma
+            .duplicates_of_picture(NAME, picture("long")?)
+            .await?
+            .duplicates;
         ensure!(identical(&found) == ["long"], "{found:?}");
-        let found = self.omma.duplicates_of_image(NAME, "scene").await?;
+        let found = self.omma.duplicates_of_image(NAME, "scene").await?.duplicates;
         ensure!(identical(&found) == ["twin"], "{found:?}");
         let found = self.omma.compare_collections(NAME, NAME, String::new()).await?.images;
         let copied = found.iter().filter(|image| !identical(&image.duplicates).is_empty());

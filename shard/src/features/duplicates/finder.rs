@@ -17,7 +17,7 @@ use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::to_bytes;
 use omma_encoder::{BUILT_IN_NAME, Candidate, Compared, Comparison, NotCompared};
 use omma_proto::internal::v1::{EncodePictureRequest, GroupHit, GroupRequestHeader, Match, Matches};
-use omma_proto::v1::{Duplicate, SkipReason};
+use omma_proto::v1::{Duplicate, DuplicatesOfImage, SkipReason};
 
 use super::subject::{Identity, Subject, seen_from};
 use crate::group::state_machine::StateError;
@@ -63,9 +63,27 @@ struct Findings {
     found: Vec<Found>,
     /// The result for each picture that was looked at.
     seen: HashMap<Identity, Compared>,
+    /// Whether a thumbnail or an embedding that the search needed was missing.
+    lacks_input: bool,
 }
 
 impl Findings {
+    /// Converts the findings for the image `subject` into a response, without its id.
+    fn into_duplicates(self, subject: Identity) -> DuplicatesOfImage {
+        let incomplete = self.lacks_input || self.seen.values().any(Result::is_err);
+        let duplicates = self.found.into_iter().take(MAX_COPIES).map(|found| Duplicate {
+            id: found.hit.id,
+            score: found.hit.score,
+            relation: Some(seen_from(found.identity, subject, &found.comparison.relation)),
+        });
+
+        DuplicatesOfImage {
+            id: String::new(),
+            duplicates: duplicates.collect(),
+            incomplete,
+        }
+    }
+
     /// What a job stores for the picture `own`: each other picture once.
     fn into_matches(self, own: Identity) -> Matches {
         let mut pictures = HashSet::new();
@@ -132,28 +150,21 @@ impl<'a> Finder<'a> {
             .map(FieldView::space_id)
     }
 
-    /// The copies and other shots of each subject, the closest first.
-    pub(crate) async fn copies(&self, mut subjects: Vec<Subject>) -> Result<Vec<Vec<Duplicate>>, ApiError> {
-        let of = |(own, Findings { found, .. }): (Identity, Findings)| {
-            let copies = found.into_iter().take(MAX_COPIES).map(
-                |Found {
-                     hit,
-                     identity,
-                     comparison,
-                     ..
-                 }| Duplicate {
-                    id: hit.id,
-                    score: hit.score,
-                    relation: Some(seen_from(identity, own, &comparison.relation)),
-                },
-            );
-            copies.collect()
-        };
+    /// Returns the copies and other shots of each subject, closest first. The `id` of each result is empty.
+    pub(crate) async fn copies(&self, mut subjects: Vec<Subject>) -> Result<Vec<DuplicatesOfImage>, ApiError> {
+        // Images that a backfill has not reached yet are not among the candidates.
+        let schema = Schema::from(&self.collection.header);
+        let is_backfilling = schema.get(self.field).is_some_and(|field| !field.is_ready());
+
         let found: Vec<_> = self.find(&mut subjects).await?.try_collect().await?;
-        Ok(found.into_iter().map(of).collect())
+        let results = found.into_iter().map(|(subject, mut findings)| {
+            findings.lacks_input |= is_backfilling;
+            findings.into_duplicates(subject)
+        });
+        Ok(results.collect())
     }
 
-    /// Adds the same to `all` as a job stores it. After an error, `all` has the matches of the subjects before the one that failed.
+    /// Adds the matches of each subject to `all`, in the form that a job stores. After an error, `all` has the matches of the subjects before the one that failed.
     pub(crate) async fn matches(&self, subjects: Vec<Subject>, all: &mut Vec<Matches>) -> Result<(), ApiError> {
         // Identical images have the same matches.
         let (mut positions, mut different, mut wanted) = (HashMap::new(), Vec::new(), Vec::new());
@@ -263,6 +274,7 @@ impl<'a> Finder<'a> {
 
     async fn find_one(&self, subject: &Subject, hits: Vec<GroupHit>) -> Result<(Identity, Findings), ApiError> {
         let (mut findings, is_full) = (Findings::default(), hits.len() == HITS);
+        findings.lacks_input = subject.thumbnail.is_empty() || subject.embedding.is_empty();
         let lowest = hits.last().map_or(0.0, |hit| hit.score);
         let has_ended = self.go_through(subject, hits, &mut findings).await?;
         if !has_ended && is_full && findings.seen.len() <= ROUND_OF_JOB && !subject.thumbnail.is_empty() {
@@ -327,6 +339,10 @@ impl<'a> Finder<'a> {
         let candidates = self
             .subjects(hits.iter().map(|hit| hit.id.clone()).collect(), !subject.has_digest)
             .await?;
+        findings.lacks_input |= candidates
+            .values()
+            .any(|candidate| candidate.thumbnail.is_empty() && candidate.identity != subject.identity);
+
         let new = candidates.values().filter(|c| !findings.seen.contains_key(&c.identity));
         let new: Vec<_> = new
             .map(|c| (c.identity, c))

@@ -74,16 +74,16 @@ pub(in crate::images) fn duplicates(stored: &[StoredOutcome], now: Option<&Comma
     };
     let new = records
         .iter()
-        .filter(|one| !one.duplicates.is_empty())
-        .map(|one| (one.id.clone(), one.duplicates.clone()));
-    let known = stored
-        .iter()
-        .flat_map(|one| decode_outcome(&one.outcome).duplicates)
-        .map(|of| (of.id, of.duplicates));
-    BTreeMap::from_iter(new.chain(known))
-        .into_iter()
-        .map(|(id, duplicates)| DuplicatesOfImage { id, duplicates })
-        .collect()
+        .filter(|record| !record.duplicates.is_empty() || record.duplicates_incomplete)
+        .map(|record| DuplicatesOfImage {
+            id: record.id.clone(),
+            duplicates: record.duplicates.clone(),
+            incomplete: record.duplicates_incomplete,
+        });
+    let known = stored.iter().flat_map(|one| decode_outcome(&one.outcome).duplicates);
+
+    let by_id: BTreeMap<_, _> = new.chain(known).map(|found| (found.id.clone(), found)).collect();
+    by_id.into_values().collect()
 }
 
 /// The remarks of the `stored` outcomes, by the ids of their images.
