@@ -45,7 +45,7 @@ pub struct ShardArgs {
     /// Number of replicas of each shard group in a new cluster.
     #[arg(long, env = "OMMA_REPLICATION", default_value_t = 3)]
     pub replication: u32,
-    /// Failure zone of this node. The replicas of a group are spread over zones.
+    /// Failure zone of this node. The replicas of each shard group and the voters of the metadata group are spread over zones.
     #[arg(long, env = "OMMA_ZONE", default_value = "")]
     pub zone: String,
     /// Election timeout in milliseconds: followers elect a new leader after this much silence, and writes resume

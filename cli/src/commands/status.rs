@@ -107,7 +107,7 @@ fn text_towers(nodes: &[NodeStatus]) -> String {
 }
 
 fn nodes(status: &GetClusterStatusResponse) -> String {
-    let mut table = Table::new(&[
+    let mut columns = vec![
         "node",
         "address",
         "state",
@@ -117,7 +117,11 @@ fn nodes(status: &GetClusterStatusResponse) -> String {
         ">pictures/s",
         ">encoded",
         ">thumbnails",
-    ]);
+    ];
+    if status.nodes.iter().any(|node| !node.zone.is_empty()) {
+        columns.push("zone");
+    }
+    let mut table = Table::new(&columns);
     let default = status.nodes.iter().find_map(default_model).map(|model| &model.name);
     for node in &status.nodes {
         let replicas = status.groups.iter().flat_map(|group| &group.replicas);
@@ -148,6 +152,7 @@ fn nodes(status: &GetClusterStatusResponse) -> String {
             } else {
                 String::new()
             },
+            node.zone.clone(),
         ]);
     }
     for node in &status.encoder_nodes {

@@ -76,6 +76,7 @@ mod updates;
 mod waiting_readers;
 mod wiped_node;
 mod write_and_search;
+mod zones;
 
 #[path = "../../../coordinator/tests/support/random.rs"]
 mod random;

@@ -1,31 +1,53 @@
 //! The first placement of a new cluster's groups.
 
+use std::collections::BTreeMap;
+
 use omma_common::slot::SLOTS;
 use omma_proto::internal::v1::{Group, Node, SlotRange};
 
 use super::spread::{Placement, better_first_replica};
 
-/// Voters of the metadata group among `nodes` nodes: an odd number, five at most.
-pub(super) fn metadata_size(nodes: usize) -> usize {
-    if nodes >= 5 {
-        5
-    } else {
-        (nodes.saturating_sub(1) | 1).min(nodes)
+/// The number of voters in the metadata group of a cluster with `node_count` active nodes: one, three or five. `zones` has
+/// the zone of each node that could vote.
+///
+/// Three voters are preferred to five if only three can survive the loss of any zone, as in the zones a, a, a, b, c.
+pub(super) fn metadata_size<'a>(node_count: usize, zones: impl Iterator<Item = &'a str>) -> usize {
+    if node_count < 5 {
+        return (node_count.saturating_sub(1) | 1).min(node_count);
     }
+
+    let mut nodes_per_zone: BTreeMap<&str, usize> = BTreeMap::new();
+    for zone in zones {
+        *nodes_per_zone.entry(zone).or_default() += 1;
+    }
+    // A zone with three of five voters has the majority.
+    let spreadable_voters: usize = nodes_per_zone.values().map(|count| (*count).min(2)).sum();
+    if nodes_per_zone.len() >= 3 && spreadable_voters < 5 {
+        3
+    } else {
+        5
+    }
+}
+
+/// Chooses up to `count` nodes, spread over zones as evenly as possible. Within that constraint, earlier candidates win.
+pub(super) fn spread_over_zones(mut candidates: Vec<&Node>, count: usize) -> Vec<&Node> {
+    let mut chosen: Vec<&Node> = Vec::new();
+    while chosen.len() < count {
+        let chosen_in_zone = |zone: &str| chosen.iter().filter(|node| node.zone == zone).count();
+        let Some(best) = (0..candidates.len()).min_by_key(|index| chosen_in_zone(&candidates[*index].zone)) else {
+            break;
+        };
+        chosen.push(candidates.remove(best));
+    }
+    chosen
 }
 
 /// The metadata group's first voters, spread over zones.
 pub(crate) fn metadata_members(nodes: &[Node]) -> Vec<&Node> {
-    let rank_in_zone = |node: &Node| {
-        nodes
-            .iter()
-            .filter(|n| n.zone == node.zone && n.node_id < node.node_id)
-            .count()
-    };
-    let mut members: Vec<&Node> = nodes.iter().collect();
-    members.sort_by_key(|n| (rank_in_zone(n), n.node_id));
-    members.truncate(metadata_size(nodes.len()));
-    members
+    let size = metadata_size(nodes.len(), nodes.iter().map(|node| node.zone.as_str()));
+    let mut candidates: Vec<&Node> = nodes.iter().collect();
+    candidates.sort_by_key(|node| node.node_id);
+    spread_over_zones(candidates, size)
 }
 
 /// The first placement of `groups` shard groups with `replication` replicas each. Slots are split evenly. Each group is in

@@ -1,6 +1,5 @@
 //! The metadata group's members: every node of the cluster is a learner, and a few vote.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use omma_common::ids::{METADATA_GROUP, NodeId};
@@ -8,11 +7,11 @@ use omma_proto::internal::v1::change_members_request::Change;
 use omma_proto::internal::v1::{Node, NodeSet, RaftNode};
 use omma_proto::v1::{MoveReason, NodeState};
 
-use super::first::metadata_size;
+use super::first::{metadata_size, spread_over_zones};
 use super::{ClusterView, GroupView, Health, Step};
 use crate::metadata::nodes::is_active;
 
-/// `None` if nothing is to be done now.
+/// The next change of the metadata group's members, or `None` if nothing needs to be done now.
 pub(super) fn next(view: &ClusterView, members: &GroupView) -> Option<Step> {
     let change = |change| Some(members.change(METADATA_GROUP, change));
     if !members.committed {
@@ -54,40 +53,35 @@ pub(super) fn next(view: &ClusterView, members: &GroupView) -> Option<Step> {
     }))
 }
 
-/// The nodes that should vote. Voters that may stay do so. Ready nodes fill free places, first those in zones without a voter.
+/// The nodes that should vote, spread over zones as evenly as possible. Among equally good choices, the current voters stay.
 /// A voter that should leave keeps its place until another node can take it.
 fn target_voters(view: &ClusterView, members: &GroupView) -> BTreeSet<NodeId> {
-    let nodes = &view.metadata.nodes;
-    let size = metadata_size(nodes.iter().filter(|n| is_active(n)).count());
-    let votes = |n: &Node| members.voters.contains(&n.node_id);
-    let stays = |n: &&Node| votes(n) && is_active(n) && view.health(n.node_id) != Health::Lost;
-    let mut staying: Vec<&Node> = nodes.iter().filter(stays).collect();
+    let active: Vec<&Node> = view.metadata.nodes.iter().filter(|node| is_active(node)).collect();
+    let mut candidates = active.clone();
+    candidates.retain(|node| view.health(node.node_id) != Health::Lost);
+    let size = metadata_size(active.len(), candidates.iter().map(|node| node.zone.as_str()));
+
+    // A voter that is away for a short time stays. A learner must have caught up before it votes.
+    let is_voter = |id: NodeId| members.voters.contains(&id);
+    let is_ready = |id: NodeId| view.usable(id) && members.ready.contains(&id);
+    candidates.retain(|node| is_voter(node.node_id) || is_ready(node.node_id));
     // The leader comes first, so that it need not hand over.
-    staying.sort_by_key(|n| {
-        (
-            n.node_id != members.leader,
-            Reverse(view.health(n.node_id) == Health::Up),
-            n.node_id,
-        )
+    candidates.sort_by_key(|node| {
+        let id = node.node_id;
+        (id != members.leader, !is_voter(id), view.health(id), id)
     });
-    let mut chosen: Vec<&Node> = staying.into_iter().take(size).collect();
-    let ready = |n: &&Node| !votes(n) && view.usable(n.node_id) && members.ready.contains(&n.node_id);
-    let mut spares: Vec<&Node> = nodes.iter().filter(ready).collect();
-    while chosen.len() < size && !spares.is_empty() {
-        let new_zone = spares.iter().position(|s| chosen.iter().all(|c| c.zone != s.zone));
-        chosen.push(spares.remove(new_zone.unwrap_or(0)));
-    }
-    // Voters that should leave fill the remaining places: first those that answer, then silent ones, then replaced ones.
-    let mut leaving: Vec<NodeId> = members
-        .voters
+    let mut voters: BTreeSet<NodeId> = spread_over_zones(candidates, size)
         .iter()
-        .copied()
-        .filter(|id| chosen.iter().all(|c| c.node_id != *id))
+        .map(|node| node.node_id)
         .collect();
-    let replaced = |id| view.must_leave(id) == Some(MoveReason::Replaced);
-    leaving.sort_by_key(|id| (replaced(*id), view.health(*id), *id));
-    let kept = leaving.into_iter().take(size.saturating_sub(chosen.len()));
-    chosen.iter().map(|n| n.node_id).chain(kept).collect()
+
+    // Voters that should leave fill the remaining places: first those that respond, then silent ones, then replaced ones.
+    let mut leaving: Vec<NodeId> = members.voters.difference(&voters).copied().collect();
+    let is_replaced = |id| view.must_leave(id) == Some(MoveReason::Replaced);
+    leaving.sort_by_key(|id| (is_replaced(*id), view.health(*id), *id));
+    leaving.truncate(size - voters.len());
+    voters.extend(leaving);
+    voters
 }
 
 #[cfg(test)]

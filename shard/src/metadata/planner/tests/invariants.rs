@@ -60,20 +60,42 @@ impl World {
             .collect()
     }
 
+    fn zone(&self, id: NodeId) -> &str {
+        let node = self.metadata.nodes.iter().find(|node| node.node_id == id);
+        &node.unwrap().zone
+    }
+
+    /// Checks that no learner could spread the metadata voters more evenly, and that they survive the loss of any zone if
+    /// the usable nodes are in three or more.
+    fn check_voter_zones(&self, usable: &BTreeSet<NodeId>) {
+        let voters = &self.groups[&METADATA_GROUP].voters;
+        let voter_zones: Vec<&str> = voters.iter().map(|id| self.zone(*id)).collect();
+        let count_in = |zone: &str| voter_zones.iter().filter(|other| **other == zone).count();
+        let most_in_one_zone = voter_zones.iter().copied().map(count_in).max().unwrap_or(0);
+
+        for learner in usable.difference(voters) {
+            let zone = self.zone(*learner);
+            assert!(
+                count_in(zone) + 1 >= most_in_one_zone,
+                "the voters are in {voter_zones:?}, and a learner is in {zone}"
+            );
+        }
+
+        let usable_zones: BTreeSet<&str> = usable.iter().map(|id| self.zone(*id)).collect();
+        if usable_zones.len() >= 3 {
+            assert!(
+                2 * most_in_one_zone < voters.len(),
+                "one zone has the majority: {voter_zones:?}"
+            );
+        }
+    }
+
     /// Checks what must hold once the cluster has had time to recover from all faults.
     pub(super) fn check_balanced(&self) {
         let up = self.up();
         let usable: BTreeSet<NodeId> = self.active().into_iter().filter(|id| up.contains(id)).collect();
         let enough = usable.len() >= self.replication;
-        let zone = |id: &NodeId| {
-            self.metadata
-                .nodes
-                .iter()
-                .find(|n| n.node_id == *id)
-                .unwrap()
-                .zone
-                .clone()
-        };
+        let zone = |id: &NodeId| self.zone(*id);
         let zones: BTreeSet<_> = usable.iter().map(zone).collect();
         let mut load: BTreeMap<NodeId, usize> = usable.iter().map(|id| (*id, 0)).collect();
         for group in &self.metadata.groups {
@@ -127,11 +149,12 @@ impl World {
                 "{shares:?}"
             );
         }
-        let size = first::metadata_size(self.active().len());
+        let size = first::metadata_size(self.active().len(), usable.iter().map(|id| self.zone(*id)));
         let voters = &self.groups[&METADATA_GROUP].voters;
         if usable.len() >= size {
             assert_eq!(voters.len(), size);
             assert!(voters.is_subset(&usable), "{voters:?} vote, {usable:?} live");
+            self.check_voter_zones(&usable);
         }
         for node in &self.metadata.nodes {
             let done = node.state() != NodeState::Draining && node.state() != NodeState::Replaced;

@@ -96,6 +96,40 @@ fn a_lost_node_is_replaced_only_by_a_spare() {
     world.check_balanced();
 }
 
+/// Forms a cluster in the zones 0, 0, 1, and adds a node in each of the other `zones`.
+fn grown_into(zones: &[u64]) -> World {
+    let nodes = vec![node(1, 0), node(2, 0), node(3, 1)];
+    let mut world = World::formed(StdRng::seed_from_u64(1), nodes, 3, 3);
+    for zone in zones {
+        world.join(Some(node(world.next_node, *zone)));
+        world.settle();
+        world.check_balanced();
+    }
+    world
+}
+
+#[test]
+fn metadata_voters_spread_over_the_zones_of_new_nodes() {
+    let voter_count = |zones: &[u64]| grown_into(zones).groups[&METADATA_GROUP].voters.len();
+    assert_eq!(voter_count(&[2]), 3);
+    assert_eq!(voter_count(&[2, 0]), 3, "three of five voters would be in zone 0");
+    assert_eq!(voter_count(&[2, 0, 1]), 5);
+    assert_eq!(voter_count(&[0, 1, 2]), 5);
+}
+
+#[test]
+fn a_replacement_node_gives_its_zone_a_metadata_voter_again() {
+    let mut world = grown_into(&[2]);
+    world.die(4);
+    world.settle();
+    assert!(!world.groups[&METADATA_GROUP].voters.contains(&4));
+
+    world.join(Some(node(5, 2)));
+    world.settle();
+    world.check_balanced();
+    assert!(world.groups[&METADATA_GROUP].voters.contains(&5));
+}
+
 #[test]
 fn a_pause_stops_moves_until_it_ends() {
     let mut world = even(3, 3);

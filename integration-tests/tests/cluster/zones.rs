@@ -1,0 +1,63 @@
+//! The voters of the metadata group follow the zones of the nodes.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_proto::v1::{GetClusterStatusResponse, PauseMovesRequest, ReplicaRole};
+
+const PATIENCE: Duration = Duration::from_secs(90);
+
+/// The sorted zones of the metadata group's reachable voters.
+fn voter_zones(status: &GetClusterStatusResponse) -> Result<Vec<&str>> {
+    let mut zones = Vec::new();
+    for replica in &status.groups.first().context("no metadata group")?.replicas {
+        if replica.reachable && replica.role() != ReplicaRole::Learner {
+            let node = status.nodes.iter().find(|node| node.node_id == replica.node_id);
+            zones.push(node.context("an unknown node votes")?.zone.as_str());
+        }
+    }
+    zones.sort_unstable();
+    Ok(zones)
+}
+
+async fn wait_for_voters_in(cluster: &Cluster, expected: [&str; 3]) -> Result<()> {
+    let check = async |_: &Cluster, status: GetClusterStatusResponse| {
+        let zones = voter_zones(&status)?;
+        ensure!(zones == expected, "the voters are in {zones:?}");
+        Ok(())
+    };
+    cluster.wait_until("the voters are spread", PATIENCE, check).await
+}
+
+fn restart_in_zone(cluster: &Cluster, node: usize, zone: &str) -> Result<()> {
+    cluster.kill(node)?;
+    cluster.shard_process(node)?.start_with(&["--zone", zone])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_metadata_survive_the_loss_of_a_zone_after_a_node_joins_in_a_third_zone() -> Result<()> {
+    let options = ClusterOptions {
+        groups: 1,
+        environment: vec![("OMMA_ZONE".into(), "a".into())],
+        ..ClusterOptions::named("zones")
+    };
+    let mut cluster = Cluster::start(options).await?;
+    restart_in_zone(&cluster, 2, "b")?;
+    wait_for_voters_in(&cluster, ["a", "a", "b"]).await?;
+
+    let joined = cluster.add_node()?;
+    restart_in_zone(&cluster, joined, "c")?;
+    wait_for_voters_in(&cluster, ["a", "b", "c"]).await?;
+
+    cluster.kill(0)?;
+    cluster.kill(1)?;
+    let change_metadata = async |cluster: &Cluster, _| {
+        let client = cluster.client()?;
+        client.cluster().pause_moves(PauseMovesRequest::default()).await?;
+        Ok(())
+    };
+    cluster
+        .wait_until("the metadata can change", PATIENCE, change_metadata)
+        .await
+}
