@@ -14,8 +14,8 @@ pub const MAX_FIELDS: usize = 16;
 pub const MAX_VECTOR_FIELDS: usize = 8;
 /// Largest dimension of the input of a projection.
 pub const MAX_PROJECTED_DIMENSION: usize = 2048;
-/// Most projections of a cluster, and most bytes of all their weights. Each shard node keeps them in memory.
-pub const MAX_PROJECTIONS: (usize, u64) = (64, 128 << 20);
+/// Maximum size of the weights of all projections in a cluster, in bytes. Each shard node keeps them in memory.
+pub const MAX_PROJECTION_BYTES: u64 = 128 << 20;
 /// Most bytes of the weights of one collection. With its subscriptions, they fit into the message that restores it.
 pub const MAX_PROJECTION_BYTES_OF_COLLECTION: u64 = 24 << 20;
 /// Most words of a field, and the most bytes of each. Each request to a shard group has them.

@@ -2,6 +2,7 @@
 
 use omma_client::Omma;
 use omma_client::proto::{BackupMetadata, Collection, Field, FieldState, Model};
+use omma_common::error::Reason;
 use omma_common::models::{computes, own_space_id, reads_text, recommended};
 use omma_common::schema::{Schema, source};
 
@@ -112,19 +113,32 @@ pub(super) fn tell_of_lost_models(saved: &Collection, restored: &Collection) {
     }
 }
 
-/// Starts a job for each computed field that is not ready, or that restored images lack. Returns their names with the jobs' ids.
+/// Starts a job for each computed field that is not ready, or that restored images lack. Returns the field names with the job ids.
+///
+/// A backup can have more unfinished fields than the cluster may have jobs. Such a field is restored as it was, with a warning.
 pub(super) async fn backfill(omma: &Omma, name: &str) -> Result<Vec<(String, u64)>, CliError> {
-    let (collection, mut jobs) = (omma.get_collection(name).await?, Vec::new());
+    let collection = omma.get_collection(name).await?;
+    let mut jobs = Vec::new();
     for field in Schema::from(&collection).added().filter(|field| field.is_computed()) {
-        let possible = field
+        let possible_count = field
             .computed_from()
             .map_or(collection.image_count(), |input| input.image_count());
-        if !field.is_ready() || field.image_count() < possible {
-            let mut again = field.settings().clone();
-            if let Some(projection) = &mut again.projection {
-                *projection = omma.get_projection(name, &field.name).await?;
-            }
-            jobs.push((field.name.clone(), omma.add_field(name, again).await?.job_id));
+        if field.is_ready() && field.image_count() >= possible_count {
+            continue;
+        }
+
+        let mut settings = field.settings().clone();
+        if let Some(projection) = &mut settings.projection {
+            *projection = omma.get_projection(name, &field.name).await?;
+        }
+        match omma.add_field(name, settings).await {
+            Ok(added) => jobs.push((field.name.clone(), added.job_id)),
+            Err(error) if error.reason() == Some(Reason::QuotaExceeded) => note(format!(
+                "omma: some images of {name} lack the field {}, and its backfill could not be started: {error}. Add the field \
+                 again to start it",
+                field.name
+            )),
+            Err(error) => return Err(error.into()),
         }
     }
     Ok(jobs)

@@ -128,6 +128,20 @@ impl Caller {
         self.collections == Collections::All
     }
 
+    /// Whether the caller is an admin of all collections. Only the limits of the cluster apply to such a caller, not those of
+    /// a tenant. Tenant limits depend on the order of arrival, so they could reject the restore of a valid backup.
+    pub(crate) fn is_cluster_admin(&self) -> bool {
+        self.has_all_collections() && self.roles.contains(&Role::Admin)
+    }
+
+    /// The collections that the caller's credentials name. Empty for credentials that cover all collections.
+    pub(crate) fn named_collections(&self) -> Vec<String> {
+        match &self.collections {
+            Collections::All => Vec::new(),
+            Collections::Named(names) => names.iter().cloned().collect(),
+        }
+    }
+
     /// The tenant of a collection that this caller creates without choosing one; empty without credentials.
     pub(crate) fn tenant_for<'a>(&'a self, collection: &'a str) -> &'a str {
         match (&self.tenant, &self.collections) {

@@ -2,16 +2,16 @@
 
 use omma_common::limits::{
     MAX_ALIASES, MAX_BACKGROUND_FIELDS, MAX_CLUSTER_SUBSCRIPTIONS, MAX_COLLECTIONS, MAX_FILTER_JOBS, MAX_JOBS,
-    MAX_PROJECTIONS, MAX_SUBSCRIPTION_BYTES,
+    MAX_PROJECTION_BYTES, MAX_SUBSCRIPTION_BYTES,
 };
 use omma_proto::internal::v1::Quotas;
 
 use super::within;
 
-const PROJECTION_MIB: usize = (MAX_PROJECTIONS.1 >> 20) as usize;
+const PROJECTION_MIB: usize = (MAX_PROJECTION_BYTES >> 20) as usize;
 const SUBSCRIPTION_MIB: usize = (2 * MAX_SUBSCRIPTION_BYTES) >> 20;
 
-/// What all tenants may have together. Each gets half of what the others leave.
+/// What all tenants may have together. Each can use up to 50 % of the capacity that the others are not using.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
 pub struct QuotaArgs {
     /// Most collections, of all tenants together.
@@ -29,10 +29,7 @@ pub struct QuotaArgs {
     /// Most fields that follow writes in the background, of all tenants together.
     #[arg(long, value_name = "FIELDS", default_value_t = MAX_BACKGROUND_FIELDS, value_parser = within(0, MAX_BACKGROUND_FIELDS))]
     pub max_background_fields: usize,
-    /// Most learned fields, of all tenants together.
-    #[arg(long, value_name = "PROJECTIONS", default_value_t = MAX_PROJECTIONS.0, value_parser = within(0, MAX_PROJECTIONS.0))]
-    pub max_projections: usize,
-    /// Most MiB of the weights of learned fields, of all tenants together.
+    /// Most MiB of the weights of tags, maps and learned fields, of all tenants together.
     #[arg(long, value_name = "MIB", default_value_t = PROJECTION_MIB, value_parser = within(0, PROJECTION_MIB))]
     pub max_projection_mib: usize,
     /// Most subscriptions, of all tenants together.
@@ -51,10 +48,10 @@ impl From<QuotaArgs> for Quotas {
             jobs: flags.max_jobs as u64,
             filter_jobs: flags.max_filter_jobs as u64,
             background_fields: flags.max_background_fields as u64,
-            projections: flags.max_projections as u64,
             projection_mib: flags.max_projection_mib as u64,
             subscriptions: flags.max_subscriptions as u64,
             subscription_mib: flags.max_subscription_mib as u64,
+            ..Self::default()
         }
     }
 }

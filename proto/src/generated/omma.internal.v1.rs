@@ -3488,28 +3488,32 @@ impl ::prost::Name for ProposeMetadataRequest {
         "/omma.internal.v1.ProposeMetadataRequest".into()
     }
 }
-/// The most that the collections of all tenants may have together. A tenant gets half of what the others leave.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+/// Limits on what all collections may have together, and how they apply to the caller.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Quotas {
     #[prost(uint64, tag = "1")]
     pub collections: u64,
     #[prost(uint64, tag = "2")]
     pub aliases: u64,
-    /// Those that have not ended, without those of background fields.
+    /// Jobs that have not ended, except for the jobs of background fields.
     #[prost(uint64, tag = "3")]
     pub jobs: u64,
     #[prost(uint64, tag = "4")]
     pub filter_jobs: u64,
     #[prost(uint64, tag = "5")]
     pub background_fields: u64,
-    #[prost(uint64, tag = "6")]
-    pub projections: u64,
     #[prost(uint64, tag = "7")]
     pub projection_mib: u64,
     #[prost(uint64, tag = "8")]
     pub subscriptions: u64,
     #[prost(uint64, tag = "9")]
     pub subscription_mib: u64,
+    /// Only the totals apply. Otherwise a tenant can use up to 50 % of the capacity that other tenants are not using.
+    #[prost(bool, tag = "10")]
+    pub ignore_tenant_limits: bool,
+    /// The collections that the caller's credentials name. Together they are limited like one tenant.
+    #[prost(string, repeated, tag = "11")]
+    pub caller_collections: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for Quotas {
     const NAME: &'static str = "Quotas";
@@ -8370,6 +8374,9 @@ pub struct ImportRecordsRequest {
     pub records: ::prost::alloc::vec::Vec<PutRecord>,
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
+    /// Stores the records even if their tenant has reached a storage limit. The limits of the node still apply.
+    #[prost(bool, tag = "4")]
+    pub ignore_tenant_limits: bool,
 }
 impl ::prost::Name for ImportRecordsRequest {
     const NAME: &'static str = "ImportRecordsRequest";

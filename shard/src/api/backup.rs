@@ -69,9 +69,15 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<ImportRecordsResponse> {
         let (shard, header) = self.local_replica(request.header)?;
-        self.node
-            .check_can_store(&shard, header.collection_uid, deadline)
-            .await?;
+        if request.ignore_tenant_limits {
+            self.node
+                .check_has_room(&shard, header.collection_uid, deadline)
+                .await?;
+        } else {
+            self.node
+                .check_can_store(&shard, header.collection_uid, deadline)
+                .await?;
+        }
         if request.records.len() > RECORDS_PER_COMMAND {
             return Err(ApiError::field(
                 "records",
@@ -97,7 +103,11 @@ impl ShardApi {
                 ..empty.clone()
             };
             let command = command_for(&header, &request.request_id, Command::Put(put));
-            (_, applied_index) = shard.propose_command(command, deadline).await?;
+            (_, applied_index) = if request.ignore_tenant_limits {
+                shard.propose_ignoring_tenant_limits(command, deadline).await?
+            } else {
+                shard.propose_command(command, deadline).await?
+            };
         }
         Ok(ImportRecordsResponse { applied_index })
     }

@@ -1,50 +1,63 @@
-//! What each tenant has of the things that the metadata list, and whether a command may add to that. Pure.
+//! Counts what each tenant has in the metadata, and decides whether a command may add to that. Pure.
 //!
-//! The leader tries a client's command on a copy, and compares the accounts before and after. So no command needs a check of its own,
-//! and none can forget one.
+//! The leader applies a client's command to a copy, and compares the usage before and after. So no command needs a check of
+//! its own, and none can omit one.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use omma_common::error::{ApiError, Reason};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{JobEntry, Metadata, MetadataCommand, MetadataOutcome, Quotas, SubscriptionEntry};
-use omma_proto::v1::{Collection, Projection};
-use prost::Message;
+use omma_proto::v1::{Collection, Field};
 
 use super::{jobs, state, subscriptions};
 
-/// A collection, and what belongs to it.
+/// The least that each word of a field counts toward the quota on weights, in bytes. The words are stored in the metadata,
+/// and with few dimensions their weights alone would not bound them. 2 KiB are the weights of a word with 512 dimensions.
+const MIN_BYTES_PER_WORD: usize = 2 << 10;
+
+/// A collection, and everything that belongs to it.
 struct Holdings<'a> {
     collection: &'a Collection,
-    aliases: usize,
-    /// Those that have not ended.
-    jobs: Vec<&'a JobEntry>,
+    alias_count: usize,
+    /// The jobs that have not ended.
+    open_jobs: Vec<&'a JobEntry>,
     subscriptions: &'a [SubscriptionEntry],
 }
 
 impl Holdings<'_> {
-    fn projections(&self) -> impl Iterator<Item = &Projection> {
-        self.collection
-            .fields
-            .iter()
-            .filter_map(|field| field.projection.as_ref())
+    fn background_fields(&self) -> impl Iterator<Item = &Field> {
+        self.collection.fields.iter().filter(|field| field.background)
     }
 
-    fn is_in_background(&self, job: &JobEntry) -> bool {
-        self.collection
-            .fields
-            .iter()
-            .any(|field| field.background && job.work == Some(Work::Backfill(field.id)))
+    /// Counts the open jobs, except for those of background fields, which never end.
+    fn job_count(&self) -> usize {
+        let is_background = |job: &JobEntry| {
+            self.background_fields()
+                .any(|field| job.work == Some(Work::Backfill(field.id)))
+        };
+        self.open_jobs.iter().filter(|job| !is_background(job)).count()
+    }
+
+    fn projection_bytes(&self) -> usize {
+        let field_bytes = |field: &Field| {
+            let weight_bytes = field
+                .projection
+                .as_ref()
+                .map_or(0, |weights| weights.size_bytes as usize);
+            weight_bytes.max(field.words.len() * MIN_BYTES_PER_WORD)
+        };
+        self.collection.fields.iter().map(field_bytes).sum()
     }
 }
 
-/// Something of which a cluster has only so much.
+/// Something of which a cluster has a limited amount.
 pub(crate) struct Resource {
-    /// In the metrics, and without its underscores in errors.
+    /// The label in metrics. Error messages use it with spaces instead of underscores.
     pub(crate) name: &'static str,
-    /// The coordinator's flag.
+    /// The coordinator's flag that sets the quota.
     flag: &'static str,
-    /// The amount that 1 of the flag stands for.
+    /// The amount that a flag value of 1 stands for.
     unit: u64,
     quota: fn(&Quotas) -> u64,
     amount: fn(&Holdings) -> usize,
@@ -53,63 +66,154 @@ pub(crate) struct Resource {
 
 const END_A_JOB: &str = "wait for a job to end, or cancel one (`omma jobs`)";
 
-/// One row for each of the [`Quotas`].
-#[rustfmt::skip]
-pub(crate) const RESOURCES: [Resource; 9] = [
-    Resource { name: "collections", flag: "max-collections", unit: 1, quota: |q| q.collections,
-        advice: "delete a collection", amount: |_| 1 },
-    Resource { name: "aliases", flag: "max-aliases", unit: 1, quota: |q| q.aliases,
-        advice: "delete an alias", amount: |own| own.aliases },
-    Resource { name: "jobs", flag: "max-jobs", unit: 1, quota: |q| q.jobs,
-        advice: END_A_JOB, amount: |own| own.jobs.iter().filter(|job| !own.is_in_background(job)).count() },
-    Resource { name: "filter_jobs", flag: "max-filter-jobs", unit: 1, quota: |q| q.filter_jobs,
-        advice: END_A_JOB, amount: |own| own.jobs.iter().filter(|job| jobs::has_filter(job.work.as_ref())).count() },
-    Resource { name: "background_fields", flag: "max-background-fields", unit: 1, quota: |q| q.background_fields,
-        advice: "drop such a field", amount: |own| own.collection.fields.iter().filter(|field| field.background).count() },
-    Resource { name: "projections", flag: "max-projections", unit: 1, quota: |q| q.projections,
-        advice: "drop a learned field", amount: |own| own.projections().count() },
-    Resource { name: "projection_bytes", flag: "max-projection-mib", unit: 1 << 20, quota: |q| q.projection_mib,
-        advice: "drop a learned field", amount: |own| own.projections().map(|one| one.size_bytes as usize).sum() },
-    Resource { name: "subscriptions", flag: "max-subscriptions", unit: 1, quota: |q| q.subscriptions,
-        advice: "delete a subscription", amount: |own| own.subscriptions.len() },
-    Resource { name: "subscription_bytes", flag: "max-subscription-mib", unit: 1 << 20, quota: |q| q.subscription_mib,
-        advice: "delete a subscription", amount: |own| own.subscriptions.iter().map(Message::encoded_len).sum() },
+/// One entry for each limit in [`Quotas`].
+pub(crate) const RESOURCES: [Resource; 8] = [
+    Resource {
+        name: "collections",
+        flag: "max-collections",
+        unit: 1,
+        quota: |quotas| quotas.collections,
+        amount: |_| 1,
+        advice: "delete a collection",
+    },
+    Resource {
+        name: "aliases",
+        flag: "max-aliases",
+        unit: 1,
+        quota: |quotas| quotas.aliases,
+        amount: |holdings| holdings.alias_count,
+        advice: "delete an alias",
+    },
+    Resource {
+        name: "jobs",
+        flag: "max-jobs",
+        unit: 1,
+        quota: |quotas| quotas.jobs,
+        amount: |holdings| holdings.job_count(),
+        advice: END_A_JOB,
+    },
+    Resource {
+        name: "filter_jobs",
+        flag: "max-filter-jobs",
+        unit: 1,
+        quota: |quotas| quotas.filter_jobs,
+        amount: |holdings| {
+            holdings
+                .open_jobs
+                .iter()
+                .filter(|job| jobs::has_filter(job.work.as_ref()))
+                .count()
+        },
+        advice: END_A_JOB,
+    },
+    Resource {
+        name: "background_fields",
+        flag: "max-background-fields",
+        unit: 1,
+        quota: |quotas| quotas.background_fields,
+        amount: |holdings| holdings.background_fields().count(),
+        advice: "drop such a field",
+    },
+    Resource {
+        name: "projection_bytes",
+        flag: "max-projection-mib",
+        unit: 1 << 20,
+        quota: |quotas| quotas.projection_mib,
+        amount: |holdings| holdings.projection_bytes(),
+        advice: "drop a tags, map or learned field",
+    },
+    Resource {
+        name: "subscriptions",
+        flag: "max-subscriptions",
+        unit: 1,
+        quota: |quotas| quotas.subscriptions,
+        amount: |holdings| holdings.subscriptions.len(),
+        advice: "delete a subscription",
+    },
+    Resource {
+        name: "subscription_bytes",
+        flag: "max-subscription-mib",
+        unit: 1 << 20,
+        quota: |quotas| quotas.subscription_mib,
+        amount: |holdings| holdings.subscriptions.iter().map(subscriptions::size).sum(),
+        advice: "delete a subscription",
+    },
 ];
 
-/// What each tenant has of the [`RESOURCES`]. Collections without a tenant are under the empty name.
-pub(crate) fn accounts(metadata: &Metadata) -> BTreeMap<&str, [u64; RESOURCES.len()]> {
-    let (mut aliases, mut open_jobs) = (HashMap::<&str, usize>::new(), HashMap::<u64, Vec<_>>::new());
-    metadata
-        .aliases
-        .iter()
-        .for_each(|alias| *aliases.entry(&alias.collection).or_default() += 1);
+/// An amount of each of the [`RESOURCES`].
+type Usage = [u64; RESOURCES.len()];
+
+/// Whose usage a limit applies to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Account<'a> {
+    Cluster,
+    Tenant(&'a str),
+    /// The collections that the caller's credentials name. Without this account, a key for the collections of ten tenants
+    /// could use ten shares, which leave almost nothing.
+    Credentials,
+}
+
+fn add_usage(sum: &mut Usage, usage: &Usage) {
+    for (sum, amount) in sum.iter_mut().zip(usage) {
+        *sum += amount;
+    }
+}
+
+fn usage_by_collection(metadata: &Metadata) -> Vec<(&Collection, Usage)> {
+    let mut alias_counts: HashMap<&str, usize> = HashMap::new();
+    for alias in &metadata.aliases {
+        *alias_counts.entry(&alias.collection).or_default() += 1;
+    }
+    let mut open_jobs: HashMap<u64, Vec<&JobEntry>> = HashMap::new();
     for job in metadata.jobs.iter().filter(|job| !jobs::has_ended(job)) {
         open_jobs.entry(job.collection_uid).or_default().push(job);
     }
-    let mut accounts = BTreeMap::<&str, [u64; RESOURCES.len()]>::new();
+
+    let mut usages = Vec::new();
     for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
         let holdings = Holdings {
             collection,
-            aliases: aliases.get(&*collection.name).copied().unwrap_or(0),
-            jobs: open_jobs.remove(&collection.uid).unwrap_or_default(),
+            alias_count: alias_counts.get(collection.name.as_str()).copied().unwrap_or(0),
+            open_jobs: open_jobs.remove(&collection.uid).unwrap_or_default(),
             subscriptions: subscriptions::of_collection(metadata, collection.uid),
         };
-        for (sum, resource) in accounts
-            .entry(&collection.tenant)
-            .or_default()
-            .iter_mut()
-            .zip(&RESOURCES)
-        {
-            *sum += (resource.amount)(&holdings) as u64;
+        let usage = RESOURCES.map(|resource| (resource.amount)(&holdings) as u64);
+        usages.push((collection, usage));
+    }
+    usages
+}
+
+/// Returns how much of the [`RESOURCES`] each tenant uses. Collections without a tenant are listed under the empty name.
+pub(crate) fn usage_by_tenant(metadata: &Metadata) -> BTreeMap<&str, Usage> {
+    let mut tenants: BTreeMap<&str, Usage> = BTreeMap::new();
+    for (collection, usage) in usage_by_collection(metadata) {
+        add_usage(tenants.entry(&collection.tenant).or_default(), &usage);
+    }
+    tenants
+}
+
+/// Returns the usage of each account whose limit applies to the caller.
+fn usage_by_account<'a>(metadata: &'a Metadata, quotas: &Quotas) -> BTreeMap<Account<'a>, Usage> {
+    let caller_collections: HashSet<&str> = quotas.caller_collections.iter().map(String::as_str).collect();
+    let mut accounts: BTreeMap<Account<'a>, Usage> = BTreeMap::new();
+    for (collection, usage) in usage_by_collection(metadata) {
+        add_usage(accounts.entry(Account::Cluster).or_default(), &usage);
+        if quotas.ignore_tenant_limits || collection.tenant.is_empty() {
+            continue;
+        }
+
+        add_usage(accounts.entry(Account::Tenant(&collection.tenant)).or_default(), &usage);
+        if caller_collections.contains(collection.name.as_str()) {
+            add_usage(accounts.entry(Account::Credentials).or_default(), &usage);
         }
     }
     accounts
 }
 
-/// The outcome that `command` would have.
+/// Returns the outcome that `command` would have.
 ///
 /// # Errors
-/// `QUOTA_EXCEEDED` if it would give the cluster or a tenant too much. Whoever has too much already can still reduce it.
+/// `QUOTA_EXCEEDED` if the command would increase a usage beyond its limit. A usage that already exceeds it can still be reduced.
 pub(crate) fn dry_run(
     metadata: &Metadata,
     command: MetadataCommand,
@@ -117,13 +221,15 @@ pub(crate) fn dry_run(
 ) -> Result<MetadataOutcome, ApiError> {
     let mut changed = metadata.clone();
     let outcome = state::apply(&mut changed, metadata.version, command);
-    let (before, after) = (accounts(metadata), accounts(&changed));
-    for (at, resource) in RESOURCES.iter().enumerate() {
-        let all: u64 = after.values().map(|account| account[at]).sum();
-        for (tenant, account) in &after {
-            let (had, own) = (before.get(tenant).map_or(0, |account| account[at]), account[at]);
-            if own > had {
-                resource.check(tenant, own, all - own, quotas)?;
+
+    let before = usage_by_account(metadata, quotas);
+    let after = usage_by_account(&changed, quotas);
+    let total = after.get(&Account::Cluster).copied().unwrap_or_default();
+    for (index, resource) in RESOURCES.iter().enumerate() {
+        for (account, usage) in &after {
+            let previous = before.get(account).map_or(0, |usage| usage[index]);
+            if usage[index] > previous {
+                resource.check(*account, usage[index], total[index] - usage[index], quotas)?;
             }
         }
     }
@@ -131,88 +237,33 @@ pub(crate) fn dry_run(
 }
 
 impl Resource {
-    /// Checks that a tenant may have `own` while the others have `others`.
-    fn check(&self, tenant: &str, own: u64, others: u64, quotas: &Quotas) -> Result<(), ApiError> {
-        let (Self { flag, advice, .. }, quota) = (self, (self.quota)(quotas));
-        let left = quota.saturating_mul(self.unit).saturating_sub(others);
-        // A tenant's first one may be the cluster's last.
-        let share = if tenant.is_empty() || own == 1 { left } else { left / 2 };
-        if own <= share {
+    /// Checks that an account may use `amount` while the rest of the cluster uses `used_by_others`.
+    fn check(&self, account: Account, amount: u64, used_by_others: u64, quotas: &Quotas) -> Result<(), ApiError> {
+        let quota = (self.quota)(quotas);
+        let available = quota.saturating_mul(self.unit).saturating_sub(used_by_others);
+        // A tenant's first item may be the cluster's last.
+        let limit = if account == Account::Cluster || amount == 1 {
+            available
+        } else {
+            available / 2
+        };
+        if amount <= limit {
             return Ok(());
         }
-        let things = self.name.replace('_', " ");
-        let text = match own > left {
-            true => format!("the cluster has no room for more {things} (--{flag} is {quota}): {advice}"),
-            false => format!(
-                "the tenant {tenant:?} would have {own} {things}, and may have {share}, which is half of what the others \
-                 leave (--{flag} is {quota}): {advice}"
-            ),
+
+        let name = self.name.replace('_', " ");
+        let over_share = |subject: &str| {
+            format!("{subject} would have {amount} {name}, but may have {limit}: 50 % of what others are not using")
         };
-        Err(ApiError::new(Reason::QuotaExceeded, text).with_limit(flag, quota))
+        let problem = match account {
+            Account::Cluster => format!("the cluster has no room for more {name}"),
+            Account::Tenant(tenant) => over_share(&format!("the tenant {tenant:?}")),
+            Account::Credentials => over_share("the collections of these credentials"),
+        };
+        let message = format!("{problem} (--{} is {quota}): {}", self.flag, self.advice);
+        Err(ApiError::new(Reason::QuotaExceeded, message).with_limit(self.flag, quota))
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use omma_proto::internal::v1::MarkCollectionDeleting;
-    use omma_proto::internal::v1::metadata_command::Command;
-
-    use super::*;
-    use crate::metadata::testing::{collection, create};
-
-    fn run(metadata: &mut Metadata, collections: u64, command: Command) -> Result<(), ApiError> {
-        let command = MetadataCommand {
-            command: Some(command),
-            request: None,
-        };
-        dry_run(
-            metadata,
-            command.clone(),
-            &Quotas {
-                collections,
-                ..Quotas::default()
-            },
-        )?;
-        state::apply(metadata, metadata.version + 1, command);
-        Ok(())
-    }
-
-    /// Creates collections until one is refused, and returns their number.
-    fn fill(metadata: &mut Metadata, tenant: &str) -> usize {
-        let new = |n| {
-            create(Collection {
-                tenant: tenant.into(),
-                ..collection(&format!("{tenant}{n}"))
-            })
-        };
-        (0..99).take_while(|n| run(metadata, 16, new(*n)).is_ok()).count()
-    }
-
-    fn cluster() -> Metadata {
-        Metadata {
-            cluster_id: "c".into(),
-            next_collection_uid: 1,
-            ..Metadata::default()
-        }
-    }
-
-    #[test]
-    fn each_tenant_gets_half_of_what_the_others_leave() {
-        let mut metadata = cluster();
-        assert_eq!(
-            ["a", "b", "c", "d", "e", "f"].map(|tenant| fill(&mut metadata, tenant)),
-            [8, 4, 2, 1, 1, 0]
-        );
-    }
-
-    #[test]
-    fn collections_without_a_tenant_get_everything_and_can_go_when_the_quota_is_lowered() {
-        let mut metadata = cluster();
-        assert_eq!(fill(&mut metadata, ""), 16);
-        let delete = MarkCollectionDeleting {
-            name: "0".into(),
-            time: None,
-        };
-        run(&mut metadata, 1, Command::MarkCollectionDeleting(delete)).unwrap();
-    }
-}
+mod tests;

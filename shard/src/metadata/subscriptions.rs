@@ -44,6 +44,17 @@ fn name_of(entry: &SubscriptionEntry) -> &str {
         .map_or("", |subscription| &subscription.name)
 }
 
+/// The size of a subscription as limits count it, in bytes. Its ids do not count, because a restore assigns new ones.
+pub(super) fn size(entry: &SubscriptionEntry) -> usize {
+    let ids = SubscriptionEntry {
+        id: entry.id,
+        collection_uid: entry.collection_uid,
+        field_id: entry.field_id,
+        ..SubscriptionEntry::default()
+    };
+    entry.encoded_len() - ids.encoded_len()
+}
+
 pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed {
     let (uid, known) = (new.collection_uid, of_collection(metadata, new.collection_uid));
     let at = metadata
@@ -79,7 +90,7 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed
     if known.iter().any(|other| name_of(other) == name_of(&new)) {
         return Err(MetadataRefusal::SubscriptionExists);
     }
-    let bytes: usize = known.iter().chain([&new]).map(Message::encoded_len).sum();
+    let bytes: usize = known.iter().chain([&new]).map(size).sum();
     if known.len() >= MAX_SUBSCRIPTIONS || bytes > MAX_SUBSCRIPTION_BYTES {
         return Err(MetadataRefusal::TooManySubscriptions);
     }

@@ -26,7 +26,7 @@ const KEEP_UNUSED: Duration = Duration::from_secs(3600);
 const MAX_PARTIAL: (usize, u64) = (16, 2 * MAX_MODEL_FILE_BYTES);
 /// An unfinished file makes room for another one after this time without data.
 const ABANDONED_AFTER: Duration = Duration::from_secs(60);
-/// Most finished files.
+/// Maximum number of finished files that the metadata do not list. Quotas bound the listed ones.
 const MAX_FILES: usize = 2 * MAX_MODELS * MAX_MODEL_FILES;
 /// Most projections of one client that no field has, and most unfinished ones among them. Cancelled requests leave them behind.
 const MAX_OF_CLIENT: (usize, usize) = (2 * MAX_VECTOR_FIELDS, MAX_PARTIAL.0 / 4);
@@ -292,7 +292,8 @@ impl State {
         if !fits(&self.partial) {
             self.partial.retain(|_, file| now < file.last_data + ABANDONED_AFTER);
         }
-        match fits(&self.partial) && self.finished.len() < MAX_FILES {
+        let unlisted = self.finished.keys().filter(|digest| !self.listed.contains(*digest));
+        match fits(&self.partial) && unlisted.count() < MAX_FILES {
             true => Ok(()),
             false => Err(ApiError::new(
                 Reason::Overloaded,

@@ -1,6 +1,6 @@
 //! The cluster's projections on this node. Their weights are files like those of models, and are kept in memory while they are listed.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -70,9 +70,8 @@ impl Projections {
     pub(crate) async fn follow(&self) {
         loop {
             let listed: Vec<Projection> = projections(&self.loader.current()).cloned().collect();
-            self.loaded
-                .lock()
-                .retain(|digest, _| listed.iter().any(|projection| projection.digest == digest));
+            let digests: HashSet<&[u8]> = listed.iter().map(|projection| &projection.digest[..]).collect();
+            self.loaded.lock().retain(|digest, _| digests.contains(&digest[..]));
             for projection in &listed {
                 if let Err(reason) = self.get(projection).await {
                     tracing::debug!(%reason, "a projection has to wait");

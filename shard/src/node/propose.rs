@@ -20,6 +20,13 @@ use crate::metadata::feature_level::PARTIAL_DELETES;
 /// How often a write looks whether a slow read has ended.
 const DEFERRED_POLL: Duration = Duration::from_millis(10);
 
+/// Whether the storage limits of a collection's tenant apply to a write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum TenantLimits {
+    Enforce,
+    Ignore,
+}
+
 /// The time by this machine's clock, in microseconds since 1970. Only leaders use it: applying a command must not depend on
 /// a clock.
 pub(crate) fn now_micros() -> i64 {
@@ -115,6 +122,26 @@ impl LocalReplica {
         command: ImageCommand,
         deadline: Deadline,
     ) -> Result<Option<(ImageOutcome, u64)>, ApiError> {
+        self.submit(command, TenantLimits::Enforce, deadline).await
+    }
+
+    /// Proposes a command even if the collection's tenant has reached a storage limit. Returns its outcome and its log index.
+    pub(crate) async fn propose_ignoring_tenant_limits(
+        &self,
+        command: ImageCommand,
+        deadline: Deadline,
+    ) -> Result<(ImageOutcome, u64), ApiError> {
+        let uid = command.collection_uid;
+        let applied = self.submit(command, TenantLimits::Ignore, deadline).await?;
+        applied.ok_or_else(|| refusal(ImageRefusal::Raced, uid))
+    }
+
+    async fn submit(
+        &self,
+        command: ImageCommand,
+        tenant_limits: TenantLimits,
+        deadline: Deadline,
+    ) -> Result<Option<(ImageOutcome, u64)>, ApiError> {
         let (uid, bytes) = (command.collection_uid, command.encode_to_vec());
         // Many small images lower the mean.
         let (mean, largest) = (self.state.mean_bytes(uid), self.state.largest_bytes(uid));
@@ -140,7 +167,7 @@ impl LocalReplica {
                 .await??;
         }
         // Those writes may have filled the account since this one was admitted.
-        if stores {
+        if stores && tenant_limits == TenantLimits::Enforce {
             self.check_account(uid)?;
         }
         let proposed = self

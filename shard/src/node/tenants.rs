@@ -79,7 +79,7 @@ impl Node {
     pub(super) fn scrape_tenants(&self, out: &mut Scrape) {
         let (metadata, shards) = (self.metadata.current(), self.local_replicas());
         let overdrafts = self.accounts.overdrafts_on(self.node_id);
-        for (tenant, account) in quotas::accounts(&metadata) {
+        for (tenant, account) in quotas::usage_by_tenant(&metadata) {
             for (resource, amount) in RESOURCES.iter().zip(account).filter(|(_, amount)| *amount > 0) {
                 let labels = [("tenant", tenant), ("resource", resource.name)];
                 out.gauge(

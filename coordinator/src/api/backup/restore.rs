@@ -170,6 +170,7 @@ pub(crate) async fn images(
     };
     let records = context.compute(check).await??;
     let (collection, records) = (&collection, &records);
+    let ignore_tenant_limits = context.caller.is_cluster_admin();
     let send = |map: Arc<ClusterMap>| async move {
         let writes = by_group(&map, records.clone(), |record| &record.id)
             .into_iter()
@@ -183,6 +184,7 @@ pub(crate) async fn images(
                         header,
                         records,
                         request_id,
+                        ignore_tenant_limits,
                     },
                 )
             });

@@ -54,15 +54,19 @@ async fn send(
     command: Command,
     dry_run: bool,
 ) -> Result<Result<Done, MetadataRefusal>, ApiError> {
-    let (quotas, client) = (Some(context.coordinator.limits.quotas.into()), context.client.0);
+    let quotas = node::Quotas {
+        ignore_tenant_limits: context.caller.is_cluster_admin(),
+        caller_collections: context.caller.named_collections(),
+        ..node::Quotas::from(context.coordinator.limits.quotas)
+    };
     let command = Some(MetadataCommand {
         command: Some(command),
         request: request.cloned(),
     });
     let request = node::ProposeMetadataRequest {
         command,
-        quotas,
-        client,
+        quotas: Some(quotas),
+        client: context.client.0,
         dry_run,
     };
     let answer = call_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;

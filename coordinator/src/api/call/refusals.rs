@@ -50,7 +50,7 @@ fn of_fields(refusal: MetadataRefusal, collection: &str) -> ApiError {
         MetadataRefusal::TooManyProjections => {
             let most = MAX_PROJECTION_BYTES_OF_COLLECTION;
             let text = format!(
-                "the projections of a collection have at most {} MiB: drop a learned field",
+                "the weights of a collection may take at most {} MiB: drop a tags, map or learned field",
                 most >> 20
             );
             return ApiError::new(Reason::QuotaExceeded, text).with_limit("projection bytes", most);

@@ -4,6 +4,7 @@
 mod arbitrary;
 pub(crate) mod identity;
 mod keep;
+mod quotas;
 mod restorable;
 
 use std::path::{Path, PathBuf};

@@ -36,7 +36,7 @@ const fn row(refusal: &'static str, call: Call, at_once: usize) -> Shared {
 }
 
 const COORDINATOR_FLAGS: &str = "--max-collections=12 --max-aliases=4 --max-jobs=8 --max-filter-jobs=2 --max-background-fields=4 \
-    --max-projections=6 --max-projection-mib=1 --max-subscriptions=100 --max-subscription-mib=1 --max-requests=128 \
+    --max-projection-mib=1 --max-subscriptions=100 --max-subscription-mib=1 --max-requests=128 \
     --request-memory-mib=128";
 const SHARD_FLAGS: &str =
     "--max-tenant-memory-mib=1 --max-tenant-disk-mib=4 --max-encoder-queue=8 --max-put-events=1000";
@@ -47,7 +47,6 @@ const SHARED: &[Shared] = &[
     row("--max-jobs", Call::AddField, 1),
     row("--max-filter-jobs", Call::DeleteMatching, 8),
     row("--max-background-fields", Call::AddBackgroundField, 1),
-    row("--max-projections", Call::AddProjection(2), 2),
     row("--max-projection-mib", Call::AddProjection(40), 1),
     // These also wait for their turns to change the metadata.
     row("--max-subscriptions", Call::Subscribe(1), 16),
