@@ -75,7 +75,7 @@ fn is_up_to_date(job: &Job, collection: &Collection) -> bool {
 }
 
 /// Why a job makes no progress.
-fn obstacle(job: &Job) -> Option<String> {
+pub(crate) fn obstacle(job: &Job) -> Option<String> {
     let Job {
         job_id,
         last_error: problem,
@@ -85,6 +85,10 @@ fn obstacle(job: &Job) -> Option<String> {
         JobState::Paused => Some(format!(
             "Job {job_id} is paused: `omma jobs resume {job_id}` resumes it."
         )),
+        JobState::Queued if problem.is_empty() => {
+            Some(format!("Job {job_id} is queued behind job {}.", job.blocking_job_id))
+        }
+        JobState::Queued => Some(format!("Job {job_id} is queued: {problem} with `omma jobs`.")),
         _ => (!problem.is_empty()).then(|| format!("Job {job_id} has a problem, and tries again: {problem}")),
     }
 }
@@ -99,6 +103,9 @@ pub(crate) fn failure(Job { job_id, last_error, .. }: &Job) -> String {
 
 /// "1,200 of 5,000 images, 35/s, 2 min left"
 fn progress_line(job: &Job) -> String {
+    if job.state() == JobState::Queued {
+        return "queued".into();
+    }
     if job.kind() == JobKind::FindDuplicates && job.remaining_count == 0 && job.done_count > 0 {
         return "forming the groups".into();
     }

@@ -11,8 +11,8 @@ use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
 impl Omma {
-    /// Starts a job that puts a collection's duplicates into groups, or returns the one that is running. See
-    /// [`Omma::wait_for_job`].
+    /// Starts a job that puts a collection's duplicates into groups. It covers every write that was acknowledged before
+    /// this call, and is queued if another such job is running. See [`Omma::wait_for_job`].
     pub async fn find_duplicates(&self, collection: &str) -> Result<Job, ClientError> {
         let request = FindDuplicatesRequest {
             collection: collection.to_owned(),

@@ -45,14 +45,15 @@ impl Omma {
         self.call("ListSkippedImages", request, send).await
     }
 
-    /// Waits until a job is done, cancelled, failed, or waiting because it has done all that it can; also while it is paused.
+    /// Waits until a job is done, cancelled, failed, or waiting because it has done all that it can; also while it is queued
+    /// or paused.
     /// Calls `progress` a few times a second. Only each look at the job has a deadline: drop the future to stop waiting,
     /// which leaves the job running.
     pub async fn wait_for_job(&self, job_id: u64, mut progress: impl FnMut(&Job)) -> Result<Job, ClientError> {
         let omma = self.patient();
         loop {
             let job = omma.get_job(job_id).await?;
-            if !matches!(job.state(), JobState::Running | JobState::Paused) {
+            if !matches!(job.state(), JobState::Queued | JobState::Running | JobState::Paused) {
                 return Ok(job);
             }
             progress(&job);

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::Context;
 use crate::exit::CliError;
-use crate::job_progress::{failure, follow, outcome, rate, time_left};
+use crate::job_progress::{failure, follow, obstacle, outcome, rate, time_left};
 use crate::json;
 use crate::table::Table;
 use crate::text::thousands;
@@ -113,7 +113,6 @@ fn table(jobs: &[Job]) -> String {
             job_id,
             collection,
             field,
-            last_error: problem,
             ..
         } = job;
         let has_ended = matches!(job.state(), JobState::Done | JobState::Cancelled);
@@ -148,8 +147,8 @@ fn table(jobs: &[Job]) -> String {
         }
         if job.state() == JobState::Failed {
             notes += &format!("\nJob {}", failure(job));
-        } else if !has_ended && !problem.is_empty() {
-            notes += &format!("\nJob {job_id} has a problem, and tries again: {problem}");
+        } else if let Some(reason) = obstacle(job) {
+            notes += &format!("\n{reason}");
         }
     }
     table.render() + &notes

@@ -33,8 +33,9 @@ const (
 // Finds copies of pictures. The index names candidates, and geometric verification of their thumbnails decides. Of images without
 // thumbnails, only identical ones are found. Omma deletes nothing.
 type DuplicateServiceClient interface {
-	// Starts a job that puts the duplicates of a collection into groups, or returns the one that is running. It only looks
-	// at images that are new or changed since the previous job.
+	// Starts a job that puts the duplicates of a collection into groups. The result covers every write that was acknowledged
+	// before this request, so the job is queued if another one is running; requests share a job that is still queued. The job
+	// only looks at images that are new or changed since the previous job.
 	FindDuplicates(ctx context.Context, in *FindDuplicatesRequest, opts ...grpc.CallOption) (*FindDuplicatesResponse, error)
 	// Lists the groups that the latest job has found, in the order of their ids.
 	ListDuplicates(ctx context.Context, in *ListDuplicatesRequest, opts ...grpc.CallOption) (*ListDuplicatesResponse, error)
@@ -112,8 +113,9 @@ func (c *duplicateServiceClient) CompareCollections(ctx context.Context, in *Com
 // Finds copies of pictures. The index names candidates, and geometric verification of their thumbnails decides. Of images without
 // thumbnails, only identical ones are found. Omma deletes nothing.
 type DuplicateServiceServer interface {
-	// Starts a job that puts the duplicates of a collection into groups, or returns the one that is running. It only looks
-	// at images that are new or changed since the previous job.
+	// Starts a job that puts the duplicates of a collection into groups. The result covers every write that was acknowledged
+	// before this request, so the job is queued if another one is running; requests share a job that is still queued. The job
+	// only looks at images that are new or changed since the previous job.
 	FindDuplicates(context.Context, *FindDuplicatesRequest) (*FindDuplicatesResponse, error)
 	// Lists the groups that the latest job has found, in the order of their ids.
 	ListDuplicates(context.Context, *ListDuplicatesRequest) (*ListDuplicatesResponse, error)

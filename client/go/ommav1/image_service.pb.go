@@ -928,7 +928,7 @@ type UpdateMatchingImagesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	// Required, unless all_images is set. An image is only updated if it satisfies the filter at that moment. Images that are
-	// written while the job runs may or may not be updated.
+	// written before the job has ended may or may not be updated.
 	Filter *Filter `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	// See AttributeUpdate.set and AttributeUpdate.remove.
 	Set    map[string]*AttributeValue `protobuf:"bytes,3,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

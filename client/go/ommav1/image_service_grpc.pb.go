@@ -51,6 +51,7 @@ type ImageServiceClient interface {
 	// so concurrent updates of different attributes all take effect.
 	UpdateAttributes(ctx context.Context, in *UpdateAttributesRequest, opts ...grpc.CallOption) (*UpdateAttributesResponse, error)
 	// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
+	// The job is queued behind the collection's earlier updates and deletions by filter.
 	UpdateMatchingImages(ctx context.Context, in *UpdateMatchingImagesRequest, opts ...grpc.CallOption) (*UpdateMatchingImagesResponse, error)
 	// Returns one image. NOT_FOUND if it does not exist.
 	GetImage(ctx context.Context, in *GetImageRequest, opts ...grpc.CallOption) (*GetImageResponse, error)
@@ -64,6 +65,7 @@ type ImageServiceClient interface {
 	// Counts the images that satisfy a filter, in total and for each value of some attributes.
 	CountImages(ctx context.Context, in *CountImagesRequest, opts ...grpc.CallOption) (*CountImagesResponse, error)
 	// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
+	// The job is queued behind the collection's earlier updates and deletions by filter.
 	DeleteMatchingImages(ctx context.Context, in *DeleteMatchingImagesRequest, opts ...grpc.CallOption) (*DeleteMatchingImagesResponse, error)
 }
 
@@ -198,6 +200,7 @@ type ImageServiceServer interface {
 	// so concurrent updates of different attributes all take effect.
 	UpdateAttributes(context.Context, *UpdateAttributesRequest) (*UpdateAttributesResponse, error)
 	// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
+	// The job is queued behind the collection's earlier updates and deletions by filter.
 	UpdateMatchingImages(context.Context, *UpdateMatchingImagesRequest) (*UpdateMatchingImagesResponse, error)
 	// Returns one image. NOT_FOUND if it does not exist.
 	GetImage(context.Context, *GetImageRequest) (*GetImageResponse, error)
@@ -211,6 +214,7 @@ type ImageServiceServer interface {
 	// Counts the images that satisfy a filter, in total and for each value of some attributes.
 	CountImages(context.Context, *CountImagesRequest) (*CountImagesResponse, error)
 	// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
+	// The job is queued behind the collection's earlier updates and deletions by filter.
 	DeleteMatchingImages(context.Context, *DeleteMatchingImagesRequest) (*DeleteMatchingImagesResponse, error)
 	mustEmbedUnimplementedImageServiceServer()
 }

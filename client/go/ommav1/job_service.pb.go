@@ -97,8 +97,11 @@ const (
 	// By CancelJob, or because its collection or its field is gone.
 	JobState_JOB_STATE_CANCELLED JobState = 5
 	// It has made no progress for too long, and last_error says why. Like a paused job it has not ended: ResumeJob goes on
-	// with it, and the call that started it replaces it.
+	// with it, and the call that started it replaces it, unless other updates or deletions are queued behind it.
 	JobState_JOB_STATE_FAILED JobState = 6
+	// The job starts automatically when the earlier jobs in its queue are done or canceled. Each collection has one queue for
+	// updates and deletions by filter, and one for finding duplicates.
+	JobState_JOB_STATE_QUEUED JobState = 7
 )
 
 // Enum value maps for JobState.
@@ -111,6 +114,7 @@ var (
 		4: "JOB_STATE_DONE",
 		5: "JOB_STATE_CANCELLED",
 		6: "JOB_STATE_FAILED",
+		7: "JOB_STATE_QUEUED",
 	}
 	JobState_value = map[string]int32{
 		"JOB_STATE_UNSPECIFIED": 0,
@@ -120,6 +124,7 @@ var (
 		"JOB_STATE_DONE":        4,
 		"JOB_STATE_CANCELLED":   5,
 		"JOB_STATE_FAILED":      6,
+		"JOB_STATE_QUEUED":      7,
 	}
 )
 
@@ -236,9 +241,12 @@ type Job struct {
 	// Absent until the job is done or cancelled.
 	EndTime *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=end_time,json=endTime,proto3" json:"end_time,omitempty"`
 	// Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
+	// While it is queued: that the job it waits for is paused or has failed.
 	LastError string `protobuf:"bytes,13,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	// Covers all that the job has done so far.
-	SessionToken  *SessionToken `protobuf:"bytes,14,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
+	SessionToken *SessionToken `protobuf:"bytes,14,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
+	// While the job is queued: the job at the head of its queue. Otherwise 0.
+	BlockingJobId uint64 `protobuf:"varint,15,opt,name=blocking_job_id,json=blockingJobId,proto3" json:"blocking_job_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -369,6 +377,13 @@ func (x *Job) GetSessionToken() *SessionToken {
 		return x.SessionToken
 	}
 	return nil
+}
+
+func (x *Job) GetBlockingJobId() uint64 {
+	if x != nil {
+		return x.BlockingJobId
+	}
+	return 0
 }
 
 type ListJobsRequest struct {
@@ -1011,7 +1026,7 @@ var File_omma_v1_job_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_job_service_proto_rawDesc = "" +
 	"\n" +
-	"\x19omma/v1/job_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/types.proto\"\xc1\x04\n" +
+	"\x19omma/v1/job_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/types.proto\"\xe9\x04\n" +
 	"\x03Job\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\x04R\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -1032,7 +1047,8 @@ const file_omma_v1_job_service_proto_rawDesc = "" +
 	"\bend_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12\x1d\n" +
 	"\n" +
 	"last_error\x18\r \x01(\tR\tlastError\x12:\n" +
-	"\rsession_token\x18\x0e \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\"1\n" +
+	"\rsession_token\x18\x0e \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\x12&\n" +
+	"\x0fblocking_job_id\x18\x0f \x01(\x04R\rblockingJobId\"1\n" +
 	"\x0fListJobsRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -1077,7 +1093,7 @@ const file_omma_v1_job_service_proto_rawDesc = "" +
 	"\x18JOB_KIND_DELETE_MATCHING\x10\x01\x12\x15\n" +
 	"\x11JOB_KIND_BACKFILL\x10\x02\x12\x1c\n" +
 	"\x18JOB_KIND_FIND_DUPLICATES\x10\x03\x12\x1c\n" +
-	"\x18JOB_KIND_UPDATE_MATCHING\x10\x04*\xac\x01\n" +
+	"\x18JOB_KIND_UPDATE_MATCHING\x10\x04*\xc2\x01\n" +
 	"\bJobState\x12\x19\n" +
 	"\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11JOB_STATE_RUNNING\x10\x01\x12\x14\n" +
@@ -1085,7 +1101,8 @@ const file_omma_v1_job_service_proto_rawDesc = "" +
 	"\x11JOB_STATE_WAITING\x10\x03\x12\x12\n" +
 	"\x0eJOB_STATE_DONE\x10\x04\x12\x17\n" +
 	"\x13JOB_STATE_CANCELLED\x10\x05\x12\x14\n" +
-	"\x10JOB_STATE_FAILED\x10\x06*\x9e\x01\n" +
+	"\x10JOB_STATE_FAILED\x10\x06\x12\x14\n" +
+	"\x10JOB_STATE_QUEUED\x10\a*\x9e\x01\n" +
 	"\n" +
 	"SkipReason\x12\x1b\n" +
 	"\x17SKIP_REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +

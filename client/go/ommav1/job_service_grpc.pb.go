@@ -33,6 +33,8 @@ const (
 //
 // Shows and controls long work. AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates start jobs. The cluster
 // runs them at a lower priority than requests, and goes on with them after the failure of a node or a move.
+//
+// The updates and deletions by filter of a collection run one at a time, in the order in which they were accepted.
 type JobServiceClient interface {
 	// Lists the jobs that have not ended and the latest 100 that have, the newest first.
 	ListJobs(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (*ListJobsResponse, error)
@@ -124,6 +126,8 @@ func (c *jobServiceClient) CancelJob(ctx context.Context, in *CancelJobRequest, 
 //
 // Shows and controls long work. AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates start jobs. The cluster
 // runs them at a lower priority than requests, and goes on with them after the failure of a node or a move.
+//
+// The updates and deletions by filter of a collection run one at a time, in the order in which they were accepted.
 type JobServiceServer interface {
 	// Lists the jobs that have not ended and the latest 100 that have, the newest first.
 	ListJobs(context.Context, *ListJobsRequest) (*ListJobsResponse, error)

@@ -180,8 +180,9 @@ class Job:
     field: str
     """The field that the job is for; empty for other kinds than `backfill`."""
     state: str
-    """`running`, `paused`, `waiting`, `failed`, `done` or `cancelled`. A waiting job has done all that it can for now, and
-    goes on by itself: it waits for the pictures of skipped images, or follows the writes for a model in the background."""
+    """`queued`, `running`, `paused`, `waiting`, `failed`, `done` or `cancelled`. A queued job starts when earlier jobs of
+    its collection have ended. A waiting job has done all that it can for now, and goes on by itself: it waits for the
+    pictures of skipped images, or follows the writes for a model in the background."""
     done: int
     """Images that the job has dealt with. May be too low if a node has failed meanwhile."""
     remaining: int
@@ -196,6 +197,8 @@ class Job:
     """Why the job has failed. While it runs: why its latest steps failed, if they did; it tries again."""
     created: datetime
     ended: datetime | None
+    blocking_job_id: int | None
+    """While the job is queued: the job at the head of its queue. Otherwise None."""
 
     @property
     def _total(self) -> int:
@@ -212,7 +215,7 @@ class Job:
         work = {"find_duplicates": "duplicates", "update_matching": "update"}.get(self.kind, "deletion")
         what = f"{self.field} for {self.collection}" if self.field else f"{work} in {self.collection}"
         facts = [
-            self.state,
+            f"queued behind job {self.blocking_job_id}" if self.blocking_job_id else self.state,
             f"{self.done:,} of {self._total:,} images",
             f"{self.rate:.0f}/s" if self.rate else "",
             f"{timedelta(seconds=round(self.time_left.total_seconds()))} left" if self.time_left else "",
@@ -235,6 +238,7 @@ class Job:
             remaining=job.remaining_count,
             skipped=job.skipped_count,
             rate=job.images_per_second,
+            blocking_job_id=job.blocking_job_id or None,
             time_left=job.time_left.ToTimedelta() if job.HasField("time_left") else None,
             last_error=job.last_error,
             created=to_datetime(job.create_time),

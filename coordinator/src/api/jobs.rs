@@ -42,7 +42,7 @@ pub(super) async fn list(context: Context, request: pb::ListJobsRequest) -> Resu
             .iter()
             .rev()
             .filter(is_shown)
-            .map(|job| shown(job, map.epoch))
+            .map(|job| to_public(job, &map.jobs, map.epoch))
             .collect(),
     })
 }
@@ -144,7 +144,7 @@ pub(super) async fn cancel(context: Context, request: pb::CancelJobRequest) -> R
 /// The job as it is now.
 pub(super) async fn read(context: &Context, id: u64) -> Result<pb::Job, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
-    Ok(shown(find(context, &map.jobs, id)?, map.epoch))
+    Ok(to_public(find(context, &map.jobs, id)?, &map.jobs, map.epoch))
 }
 
 /// For the caller, the jobs of other collections do not exist.
@@ -183,8 +183,8 @@ async fn set_state(
     }
 }
 
-/// Adds up the parts of a job. `epoch` is that of the cluster map.
-fn shown(job: &JobEntry, epoch: u64) -> pb::Job {
+/// Converts a job to its public form, adding up its parts. `all_jobs` and `epoch` come from the same cluster map as the job.
+fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
     let mut session = Session::default();
     session.require(METADATA_GROUP, epoch);
     job.parts
@@ -203,7 +203,6 @@ fn shown(job: &JobEntry, epoch: u64) -> pb::Job {
     let time_left = Duration::try_from_secs_f64(remaining_count as f64 / images_per_second)
         .ok()
         .filter(|_| is_known);
-    let problem = job.parts.iter().find(|part| is_running && !part.last_error.is_empty());
     let kind = match job.work {
         Some(Work::DeleteMatching(_)) => JobKind::DeleteMatching,
         Some(Work::UpdateMatching(_)) => JobKind::UpdateMatching,
@@ -224,11 +223,33 @@ fn shown(job: &JobEntry, epoch: u64) -> pb::Job {
         time_left: time_left.and_then(|left| left.try_into().ok()),
         create_time: job.create_time,
         end_time: job.end_time,
-        last_error: problem
-            .map(|part| format!("shard group {}: {}", part.group_id, part.last_error))
-            .or_else(|| (job.state() == JobState::Failed).then(|| job.failure.clone()))
-            .unwrap_or_default(),
+        last_error: last_error(job, all_jobs).unwrap_or_default(),
         session_token: Some(session.to_token()),
+        blocking_job_id: job.blocking_job_id,
+    }
+}
+
+/// Explains why a job makes no progress, if that needs somebody's attention.
+fn last_error(job: &JobEntry, all_jobs: &[JobEntry]) -> Option<String> {
+    match job.state() {
+        JobState::Failed => Some(job.failure.clone()),
+        JobState::Running => {
+            let part = job.parts.iter().find(|part| !part.last_error.is_empty())?;
+            Some(format!("shard group {}: {}", part.group_id, part.last_error))
+        }
+        JobState::Queued => {
+            let head = all_jobs.iter().find(|other| other.id == job.blocking_job_id)?;
+            let problem = match head.state() {
+                JobState::Paused => "is paused",
+                JobState::Failed => "has failed",
+                _ => return None,
+            };
+            Some(format!(
+                "job {} must end first, but {problem}: resume or cancel it",
+                head.id
+            ))
+        }
+        _ => None,
     }
 }
 
@@ -246,12 +267,13 @@ mod tests {
             ..JobPart::default()
         };
         let left = |state: JobState, parts| {
-            shown(
+            to_public(
                 &JobEntry {
                     state: state.into(),
                     parts,
                     ..JobEntry::default()
                 },
+                &[],
                 1,
             )
             .time_left

@@ -56,7 +56,7 @@ impl Client {
         .map(drop)
     }
 
-    /// Waits until a job no longer runs.
+    /// Waits until a job is neither queued nor running.
     ///
     /// # Errors
     /// If that takes longer than `patience`.
@@ -67,7 +67,7 @@ impl Client {
                 self.jobs().get_job(GetJobRequest { job_id }).await
             });
             let job = answer.await?.into_inner().job.unwrap_or_default();
-            if job.state() != JobState::Running {
+            if !matches!(job.state(), JobState::Queued | JobState::Running) {
                 return Ok(job);
             }
             ensure!(

@@ -589,6 +589,9 @@ pub struct JobEntry {
     /// How often it was resumed after it had failed.
     #[prost(uint32, tag = "21")]
     pub attempt: u32,
+    /// While the job is queued: the job at the head of its queue. Otherwise 0.
+    #[prost(uint64, tag = "22")]
+    pub blocking_job_id: u64,
     #[prost(oneof = "job_entry::Work", tags = "5, 6, 12, 13")]
     pub work: ::core::option::Option<job_entry::Work>,
 }

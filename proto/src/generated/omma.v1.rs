@@ -7280,12 +7280,17 @@ pub struct Job {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_time: ::core::option::Option<::prost_types::Timestamp>,
     /// Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
+    /// While it is queued: that the job it waits for is paused or has failed.
     #[prost(string, tag = "13")]
     pub last_error: ::prost::alloc::string::String,
     /// Covers all that the job has done so far.
     #[prost(message, optional, tag = "14")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_token: ::core::option::Option<SessionToken>,
+    /// While the job is queued: the job at the head of its queue. Otherwise 0.
+    #[prost(uint64, tag = "15")]
+    #[serde(with = "crate::json::Decimal")]
+    pub blocking_job_id: u64,
 }
 impl ::prost::Name for Job {
     const NAME: &'static str = "Job";
@@ -7613,8 +7618,11 @@ pub enum JobState {
     /// By CancelJob, or because its collection or its field is gone.
     Cancelled = 5,
     /// It has made no progress for too long, and last_error says why. Like a paused job it has not ended: ResumeJob goes on
-    /// with it, and the call that started it replaces it.
+    /// with it, and the call that started it replaces it, unless other updates or deletions are queued behind it.
     Failed = 6,
+    /// The job starts automatically when the earlier jobs in its queue are done or canceled. Each collection has one queue for
+    /// updates and deletions by filter, and one for finding duplicates.
+    Queued = 7,
 }
 impl JobState {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -7630,6 +7638,7 @@ impl JobState {
             Self::Done => "JOB_STATE_DONE",
             Self::Cancelled => "JOB_STATE_CANCELLED",
             Self::Failed => "JOB_STATE_FAILED",
+            Self::Queued => "JOB_STATE_QUEUED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -7642,6 +7651,7 @@ impl JobState {
             "JOB_STATE_DONE" => Some(Self::Done),
             "JOB_STATE_CANCELLED" => Some(Self::Cancelled),
             "JOB_STATE_FAILED" => Some(Self::Failed),
+            "JOB_STATE_QUEUED" => Some(Self::Queued),
             _ => None,
         }
     }
@@ -7702,6 +7712,8 @@ pub mod job_service_client {
     use tonic::codegen::http::Uri;
     /// Shows and controls long work. AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates start jobs. The cluster
     /// runs them at a lower priority than requests, and goes on with them after the failure of a node or a move.
+    ///
+    /// The updates and deletions by filter of a collection run one at a time, in the order in which they were accepted.
     #[derive(Debug, Clone)]
     pub struct JobServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -7996,6 +8008,8 @@ pub mod job_service_server {
     }
     /// Shows and controls long work. AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates start jobs. The cluster
     /// runs them at a lower priority than requests, and goes on with them after the failure of a node or a move.
+    ///
+    /// The updates and deletions by filter of a collection run one at a time, in the order in which they were accepted.
     #[derive(Debug)]
     pub struct JobServiceServer<T> {
         inner: Arc<T>,
@@ -8725,7 +8739,7 @@ pub struct UpdateMatchingImagesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
     /// Required, unless all_images is set. An image is only updated if it satisfies the filter at that moment. Images that are
-    /// written while the job runs may or may not be updated.
+    /// written before the job has ended may or may not be updated.
     #[prost(message, optional, tag = "2")]
     pub filter: ::core::option::Option<Filter>,
     /// See AttributeUpdate.set and AttributeUpdate.remove.
@@ -9469,6 +9483,7 @@ pub mod image_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
+        /// The job is queued behind the collection's earlier updates and deletions by filter.
         pub async fn update_matching_images(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateMatchingImagesRequest>,
@@ -9620,6 +9635,7 @@ pub mod image_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
+        /// The job is queued behind the collection's earlier updates and deletions by filter.
         pub async fn delete_matching_images(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteMatchingImagesRequest>,
@@ -9697,6 +9713,7 @@ pub mod image_service_server {
             tonic::Status,
         >;
         /// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
+        /// The job is queued behind the collection's earlier updates and deletions by filter.
         async fn update_matching_images(
             &self,
             request: tonic::Request<super::UpdateMatchingImagesRequest>,
@@ -9746,6 +9763,7 @@ pub mod image_service_server {
             tonic::Status,
         >;
         /// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
+        /// The job is queued behind the collection's earlier updates and deletions by filter.
         async fn delete_matching_images(
             &self,
             request: tonic::Request<super::DeleteMatchingImagesRequest>,
@@ -11788,8 +11806,9 @@ pub mod duplicate_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Starts a job that puts the duplicates of a collection into groups, or returns the one that is running. It only looks
-        /// at images that are new or changed since the previous job.
+        /// Starts a job that puts the duplicates of a collection into groups. The result covers every write that was acknowledged
+        /// before this request, so the job is queued if another one is running; requests share a job that is still queued. The job
+        /// only looks at images that are new or changed since the previous job.
         pub async fn find_duplicates(
             &mut self,
             request: impl tonic::IntoRequest<super::FindDuplicatesRequest>,
@@ -11933,8 +11952,9 @@ pub mod duplicate_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with DuplicateServiceServer.
     #[async_trait]
     pub trait DuplicateService: std::marker::Send + std::marker::Sync + 'static {
-        /// Starts a job that puts the duplicates of a collection into groups, or returns the one that is running. It only looks
-        /// at images that are new or changed since the previous job.
+        /// Starts a job that puts the duplicates of a collection into groups. The result covers every write that was acknowledged
+        /// before this request, so the job is queued if another one is running; requests share a job that is still queued. The job
+        /// only looks at images that are new or changed since the previous job.
         async fn find_duplicates(
             &self,
             request: tonic::Request<super::FindDuplicatesRequest>,

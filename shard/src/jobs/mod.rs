@@ -31,6 +31,7 @@ use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader, JobEntry, JobPart, MatchingUpdate, SetFields};
 use omma_proto::v1::{JobState, PutEffect};
 use prost::Message;
+use tokio::sync::OwnedSemaphorePermit;
 use tonic::Code;
 
 use self::duplicates::Grouping;
@@ -55,6 +56,8 @@ struct Step<'a> {
     node: &'a Node,
     turns: &'a Turns,
     shard: &'a LocalReplica,
+    /// The group's Raft term when the step began.
+    term: u64,
     uid: u64,
     /// Those of the group.
     slots: SlotSet,
@@ -142,6 +145,7 @@ async fn work(node: &Node, id: u64, group: GroupId, turns: &Turns) {
             node,
             turns,
             shard: &shard,
+            term: shard.replica.status().term,
             uid,
             slots,
             part: &mut part,
@@ -216,12 +220,11 @@ impl Step<'_> {
         let unreadable = || ApiError::new(Reason::Internal, "the filter of the job is unreadable");
         match &job.work {
             Some(Work::DeleteMatching(filter)) => {
-                // This node's metadata may not show yet that the job is cancelled.
-                report::confirm(self.node, job.id).await?;
+                let _lock = self.begin_filter_step(job).await?;
                 Ok(self.delete(&filter::decode(filter).ok_or_else(unreadable)?).await?)
             }
             Some(Work::UpdateMatching(update)) => {
-                report::confirm(self.node, job.id).await?;
+                let _lock = self.begin_filter_step(job).await?;
                 Ok(self
                     .update(MatchingUpdate::decode(update.clone()).map_err(|_| unreadable())?)
                     .await?)
@@ -233,13 +236,30 @@ impl Step<'_> {
         }
     }
 
+    /// Waits for the last step of the previous job by filter, and confirms that `job` is still running: this node's metadata
+    /// may be stale. The caller holds the returned lock until the end of its step.
+    async fn begin_filter_step(&self, job: &JobEntry) -> Result<Option<OwnedSemaphorePermit>, ApiError> {
+        let lock = self.turns.lock_filter_steps(self.uid, self.shard.replica.group()).await;
+        report::confirm(self.node, job.id).await?;
+        Ok(lock)
+    }
+
     /// Waits until the replica has all acknowledged writes.
+    ///
+    /// Fails if the group has had an election during this step, because another leader may have run a later job meanwhile.
     async fn begin_read(&mut self) -> Result<(), ApiError> {
         let barrier = self
             .shard
             .replica
             .read_barrier(Barrier::Linearizable, Deadline::after(PROPOSAL_TIMEOUT));
         self.part.applied_index = barrier.await?;
+
+        if self.shard.replica.status().term != self.term {
+            return Err(ApiError::new(
+                Reason::NotLeader,
+                "the shard group had an election during the step",
+            ));
+        }
         Ok(())
     }
 

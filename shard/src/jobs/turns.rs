@@ -4,10 +4,12 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
-use omma_common::fair::{FairSemaphore, Permits};
+use omma_common::fair::{ClientSemaphores, FairSemaphore, Permits};
+use omma_common::ids::GroupId;
 use omma_proto::internal::v1::JobEntry;
 use omma_proto::internal::v1::job_entry::Work;
 use parking_lot::Mutex;
+use tokio::sync::OwnedSemaphorePermit;
 
 use crate::metadata::jobs::GROUPING;
 
@@ -15,6 +17,8 @@ pub(super) struct Turns {
     /// Two for a tenant: the second one keeps the encoders busy while the first one reads.
     backfills: FairSemaphore,
     filter_jobs: FairSemaphore,
+    /// One permit for each collection in each shard group: see [`Turns::lock_filter_steps`].
+    filter_steps: ClientSemaphores,
     /// One for a tenant: its searches have the priority of requests.
     matches: FairSemaphore,
     groupings: FairSemaphore,
@@ -30,6 +34,7 @@ impl Turns {
         Self {
             backfills,
             filter_jobs,
+            filter_steps: ClientSemaphores::new(1),
             matches,
             groupings,
             grouping_tenants: Mutex::default(),
@@ -45,6 +50,15 @@ impl Turns {
             Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)) | None => &self.filter_jobs,
         };
         turns.acquire(tenant).await
+    }
+
+    /// Waits until no other job by filter is in a step on this collection in this shard group, which takes one step at most.
+    ///
+    /// A canceled job finishes its current step while the next job in the queue is already running. Without this lock, that
+    /// step could overwrite the changes of the later job.
+    pub(super) async fn lock_filter_steps(&self, collection_uid: u64, group: GroupId) -> Option<OwnedSemaphorePermit> {
+        let key = collection_uid.rotate_left(GroupId::BITS) ^ u64::from(group);
+        self.filter_steps.acquire(key, 1).await
     }
 
     /// Lets a tenant begin a grouping, unless the result of an earlier call for it still exists.
@@ -63,6 +77,18 @@ mod tests {
     use futures::future::join_all;
 
     use super::*;
+
+    #[test]
+    fn steps_by_filter_exclude_each_other_only_in_one_collection_and_group() {
+        let turns = Turns::new();
+        let try_lock = |uid, group| turns.lock_filter_steps(uid, group).now_or_never().flatten();
+
+        let lock = try_lock(1, 2);
+        assert!(lock.is_some() && try_lock(1, 2).is_none());
+        assert!(try_lock(2, 1).is_some() && try_lock(1, 1).is_some() && try_lock(2, 2).is_some());
+        drop(lock);
+        assert!(try_lock(1, 2).is_some());
+    }
 
     #[test]
     fn a_hundred_jobs_of_one_tenant_leave_a_turn_of_each_kind_to_another() {

@@ -3,7 +3,6 @@
 use crate::metadata::effect::live_entry;
 use omma_common::ids::check_collection_name;
 use omma_common::schema::{self, Schema};
-use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{
     CollectionEntry, MarkCollectionDeleting, Metadata, MetadataRefusal, RemoveCollection, RestoreCollection,
     SubscriptionEntry, UpdateCollection,
@@ -56,7 +55,7 @@ pub(super) fn create(metadata: &mut Metadata, new: Option<Collection>) -> Applie
         .added()
         .filter(|field| field.background && field.is_ready())
     {
-        jobs::start(metadata, &collection, Work::Backfill(field.id), collection.create_time);
+        jobs::start_backfill(metadata, &collection, field.id, collection.create_time);
     }
     metadata.next_collection_uid += 1;
     metadata.collections.insert(at, entry);

@@ -140,7 +140,7 @@ pub(super) fn add(metadata: &mut Metadata, add: AddField) -> Applied {
     let collection = entry.collection.clone().unwrap_or_default();
     check_projections(&collection)?;
     let job_id = if is_computed {
-        jobs::start(metadata, &collection, Work::Backfill(id), add.time)
+        jobs::start_backfill(metadata, &collection, id, add.time)
     } else {
         0
     };

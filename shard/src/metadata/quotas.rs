@@ -97,13 +97,7 @@ pub(crate) const RESOURCES: [Resource; 8] = [
         flag: "max-filter-jobs",
         unit: 1,
         quota: |quotas| quotas.filter_jobs,
-        amount: |holdings| {
-            holdings
-                .open_jobs
-                .iter()
-                .filter(|job| jobs::has_filter(job.work.as_ref()))
-                .count()
-        },
+        amount: |holdings| holdings.open_jobs.iter().filter(|job| jobs::has_filter(job)).count(),
         advice: END_A_JOB,
     },
     Resource {

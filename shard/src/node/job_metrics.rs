@@ -8,8 +8,9 @@ use omma_proto::v1::JobState;
 use crate::metadata::jobs::may_step;
 
 const KINDS: [&str; 4] = ["backfill", "delete_matching", "find_duplicates", "update_matching"];
-/// Those of jobs that have not ended.
-const STATES: [(JobState, &str); 4] = [
+/// The states of jobs that have not ended.
+const STATES: [(JobState, &str); 5] = [
+    (JobState::Queued, "queued"),
     (JobState::Running, "running"),
     (JobState::Waiting, "waiting"),
     (JobState::Paused, "paused"),

@@ -151,6 +151,7 @@ class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     JOB_STATE_DONE: _ClassVar[JobState]
     JOB_STATE_CANCELLED: _ClassVar[JobState]
     JOB_STATE_FAILED: _ClassVar[JobState]
+    JOB_STATE_QUEUED: _ClassVar[JobState]
 
 class SkipReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -287,6 +288,7 @@ JOB_STATE_WAITING: JobState
 JOB_STATE_DONE: JobState
 JOB_STATE_CANCELLED: JobState
 JOB_STATE_FAILED: JobState
+JOB_STATE_QUEUED: JobState
 SKIP_REASON_UNSPECIFIED: SkipReason
 SKIP_REASON_NO_THUMBNAIL: SkipReason
 SKIP_REASON_NO_EMBEDDING: SkipReason
@@ -2075,7 +2077,7 @@ class ReplicaStatus(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., reachable: bool = ..., role: _Optional[_Union[ReplicaRole, str]] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., image_count: _Optional[int] = ..., digest: _Optional[bytes] = ..., graph_count: _Optional[int] = ..., unindexed_count: _Optional[int] = ..., tombstone_count: _Optional[int] = ..., checkpoint_index: _Optional[int] = ..., received_count: _Optional[int] = ..., thumbnail_bytes: _Optional[int] = ...) -> None: ...
 
 class Job(_message.Message):
-    __slots__ = ("job_id", "collection", "kind", "field", "state", "done_count", "remaining_count", "skipped_count", "images_per_second", "time_left", "create_time", "end_time", "last_error", "session_token")
+    __slots__ = ("job_id", "collection", "kind", "field", "state", "done_count", "remaining_count", "skipped_count", "images_per_second", "time_left", "create_time", "end_time", "last_error", "session_token", "blocking_job_id")
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -2090,6 +2092,7 @@ class Job(_message.Message):
     END_TIME_FIELD_NUMBER: _ClassVar[int]
     LAST_ERROR_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    BLOCKING_JOB_ID_FIELD_NUMBER: _ClassVar[int]
     job_id: int
     collection: str
     kind: JobKind
@@ -2104,7 +2107,8 @@ class Job(_message.Message):
     end_time: _timestamp_pb2.Timestamp
     last_error: str
     session_token: SessionToken
-    def __init__(self, job_id: _Optional[int] = ..., collection: _Optional[str] = ..., kind: _Optional[_Union[JobKind, str]] = ..., field: _Optional[str] = ..., state: _Optional[_Union[JobState, str]] = ..., done_count: _Optional[int] = ..., remaining_count: _Optional[int] = ..., skipped_count: _Optional[int] = ..., images_per_second: _Optional[float] = ..., time_left: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., end_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., last_error: _Optional[str] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
+    blocking_job_id: int
+    def __init__(self, job_id: _Optional[int] = ..., collection: _Optional[str] = ..., kind: _Optional[_Union[JobKind, str]] = ..., field: _Optional[str] = ..., state: _Optional[_Union[JobState, str]] = ..., done_count: _Optional[int] = ..., remaining_count: _Optional[int] = ..., skipped_count: _Optional[int] = ..., images_per_second: _Optional[float] = ..., time_left: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., end_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., last_error: _Optional[str] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., blocking_job_id: _Optional[int] = ...) -> None: ...
 
 class ListJobsRequest(_message.Message):
     __slots__ = ("collection",)

@@ -43,7 +43,7 @@ class Duplicates:
 
     async def find(self, *, wait: bool = True, progress: bool | None = None) -> Job:
         """Puts the duplicates into groups. A job does it, and only looks at images that are new or changed since the
-        previous one. Returns the job; if one is running already, that one.
+        previous one. It covers every write before this call, so it is queued if another one is running. Returns the job.
 
         - `wait`: whether to wait for the job, as `Jobs.wait` does.
         - `progress`: whether to show progress. Default: at a terminal and in notebooks.

@@ -54,8 +54,8 @@ class Jobs:
             request.page_token = page.next_page_token
 
     async def wait(self, job: Job | int, *, timeout: float | None = None, progress: bool | None = None) -> Job:
-        """Waits until a job is done, cancelled, or has done all that it can for now. Returns it: see `Job.state`. A paused
-        job is waited for, too. Raises PreconditionError if the job fails.
+        """Waits until a job is done, cancelled, or has done all that it can for now. Returns it: see `Job.state`. A queued
+        or paused job is waited for, too. Raises PreconditionError if the job fails.
 
         - `timeout`: seconds after which DeadlineError is raised. The job goes on.
         - `progress`: whether to show progress. Default: at a terminal and in notebooks.
@@ -63,7 +63,7 @@ class Jobs:
         line, backoff, started = ProgressLine(progress), Backoff(0.05, 1), time.monotonic()
         try:
             waits_since = None
-            while (now := await self.get(job)).state in ("running", "paused", "waiting"):
+            while (now := await self.get(job)).state in ("queued", "running", "paused", "waiting"):
                 if now.state == "waiting":
                     waits_since = waits_since or time.monotonic()
                     if time.monotonic() - waits_since >= _WAKE_TIME or await self._is_up_to_date(now):

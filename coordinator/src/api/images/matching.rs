@@ -137,7 +137,8 @@ async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiErro
     let mut backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(100));
     loop {
         let job = jobs::read(context, job_id).await?;
-        if job.state() != JobState::Running || !backoff.sleep(until).await {
+        let is_pending = matches!(job.state(), JobState::Queued | JobState::Running);
+        if !is_pending || !backoff.sleep(until).await {
             return Ok(job);
         }
     }

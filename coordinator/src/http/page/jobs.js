@@ -29,6 +29,7 @@ const problemOf = ({ state, last_error: error }) => (state === 'running' && /dea
 export function phrases(job) {
   const { state, done_count: done, skipped_count: skipped, time_left: left = 0 } = job;
   const lacking = job.kind === 'find_duplicates' ? notCompared(job) : `${plural(skipped, 'picture')} ${job.kind === 'backfill' ? 'without a thumbnail must be indexed again' : 'had no room'}`;
+  if (state === 'queued') return ['queued behind an earlier job'];
   if (state === 'waiting') return [skipped ? lacking : 'follows new pictures'];
   if (job.kind === 'find_duplicates' && state === 'running' && done && !job.remaining_count) return ['forming the groups'];
   return present([
@@ -76,7 +77,7 @@ export class JobLine {
     if (!collection || document.hidden) return;
     const jobs = await load(collection, { quiet: true, signal: AbortSignal.timeout(SELDOM) }).catch(() => null);
     if (collection !== this.collection) return;
-    const job = jobs?.find(isUnderway);
+    const job = jobs?.find((one) => isUnderway(one) && one.state !== 'queued');
     this.#later(job ? EVERY : SELDOM);
     this.root.hidden = !job;
     if (job) {

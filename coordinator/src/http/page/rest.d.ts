@@ -44,7 +44,7 @@ declare namespace Rest {
     collection: string;
     kind: 'delete_matching' | 'update_matching' | 'backfill' | 'find_duplicates';
     field: string;
-    state: 'running' | 'paused' | 'waiting' | 'done' | 'cancelled' | 'failed';
+    state: 'queued' | 'running' | 'paused' | 'waiting' | 'done' | 'cancelled' | 'failed';
     done_count: number;
     remaining_count: number;
     skipped_count: number;

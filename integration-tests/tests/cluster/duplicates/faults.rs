@@ -31,7 +31,7 @@ async fn store(omma: &Omma, images: &[NewImage]) -> Result<()> {
     Ok(())
 }
 
-/// Runs a job, or waits for the one that runs.
+/// Runs a job, after the one that may be running.
 async fn groups(omma: &Omma) -> Result<Vec<DuplicateGroup>> {
     let job_id = omma.find_duplicates("photos").await?.job_id;
     let job = tokio::time::timeout(PATIENCE, omma.wait_for_job(job_id, |_| {})).await??;

@@ -1,6 +1,7 @@
 //! No job lies: a `disturbed` one comes to the same result or fails, and what it has `skipped` is counted and listed.
 
 mod disturbed;
+mod order;
 mod skipped;
 
 use std::time::Duration;
@@ -92,23 +93,4 @@ fn sharpness() -> Field {
         source: "sharpness".into(),
         ..Field::default()
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_job_fails_while_a_shard_group_is_lost_and_goes_on_afterwards() -> Result<()> {
-    let (cluster, omma) = start(ClusterOptions {
-        replication: 1,
-        ..ClusterOptions::named("jobs_leaderless")
-    })
-    .await?;
-    omma.create_collection("photos", None).await?;
-    cluster.client()?.store("photos", pairs(3)?, PATIENCE).await?;
-    cluster.kill(2)?;
-    let job_id = omma.start_deletion("photos", filter::parse("width > 0")?).await?.job_id;
-    fails(&omma, job_id, "no leader").await?;
-    cluster.restart(2)?;
-    cluster.wait_converged(PATIENCE).await?;
-    omma.resume_job(job_id).await?;
-    ensure!(done(&omma, job_id).await?.done_count == 6);
-    Ok(())
 }

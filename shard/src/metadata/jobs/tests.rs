@@ -1,3 +1,5 @@
+mod order;
+
 use omma_common::schema::source;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
@@ -6,6 +8,7 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::{Field, FieldKind, FieldState, Model};
 
+use super::history::KEPT_JOBS;
 use super::*;
 use crate::metadata::state::apply;
 use crate::metadata::testing::{collection_of, create, supplied};

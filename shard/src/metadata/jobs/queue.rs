@@ -1,0 +1,100 @@
+//! Runs the jobs that must not overlap one at a time, in the order in which they were accepted.
+//!
+//! Only the head of a queue takes steps. It keeps that place until it is done or canceled, also while it is paused or has
+//! failed: a later job may rely on its changes, and resuming it must not overwrite those of a later job.
+
+use std::collections::HashMap;
+
+use omma_proto::internal::v1::{JobEntry, JobPart, Metadata};
+use omma_proto::v1::JobState;
+
+use super::{finds_duplicates, has_ended, has_filter};
+
+/// A queue of one collection, which is identified by its uid. Backfills have no queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Queue {
+    /// Updates and deletions by filter.
+    ByFilter(u64),
+    /// Searches for duplicates.
+    Duplicates(u64),
+}
+
+impl Queue {
+    /// The queue that a job is in. `None` for backfills, and for jobs that have ended.
+    fn containing(job: &JobEntry) -> Option<Self> {
+        if has_ended(job) {
+            None
+        } else if has_filter(job) {
+            Some(Self::ByFilter(job.collection_uid))
+        } else if finds_duplicates(job) {
+            Some(Self::Duplicates(job.collection_uid))
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn contains(self, job: &JobEntry) -> bool {
+        Self::containing(job) == Some(self)
+    }
+
+    /// The jobs in this queue, starting with its head.
+    pub(super) fn jobs(self, metadata: &Metadata) -> impl Iterator<Item = &JobEntry> {
+        metadata.jobs.iter().filter(move |job| self.contains(job))
+    }
+}
+
+/// Starts every queued job that has no job ahead of it, and records which job each of the others waits for.
+pub(super) fn advance(metadata: &mut Metadata) {
+    let mut heads: HashMap<Queue, u64> = HashMap::new();
+    for position in 0..metadata.jobs.len() {
+        let job = &mut metadata.jobs[position];
+        let head_id = match Queue::containing(job) {
+            Some(queue) => *heads.entry(queue).or_insert(job.id),
+            None => job.id,
+        };
+
+        job.blocking_job_id = 0;
+        if job.state() != JobState::Queued {
+            continue;
+        }
+        if head_id != job.id {
+            job.blocking_job_id = head_id;
+            continue;
+        }
+
+        job.set_state(JobState::Running);
+        if finds_duplicates(job) && !has_reported(job) {
+            inherit_cursors(metadata, position);
+        }
+    }
+}
+
+fn has_reported(job: &JobEntry) -> bool {
+    job.parts.iter().any(|part| part.report_time.is_some())
+}
+
+/// The job whose cursors tell which images of a collection have been checked for duplicates.
+pub(super) fn job_with_duplicate_cursors(metadata: &Metadata, uid: u64) -> Option<&JobEntry> {
+    metadata
+        .jobs
+        .iter()
+        .rfind(|job| job.collection_uid == uid && finds_duplicates(job) && has_reported(job))
+}
+
+/// Lets the search for duplicates at `position` continue where the previous one stopped.
+fn inherit_cursors(metadata: &mut Metadata, position: usize) {
+    let Some(previous) = job_with_duplicate_cursors(metadata, metadata.jobs[position].collection_uid) else {
+        return;
+    };
+    let parts = previous
+        .parts
+        .iter()
+        .map(|part| JobPart {
+            slots: part.slots.clone(),
+            group_id: part.group_id,
+            cursor: part.cursor,
+            ..JobPart::default()
+        })
+        .collect();
+    metadata.jobs[position].parts = parts;
+}
