@@ -80,7 +80,7 @@ const (
 	ErrNodeUnreachable Reason = "NODE_UNREACHABLE"
 	// The cluster is not formed yet.
 	ErrClusterForming Reason = "CLUSTER_FORMING"
-	// The child process that worked on a picture was killed, as by the kernel when memory is short.
+	// The child process that worked on an image was killed, for example because memory was short or it made no progress.
 	ErrWorkerKilled Reason = "WORKER_KILLED"
 	// The process is shutting down.
 	ErrShuttingDown Reason = "SHUTTING_DOWN"

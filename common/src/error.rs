@@ -127,7 +127,7 @@ reasons! {
     NodeUnreachable = "NODE_UNREACHABLE", Unavailable, Some(100);
     /// The cluster is not formed yet.
     ClusterForming = "CLUSTER_FORMING", Unavailable, Some(500);
-    /// The child process that worked on a picture was killed, as by the kernel when memory is short.
+    /// The child process that worked on an image was killed, for example because memory was short or it made no progress.
     WorkerKilled = "WORKER_KILLED", Unavailable, Some(200);
     /// The process is shutting down.
     ShuttingDown = "SHUTTING_DOWN", Unavailable, Some(200);

@@ -183,7 +183,7 @@ pub struct EncoderArgs {
     /// --memory-limit-mib.
     #[arg(long, value_name = "MIB")]
     pub max_decode_memory_mib: Option<u64>,
-    /// Give up on a picture that takes longer than this to decode, in seconds.
+    /// Reject an image that needs more CPU time than this to decode, in seconds.
     #[arg(long, default_value_t = EncoderConfig::default().decode_timeout.as_secs(), value_name = "SECONDS")]
     pub max_decode_seconds: u64,
     /// Most pictures that may wait for the encoder. One tenant gets half, and for its writes a third.

@@ -28,11 +28,11 @@ pub(crate) struct Home {
 
 impl Home {
     pub(crate) async fn start(name: &str) -> Result<Self> {
-        Self::start_with(name, &[]).await
+        Self::start_with(name, &[], &[]).await
     }
 
-    /// With further `environment` for the server.
-    pub(crate) async fn start_with(name: &str, environment: &[(String, String)]) -> Result<Self> {
+    /// Starts the server with additional `flags` and `environment` variables.
+    pub(crate) async fn start_with(name: &str, flags: &[&str], environment: &[(String, String)]) -> Result<Self> {
         let folder = target_folder()?
             .join("cluster-data")
             .join(format!("commands-{name}-{}", std::process::id()));
@@ -42,7 +42,7 @@ impl Home {
             copy_model(name, &folder.join("tiny").join(name))?;
         }
         let address = format!("127.0.0.1:{}", free_port()?);
-        let arguments = vec![
+        let mut arguments = vec![
             "serve".to_owned(),
             format!("--data={}", folder.join("data").display()),
             format!("--listen={address}"),
@@ -50,6 +50,7 @@ impl Home {
             format!("--onnxruntime={}", onnxruntime().await?.display()),
             "--http=off".to_owned(),
         ];
+        arguments.extend(flags.iter().map(|flag| (*flag).to_owned()));
         let server = Process::new(
             "serve".to_owned(),
             binary("omma")?,

@@ -12,7 +12,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_proto::v1::{BoundingBox, Relation};
-use omma_sandbox::{Clock, Failure, Sandbox, Task};
+use omma_sandbox::{Failure, Sandbox, Task};
 use tokio::sync::oneshot;
 
 use crate::error::{late, no_thread};
@@ -171,7 +171,7 @@ fn serve(queue: &FairQueue<Call>, in_background: bool) {
     if in_background {
         os::lower_priority(job_share::NICENESS);
     }
-    let mut sandbox = Sandbox::new(Clock::Processor);
+    let mut sandbox = Sandbox::new();
     queue.serve(|flow, call| {
         if !call.answer.is_closed() {
             let core = in_background
@@ -208,7 +208,7 @@ fn run(sandbox: &mut Sandbox<Compare>, call: &Call) -> Answer {
             if let Some(LogPermit { skipped }) = FAILURES.try_acquire() {
                 tracing::warn!(skipped, "a process that compares pictures {failure}");
             }
-            if matches!(failure, Failure::Killed(_)) {
+            if matches!(failure, Failure::Killed(_) | Failure::Stalled) {
                 return Err(ApiError::new(
                     Reason::WorkerKilled,
                     format!("a process for comparing pictures {failure}"),

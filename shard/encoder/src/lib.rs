@@ -95,7 +95,7 @@ pub struct EncoderConfig {
     pub decode_memory: u64,
     /// Most bytes of pictures that wait to be decoded; at least `max_picture_bytes`.
     pub waiting_bytes: usize,
-    /// Time limit for decoding one picture.
+    /// Maximum CPU time for decoding one image.
     pub decode_timeout: Duration,
 }
 

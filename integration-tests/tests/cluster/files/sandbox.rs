@@ -24,14 +24,16 @@ async fn five_misdeeds_cost_five_errors() -> Result<()> {
             .success()
     );
     let environment = [("LD_LIBRARY_PATH".to_owned(), libraries.display().to_string())];
-    let home = Home::start_with("sandbox", &environment).await?;
+    // On a busy machine, the default of 10 s of CPU time can outlast the request's deadline.
+    let flags = ["--shard-flag=max-decode-seconds=2"];
+    let home = Home::start_with("sandbox", &flags, &environment).await?;
     home.says("collection create photos", "photos")?;
 
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let port = listener.local_addr()?.port().to_be_bytes();
     let misdeeds = [
         (b'c', Reason::UnsupportedPicture, "has crashed"),
-        (b'l', Reason::PictureTooLarge, "longer than 10 s"),
+        (b'l', Reason::PictureTooLarge, "longer than 2 s"),
         (b'a', Reason::UnsupportedPicture, "exceeded its memory"),
         (b'o', Reason::UnsupportedPicture, "it was refused"),
         (b's', Reason::UnsupportedPicture, "it was refused"),

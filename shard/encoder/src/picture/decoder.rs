@@ -12,7 +12,7 @@ use omma_common::limits::MAX_REGIONS;
 use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_decode::{Decode, DecodeError, Facts, Picture, catch_panic, load_libheif};
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
-use omma_sandbox::{Clock, Failure, Sandbox, Task, Work};
+use omma_sandbox::{Failure, Sandbox, Task, Work};
 use serde::{Deserialize, Serialize};
 
 use super::framing::{Framing, View, Window, is_blank, shorter_side};
@@ -78,9 +78,9 @@ pub(crate) struct Decoder {
 }
 
 impl Decoder {
-    pub(crate) fn new(clock: Clock, time_limit: Duration) -> Self {
+    pub(crate) fn new(time_limit: Duration) -> Self {
         Self {
-            sandbox: Sandbox::new(clock),
+            sandbox: Sandbox::new(),
             time_limit,
         }
     }
@@ -190,7 +190,7 @@ fn failed(failure: Failure, time_limit: Duration) -> ApiError {
     }
     match failure {
         Failure::NotStarted(_) => ApiError::new(Reason::Internal, format!("a process for decoding pictures {failure}")),
-        Failure::Killed(_) => ApiError::new(
+        Failure::Killed(_) | Failure::Stalled => ApiError::new(
             Reason::WorkerKilled,
             format!("a process for decoding pictures {failure}"),
         ),
@@ -201,7 +201,7 @@ fn failed(failure: Failure, time_limit: Duration) -> ApiError {
         Failure::TooSlow => {
             let seconds = time_limit.as_secs_f32();
             let message = format!(
-                "the picture takes longer than {seconds} s to decode: send it smaller, or raise --max-decode-seconds"
+                "decoding the image takes longer than {seconds} s of CPU time: send it smaller, or raise --max-decode-seconds"
             );
             ApiError::new(Reason::PictureTooLarge, message).with_limit("max-decode-seconds", time_limit.as_secs())
         }

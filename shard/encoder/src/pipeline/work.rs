@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use omma_common::embeddings::Embeddings;
 use omma_common::error::ApiError;
-use omma_sandbox::Clock;
 
 use super::budget::Budget;
 use super::fair_queue::FairQueue;
@@ -33,14 +32,11 @@ pub(super) struct Shared {
 impl Shared {
     /// Decodes until the queue closes.
     pub(super) fn decode_loop(self: &Arc<Self>) {
-        let clock = match self.purpose {
-            Purpose::Requests => Clock::Wall,
-            Purpose::Jobs => {
-                os::lower_priority(job_share::NICENESS);
-                Clock::Processor
-            }
-        };
-        let mut decoder = Decoder::new(clock, self.config.decode_timeout);
+        if self.purpose == Purpose::Jobs {
+            os::lower_priority(job_share::NICENESS);
+        }
+
+        let mut decoder = Decoder::new(self.config.decode_timeout);
         let has_room = |next: &Undecoded| next.ticket.models.iter().all(|model| model.has_room(next.ticket.lane));
         while let Some((lane, undecoded)) = self
             .to_decode

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, jpeg};
-use omma_sandbox::{Clock, Sandbox, Task, Work};
+use omma_sandbox::{Sandbox, Task, Work};
 use serde::{Deserialize, Serialize};
 
 use crate::comparison::{Comparison, compare};
@@ -48,13 +48,8 @@ pub struct Rendition {
 }
 
 /// A sandbox for renditions. Its methods block, and their errors say why the file cannot be read.
+#[derive(Default)]
 pub struct Renderer(Sandbox<Render>);
-
-impl Default for Renderer {
-    fn default() -> Self {
-        Self(Sandbox::new(Clock::Wall))
-    }
-}
 
 impl Renderer {
     /// Reads only the header. Returns whether a server would refuse `file` for its size, and its number of pages: 0 if it has

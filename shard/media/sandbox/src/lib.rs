@@ -16,7 +16,6 @@ use serde::de::DeserializeOwned;
 
 #[doc(hidden)]
 pub use child::serve_if_asked;
-pub use clock::Clock;
 pub use parent::{Failure, Sandbox, Task};
 
 /// Work for a child process. Name it in [`register!`].

@@ -8,8 +8,9 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::Work;
+use crate::clock::cpu_time;
 use crate::message::{FromChild, WORK_VARIABLE, receive, send};
-use crate::{Clock, Work};
 
 /// The variables that a child inherits: those that say where libraries are.
 const INHERITED: [&str; 3] = ["LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "LIBHEIF_PLUGIN_PATH"];
@@ -17,6 +18,8 @@ const INHERITED: [&str; 3] = ["LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "LIBHEIF_P
 const SPARE_BYTES: u64 = 256 << 20;
 /// How often the clock is read while a child says nothing.
 const POLL: Duration = Duration::from_millis(20);
+/// A child has stalled if it uses no CPU time for as long as its task's time limit, but at least for this long.
+const MIN_STALL_TIME: Duration = Duration::from_secs(2);
 /// Longest time for the start of a child.
 const START_TIME: Duration = Duration::from_secs(60);
 /// Most reservations of one task. Each one starts its time anew.
@@ -37,6 +40,9 @@ pub enum Failure {
     /// See [`Task::time_limit`].
     #[error("takes too long")]
     TooSlow,
+    /// The child was blocked, stopped or starved of CPU time. A retry may succeed.
+    #[error("was killed because it made no progress")]
+    Stalled,
     /// The deadline has passed, or memory was refused.
     #[error("was not finished before the deadline")]
     Cancelled,
@@ -50,7 +56,8 @@ pub struct Task<'a, Request> {
     pub file: &'a [u8],
     /// The previous task had the same file, so that it need not be copied again.
     pub is_same_file: bool,
-    /// Longest time of the work since its latest reservation.
+    /// Maximum CPU time of the work since its latest reservation. Waiting for a busy machine does not count, except outside
+    /// Linux, where this is wall-clock time.
     pub time_limit: Duration,
     /// When nobody waits for the reply any longer.
     pub deadline: Instant,
@@ -64,16 +71,20 @@ pub struct Task<'a, Request> {
 /// with that thread, so a sandbox stays on its thread.
 pub struct Sandbox<W> {
     child: Option<Running>,
-    clock: Clock,
     work: PhantomData<*const W>,
+}
+
+impl<W: Work> Default for Sandbox<W> {
+    fn default() -> Self {
+        Self::new()
+    }
 }
 
 impl<W: Work> Sandbox<W> {
     /// Starts no process yet.
-    pub const fn new(clock: Clock) -> Self {
+    pub const fn new() -> Self {
         Self {
             child: None,
-            clock,
             work: PhantomData,
         }
     }
@@ -101,7 +112,7 @@ impl<W: Work> Sandbox<W> {
             Some(child) => child,
             None => Running::start(W::NAME).map_err(Failure::NotStarted)?.0,
         };
-        match child.converse::<W>(task, self.clock).map_err(io::Error::downcast) {
+        match child.converse::<W>(task).map_err(io::Error::downcast) {
             Ok(reply) => {
                 self.child = Some(child);
                 Ok(reply)
@@ -174,7 +185,7 @@ impl Running {
             address_space: 0,
             file_bytes: 0,
         };
-        let mut channel = child.channel(Clock::Wall, START_TIME, Instant::now() + START_TIME);
+        let mut channel = child.channel(START_TIME, Instant::now() + START_TIME);
         let (
             FromChild::<()>::Ready {
                 address_space,
@@ -193,7 +204,7 @@ impl Running {
         Ok((child, weakness.or(unlimited)))
     }
 
-    fn converse<W: Work>(&mut self, task: Task<'_, W::Request>, clock: Clock) -> io::Result<(W::Reply, Vec<u8>)> {
+    fn converse<W: Work>(&mut self, task: Task<'_, W::Request>) -> io::Result<(W::Reply, Vec<u8>)> {
         let Task {
             request,
             file,
@@ -207,7 +218,7 @@ impl Running {
         let files = std::mem::replace(&mut self.file_bytes, file.len() as u64) + 3 * file.len() as u64;
         // `weakness` has said it if this fails.
         let _ = self.limit_memory(files);
-        let mut channel = self.channel(clock, time_limit, deadline);
+        let mut channel = self.channel(time_limit, deadline);
         send(
             &mut channel,
             &(request, is_same_file),
@@ -220,7 +231,7 @@ impl Running {
                     let granted = reserve(bytes).ok_or_else(|| io::Error::other(Failure::Cancelled))?;
                     // Not all addresses are ever touched.
                     let _ = self.limit_memory(files.saturating_add(granted).saturating_add(granted / 2));
-                    channel = self.channel(clock, time_limit, deadline);
+                    channel = self.channel(time_limit, deadline);
                     send(&mut channel, &(), &[])?;
                 }
                 (FromChild::Ready { .. }, _) => break,
@@ -229,11 +240,11 @@ impl Running {
         Err(ErrorKind::InvalidData.into())
     }
 
-    fn channel(&self, clock: Clock, time_limit: Duration, deadline: Instant) -> Channel<'_> {
+    fn channel(&self, time_limit: Duration, deadline: Instant) -> Channel<'_> {
         Channel {
             child: self,
-            clock,
-            until: clock.now(self.process.id()).saturating_add(time_limit),
+            max_cpu_time: cpu_time(self.process.id()).saturating_add(time_limit),
+            stall_time: time_limit.max(MIN_STALL_TIME),
             deadline,
         }
     }
@@ -279,17 +290,35 @@ impl Drop for Running {
 /// The socket to a child. Once the time is up, it fails with a [`Failure`].
 struct Channel<'a> {
     child: &'a Running,
-    clock: Clock,
-    until: Duration,
+    /// The child's total CPU time at which the task is too slow.
+    max_cpu_time: Duration,
+    /// How long the child may go without using any CPU time.
+    stall_time: Duration,
     deadline: Instant,
 }
 
 impl Channel<'_> {
     fn in_time(&self, mut transfer: impl FnMut(&UnixStream) -> io::Result<usize>) -> io::Result<usize> {
+        let mut previous_cpu_time = None;
+        // Counted in polls, so that a pause of the whole machine is not held against the child.
+        let mut idle_time = Duration::ZERO;
+
         loop {
-            if self.clock.now(self.child.process.id()) > self.until {
+            let used = cpu_time(self.child.process.id());
+            if used > self.max_cpu_time {
                 return Err(io::Error::other(Failure::TooSlow));
             }
+
+            if previous_cpu_time == Some(used) {
+                idle_time += POLL;
+            } else {
+                idle_time = Duration::ZERO;
+            }
+            previous_cpu_time = Some(used);
+            if idle_time > self.stall_time {
+                return Err(io::Error::other(Failure::Stalled));
+            }
+
             if Instant::now() > self.deadline {
                 return Err(io::Error::other(Failure::Cancelled));
             }

@@ -11,6 +11,7 @@ enum Deed {
     Abort,
     Loop,
     Sleep,
+    SleepForever,
     /// Reserves the first number of bytes, and takes the second.
     Allocate(u64, usize),
     ReserveForEver,
@@ -40,6 +41,9 @@ impl Work for Rogue {
             Deed::Abort => std::process::abort(),
             Deed::Loop => while black_box(true) {},
             Deed::Sleep => std::thread::park_timeout(Duration::from_millis(400)),
+            Deed::SleepForever => loop {
+                std::thread::park();
+            },
             Deed::Allocate(reserved, taken) => {
                 reserve(reserved);
                 black_box(Vec::<u8>::with_capacity(taken));
@@ -105,11 +109,10 @@ fn ask(
 
 #[test]
 fn each_misdeed_costs_one_error() {
-    let mut sandbox = Sandbox::new(Clock::Wall);
+    let mut sandbox = Sandbox::new();
     let mut misdeeds = vec![
         (Deed::Abort, LONG, "crashed"),
         (Deed::Loop, SHORT, "too long"),
-        (Deed::Sleep, SHORT, "too long"),
         (Deed::ReserveForEver, LONG, "crashed"),
         (Deed::Allocate(1 << 40, 0), LONG, "deadline"),
     ];
@@ -136,7 +139,7 @@ fn each_misdeed_costs_one_error() {
 
 #[test]
 fn a_file_is_only_sent_again_to_a_new_child() {
-    let mut sandbox = Sandbox::new(Clock::Wall);
+    let mut sandbox = Sandbox::new();
     let replies = [&b"same"[..], b"new", b"same"].map(|file| ask(&mut sandbox, Deed::Echo, file, LONG).unwrap().1);
     assert_eq!(replies, [&b"same"[..], b"new", b"new"]);
 }
@@ -147,24 +150,32 @@ fn a_child_reaches_nothing() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let (parent, port) = (std::process::id() as i32, listener.local_addr().unwrap().port());
     assert_eq!(Sandbox::<Rogue>::weakness().unwrap(), None);
-    let escaped = ask(
-        &mut Sandbox::new(Clock::Wall),
-        Deed::Escape { parent, port },
-        b"x",
-        LONG,
-    )
-    .unwrap()
-    .0;
+    let escaped = ask(&mut Sandbox::new(), Deed::Escape { parent, port }, b"x", LONG)
+        .unwrap()
+        .0;
     assert_eq!(escaped, [""; 0]);
 }
 
 #[test]
 #[cfg(target_os = "linux")]
-fn by_the_processors_clock_only_work_counts() {
-    let mut sandbox = Sandbox::new(Clock::Processor);
+fn only_cpu_time_counts_toward_the_limit() {
+    let mut sandbox = Sandbox::new();
+
     assert!(ask(&mut sandbox, Deed::Sleep, b"x", SHORT).is_ok());
     assert!(matches!(
         ask(&mut sandbox, Deed::Loop, b"x", SHORT),
         Err(Failure::TooSlow)
     ));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_child_that_sleeps_forever_is_replaced_without_blaming_the_file() {
+    let mut sandbox = Sandbox::new();
+
+    assert!(matches!(
+        ask(&mut sandbox, Deed::SleepForever, b"x", SHORT),
+        Err(Failure::Stalled)
+    ));
+    assert_eq!(ask(&mut sandbox, Deed::Echo, b"next", LONG).unwrap().1, b"next");
 }
