@@ -38,6 +38,7 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
     }
     let understood = Some(understood(&named, as_text)).filter(|text| !text.is_empty());
     Ok(Table {
+        first_odd_values: odd.first_by_attribute(),
         odd: odd.summarise(&named)?,
         named,
         understood,

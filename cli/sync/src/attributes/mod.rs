@@ -52,6 +52,8 @@ pub(crate) struct Table {
     pub(crate) understood: Option<String>,
     /// Values that were left out because they do not have the type that their name says.
     pub(crate) odd: Examples,
+    /// The explanation of the first value in `odd` of each attribute.
+    first_odd_values: BTreeMap<String, String>,
 }
 
 /// Attributes of a table's pictures.
@@ -88,6 +90,26 @@ pub(crate) fn read(path: &Path, as_text: &AsText) -> Result<Table, String> {
 }
 
 impl Table {
+    /// Checks that every value of the collection's expiry attribute is a time. Otherwise its image would never expire.
+    ///
+    /// # Errors
+    /// Describes the first value that is not a time, including one that was left out for having the wrong type.
+    pub(crate) fn check_expiry_times(&self, attribute: &str) -> Result<(), String> {
+        let other_type = self.named.iter().find_map(|(name, attributes)| {
+            let value = attributes.get(attribute)?;
+            let is_time = matches!(value.kind, Some(Kind::TimestampValue(_)));
+            (!is_time).then(|| format!("the value for {name} was read as {}", type_name(value)))
+        });
+        let Some(problem) = self.first_odd_values.get(attribute).cloned().or(other_type) else {
+            return Ok(());
+        };
+
+        Err(format!(
+            "{attribute} is the collection's expiry attribute and must be a time, but {problem}: call it \
+             \"{attribute}:timestamp\", and write each value as 2030-01-31T12:00:00Z, or leave it empty if the image never expires"
+        ))
+    }
+
     /// The first value of each attribute.
     pub(crate) fn examples(&self) -> BTreeMap<&str, &AttributeValue> {
         let mut examples = BTreeMap::new();
@@ -196,6 +218,29 @@ mod tests {
     use omma_client::attributes::integer;
 
     use super::*;
+
+    #[test]
+    fn every_value_of_the_expiry_attribute_must_be_a_time() {
+        let time = "2030-01-31T12:00:00Z";
+        for header in ["until", "until:timestamp"] {
+            let csv = |cell: &str| {
+                table::parse(&format!("id,{header}\na.jpg,{time}\nb.jpg,{cell}\n"), &AsText::new()).unwrap()
+            };
+            for cell in [time, ""] {
+                assert_eq!(csv(cell).check_expiry_times("until"), Ok(()), "{header} {cell}");
+            }
+
+            for cell in ["soon", "true", "2030-13-45"] {
+                let line = |id: &str, value: &str| format!(r#"{{"id": "{id}", "{header}": "{value}"}}"#);
+                let lines = [line("a.jpg", time), line("b.jpg", cell)].join("\n");
+
+                for table in [csv(cell), json_lines::parse(&lines, &AsText::new()).unwrap()] {
+                    assert!(table.check_expiry_times("until").is_err(), "{header} {cell}");
+                    assert_eq!(table.check_expiry_times("other"), Ok(()));
+                }
+            }
+        }
+    }
 
     #[test]
     fn pictures_may_be_named_in_several_ways() {

@@ -14,6 +14,14 @@ impl OddValues {
         self.0.entry(attribute.to_owned()).or_default().add(why);
     }
 
+    /// Returns the explanation of the first odd value of each attribute.
+    pub(super) fn first_by_attribute(&self) -> BTreeMap<String, String> {
+        self.0
+            .iter()
+            .map(|(attribute, odd)| (attribute.clone(), odd.example.clone()))
+            .collect()
+    }
+
     /// Sums them up. Fails if `named` has no other value of an attribute: its type is wrong then, not a few cells.
     pub(super) fn summarise(self, named: &[(String, Attributes)]) -> Result<Examples, String> {
         let mut all = Examples::default();

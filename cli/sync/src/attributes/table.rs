@@ -90,6 +90,7 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
         );
     }
     Ok(Table {
+        first_odd_values: odd.first_by_attribute(),
         odd: odd.summarise(&named)?,
         named,
         understood: Some(understood),

@@ -22,6 +22,9 @@ pub(super) async fn read_table(path: PathBuf, as_text: AsText) -> Result<Table, 
 /// Reads columns again as text if other images of the collection have text there: a filter would find either those or
 /// the new ones. `is_replacing`: the table alone decides. Warns if types still differ. Then says how the table was
 /// read.
+///
+/// # Errors
+/// Fails if the table has a value of the expiry attribute that is not a time.
 pub(super) async fn check_types(
     omma: &Omma,
     collection: &Collection,
@@ -32,6 +35,10 @@ pub(super) async fn check_types(
     observer: &dyn Observer,
 ) -> Result<Table, SyncError> {
     let (file, name) = (path.display().to_string(), &collection.name);
+    table
+        .check_expiry_times(&collection.expiry_attribute)
+        .map_err(|problem| SyncError::Usage(format!("{file}: {problem}")))?;
+
     // Without an answer the table is read as it is. Sending the pictures will show what is wrong.
     let others = match collection.image_count() {
         0 => BTreeMap::new(),
@@ -47,7 +54,8 @@ pub(super) async fn check_types(
         );
         Some((attribute.to_owned(), why))
     };
-    let as_text: AsText = table.examples().into_iter().filter_map(why).collect();
+    let mut as_text: AsText = table.examples().into_iter().filter_map(why).collect();
+    as_text.remove(&collection.expiry_attribute);
     if !as_text.is_empty() && !is_replacing {
         table = read_table(path, as_text).await?;
     }
