@@ -4,6 +4,7 @@ use clap::{ArgGroup, Args};
 use omma_client::attributes::{parse_timestamp, string, timestamp};
 use omma_client::proto::{AttributeUpdate, AttributeValue, Filter, JobState, PutEffect, UpdateMatchingImagesRequest};
 use omma_client::{Omma, attribute_update, filter};
+use omma_common::file_attributes;
 use serde_json::json;
 
 use super::Context;
@@ -30,7 +31,7 @@ pub(crate) struct UpdateArgs {
     /// Add or overwrite an attribute; may be repeated. The value is JSON or a time if it can be read so, and otherwise a text.
     #[arg(long, group = "change", value_name = "NAME=VALUE", value_parser = assignment)]
     set: Vec<(String, AttributeValue)>,
-    /// Remove an attribute; may be repeated.
+    /// Remove an attribute that you have set; may be repeated. Values that come from an image's file, such as its caption, stay.
     #[arg(long, group = "change", value_name = "NAME")]
     remove: Vec<String>,
     /// Update each of the ids only if its image satisfies this filter. The others count as failed.
@@ -53,6 +54,13 @@ fn assignment(text: &str) -> Result<(String, AttributeValue), &'static str> {
 
 pub(crate) async fn run(context: &Context, args: UpdateArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
+    for name in args.remove.iter().filter(|name| file_attributes::is_known(name)) {
+        note(format!(
+            "{name} is also a file attribute. --remove only removes a value that you have set: a value that comes from the \
+             image's file stays, and filters still match it. To override it, use --set {name}=VALUE."
+        ));
+    }
+
     if args.ids.is_empty() {
         by_filter(context, &omma, args).await
     } else {
@@ -82,7 +90,7 @@ async fn by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(), 
         }
     }
     let others = if unchanged > 0 {
-        format!("; {unchanged} needed no change")
+        format!("; {unchanged} unchanged")
     } else {
         String::new()
     };

@@ -27,6 +27,8 @@ async fn a_price_changes_alone_and_nothing_is_dropped_in_silence() -> Result<()>
     home.says("update --all --set price=9 --set kind=hat", "Updated")?;
     home.fails("update 1.jpg gone.jpg --set price=4.5 --remove kind", "Updated 1 image")?;
     home.fails("update 1.jpg --set price=1 --if price>5", "condition")?;
+    let (_, _, notes) = home.run("update 1.jpg --remove width")?;
+    ensure!(notes.contains("the image's file stays"), "{notes}");
     let event = |name: &str| {
         let printed = home.says(&format!("subscription follow {name} --no-wait --attributes"), "")?;
         anyhow::Ok(serde_json::from_str::<Value>(
