@@ -33,7 +33,7 @@ class Load:
             "search by picture": lambda n: images.search(files[n % len(files)]),
             "search by words": lambda n: images.search(text=("banana", "orange", "lemon")[n % 3]),
             "search by id": lambda n: images.search(image_id=ids[n % len(ids)]),
-            "write": lambda n: images.put(f"written/{n}", files[n % len(files)], written=True),
+            "write": lambda n: images.put(f"written/{n}", files[n % len(files)], {"written": True}),
         }
 
     def run(self, kind: str) -> None:

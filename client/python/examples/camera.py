@@ -16,7 +16,7 @@ def main(wanted: str, *frames: str) -> None:
         if not camera.subscriptions.list():
             camera.subscriptions.create("wanted", wanted, retention=timedelta(days=1))
         for frame in frames:
-            camera.put(frame, frame, until=datetime.now(UTC) + timedelta(days=1))
+            camera.put(frame, frame, {"until": datetime.now(UTC) + timedelta(days=1)})
         # Another program would leave out `wait`, and get each event within a second of its frame.
         for event in camera.subscriptions.events("wanted", wait=False):
             print(f"{event.image_id} at {event.time:%H:%M:%S}")

@@ -1,5 +1,6 @@
 """Tests what the package makes of pictures and sources in all forms. These tests need no server."""
 
+import inspect
 import io
 import itertools
 import time
@@ -15,6 +16,7 @@ import pytest
 from PIL import Image
 
 import omma
+import omma.aio
 from omma import _pictures, _sources, errors
 from omma._settings import RetryState, Settings
 from tests.drawing import draw, jpeg
@@ -140,7 +142,7 @@ def test_large_pictures_are_scaled_down() -> None:
 WRONG_ARGUMENTS: dict[str, tuple[Callable[[Any], Any], str]] = {
     "swapped": (lambda photos: photos.put(PILLOW, "a"), "the id must be a text, not <PIL"),
     "attributes": (lambda photos: photos.put("a", PILLOW, ["red"]), r"must be a dict, such as .*, not \['red'\]"),
-    "numbers": (lambda photos: photos.put("a", PILLOW, sizes=np.arange(3)), r"a list of numbers.*\[str\(n\) for n in"),
+    "numbers": (lambda photos: photos.put("a", PILLOW, {"sizes": np.arange(3)}), r"a list of numbers.*\[str\(n\) for n in"),
     "picture as embedding": (lambda photos: photos.search(embedding=draw(1)), r"\(n,\) or \(1, n\), not \(96, 128, 3\)"),
     "path as embedding": (lambda photos: photos.search(embedding=__file__), "must be an embedding"),
     "too few ids": (lambda photos: photos.ingest(np.eye(3), ids=["a", "b"]), "3 rows, but ids= has 2"),
@@ -224,3 +226,14 @@ def test_a_busy_server_is_asked_until_the_deadline() -> None:
         return 50
 
     assert (tries("OVERLOADED"), tries("GROUP_UNAVAILABLE"), tries("DISK_FULL")) == (50, 7, 0)
+
+
+@pytest.mark.parametrize("collection_class", [omma.Collection, omma.aio.Collection])
+def test_no_method_takes_arbitrary_keywords(collection_class: type) -> None:
+    """Such a method would store a misplaced or misspelled option, such as `condition=`, as an attribute."""
+    methods = inspect.getmembers(collection_class, inspect.isfunction)
+    assert {"put", "put_if"} <= {name for name, _ in methods}
+
+    for name, method in methods:
+        kinds = [parameter.kind for parameter in inspect.signature(method).parameters.values()]
+        assert name.startswith("_") or inspect.Parameter.VAR_KEYWORD not in kinds, name

@@ -28,9 +28,9 @@ def any_of(message: Message) -> Any:
 
 def test_a_first_search(photos: omma.Collection) -> None:
     for number in range(5):
-        assert photos.put(f"{number}.jpg", draw(number), number=number, even=number % 2 == 0) == "created"
-    assert photos.put("0.jpg", draw(0), number=0, even=True) == "unchanged"
-    assert photos.put("0.jpg", draw(0), number=0.5, even=True) == "replaced"
+        assert photos.put(f"{number}.jpg", draw(number), {"number": number, "even": number % 2 == 0}) == "created"
+    assert photos.put("0.jpg", draw(0), {"number": 0, "even": True}) == "unchanged"
+    assert photos.put("0.jpg", draw(0), {"number": 0.5, "even": True}) == "replaced"
     hits = photos.search(jpeg(draw(3), quality=90), k=3)
     assert (hits[0].id, hits[0]["number"], len(hits)) == ("3.jpg", 3, 3)
     assert hits[0].score > hits[1].score + 0.05
@@ -63,7 +63,7 @@ def test_pictures_in_every_form(photos: omma.Collection) -> None:
 
 def test_queries_of_several_parts(photos: omma.Collection) -> None:
     for number in range(6):
-        photos.put(str(number), draw(number), product=str(number // 2))
+        photos.put(str(number), draw(number), {"product": str(number // 2)})
     towards = photos.search(more=["1", "2"], less=["3"], k=10)
     assert {hit.id for hit in towards} == {"0", "4", "5"}
     weighted = photos.search(terms=[{"image_id": "1"}, {"image_id": "2"}, {"image_id": "3", "weight": -0.5}])
@@ -85,18 +85,18 @@ def test_queries_of_several_parts(photos: omma.Collection) -> None:
 def test_attributes_keep_their_types(photos: omma.Collection) -> None:
     taken = datetime(2024, 5, 1, 12, 30, 0, 250, UTC)
     given = {"text": "x", "int": 2**62, "float": 0.5, "yes": True, "taken": taken, "tags": ["b", "a"], "odd name": 1}
-    photos.put("a", draw(1), **given, missing=None, nan=float("nan"), day=date(2024, 5, 1), numpy=np.int64(3))
+    photos.put("a", draw(1), {**given, "missing": None, "nan": float("nan"), "day": date(2024, 5, 1), "numpy": np.int64(3)})
     stored = photos.get("a").attributes
     assert stored == {**given, "day": datetime(2024, 5, 1, tzinfo=UTC), "numpy": 3}
     assert type(stored["yes"]) is bool and type(stored["int"]) is int
     with pytest.raises(errors.InvalidArgumentError, match=r"the attribute 'bad' has the value {}"):
-        photos.put("a", draw(1), bad={})
+        photos.put("a", draw(1), {"bad": {}})
 
 
 def test_reading_counting_deleting(photos: omma.Collection) -> None:
     colours = ["red", "red", "blue"]
     for number, colour in enumerate(colours):
-        photos.put(f"{number}", draw(number), colour=colour, price=10 - number)
+        photos.put(f"{number}", draw(number), {"colour": colour, "price": 10 - number})
     assert [image.id for image in photos.list(order_by="price")] == ["2", "1", "0"]
     assert [image.id for image in photos.list("colour = 'red'", order_by="-price")] == ["0", "1"]
     assert [image.id for image in photos.get_many(["2", "gone", "0"])] == ["2", "0"]
@@ -123,7 +123,7 @@ def test_reading_counting_deleting(photos: omma.Collection) -> None:
 
 
 def test_a_misspelled_attribute_is_said(photos: omma.Collection) -> None:
-    photos.put("a", draw(1), {"odd name": 1}, price=5)
+    photos.put("a", draw(1), {"odd name": 1, "price": 5})
     assert photos.get("a").attributes == {"odd name": 1, "price": 5}
     with pytest.warns(UserWarning, match="no image has an attribute 'prize'"):
         assert photos.facet("prize") == []
@@ -177,7 +177,7 @@ def test_collections_of_own_embeddings(db: omma.Client) -> None:
 
 
 def test_results_show_themselves(photos: omma.Collection) -> None:
-    photos.put("<a>", draw(1), colour="red")
+    photos.put("<a>", draw(1), {"colour": "red"})
     hits = photos.search(draw(1))
     shown = hits._repr_html_()
     assert "data:image/jpeg;base64,/9j/" in shown and "&lt;a&gt;" in shown and "<a>" not in shown
@@ -216,7 +216,7 @@ def test_queries_that_a_busy_server_refused_are_sent_again(photos: omma.Collecti
 
 def test_misspelled_attributes_are_said(photos: omma.Collection) -> None:
     assert photos.count("colur = 'red'") == 0, "in an empty collection, there is nothing to say"
-    photos.put("a", draw(1), colour="red")
+    photos.put("a", draw(1), {"colour": "red"})
     calls: list[Callable[[], Any]] = [
         lambda: photos.search(draw(1), filter="colur = 'red'"),
         lambda: photos.search_many([{"image_id": "a"}, {"picture": draw(1), "filter": {"colur": "red"}}]),
@@ -235,7 +235,7 @@ def test_misspelled_attributes_are_said(photos: omma.Collection) -> None:
 
 def test_a_date_among_the_words_is_a_filter(photos: omma.Collection) -> None:
     for year in (2019, 2020):
-        photos.put(str(year), draw(year), taken=datetime(year, 7, 1, tzinfo=UTC))
+        photos.put(str(year), draw(year), {"taken": datetime(year, 7, 1, tzinfo=UTC)})
     hits = photos.search(text="July 2019")
     assert ([hit.id for hit in hits], hits.date_filter) == (["2019"], "taken >= 2019-07-01 and taken <= 2019-07-31")
     assert "the filter taken" in hits._repr_html_()
@@ -266,7 +266,7 @@ def test_the_same_with_await(db: omma.Client, photos: omma.Collection) -> None:
     async def all_of_it() -> None:
         async with omma.aio.connect(db.address) as other:
             same = await other.collection(photos.name)
-            await asyncio.gather(*(same.put(str(number), draw(number), number=number) for number in range(8)))
+            await asyncio.gather(*(same.put(str(number), draw(number), {"number": number}) for number in range(8)))
             report = await same.ingest((str(number), draw(number)) for number in range(8, 12))
             assert report.created == 4
             assert (await same.search(draw(5)))[0].id == "5"
@@ -304,8 +304,8 @@ def test_aliases_expiry_and_the_order_of_insertion(db: omma.Client) -> None:
     assert (db.set_alias("current", "spring"), db.aliases()) == (None, {"current": "spring"})
     images = db.collection("current")
     for number in (2, 1, 3):
-        images.put(str(number), [1.0], price=number)
-    images.put("old", [1.0], expires=datetime(2024, 1, 1, tzinfo=UTC))
+        images.put(str(number), [1.0], {"price": number})
+    images.put("old", [1.0], {"expires": datetime(2024, 1, 1, tzinfo=UTC)})
     assert [image.id for image in images.list(order="newest")] == ["3", "1", "2"]
     assert [image.id for image in images.page(order="oldest", size=2)] == ["2", "1"]
     assert isinstance(images.get("1").created, datetime)

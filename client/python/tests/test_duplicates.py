@@ -127,7 +127,7 @@ def test_the_copies_of_one_picture(photos: omma.Collection) -> None:
 
 def test_a_write_asks_whether_its_picture_is_here(photos: omma.Collection) -> None:
     assert photos.put("a", jpeg(scene(0)), find_duplicates=True).duplicates == []
-    result = photos.put("a-again", jpeg(scene(0)), find_duplicates=True, price=1)
+    result = photos.put("a-again", jpeg(scene(0)), {"price": 1}, find_duplicates=True)
     assert (result.effect, [(copy.id, copy.kind) for copy in result.duplicates]) == ("created", [("a", "identical")])
     assert photos.get("a-again").attributes == {"price": 1}
     assert photos.put("b", jpeg(scene(1))) == "created"
@@ -156,6 +156,18 @@ def test_copies_in_another_collection(db: omma.Client, photos: omma.Collection, 
         list(photos.duplicates.compare("misspelled"))
 
 
+def test_a_collection_without_thumbnails_says_that_copies_may_be_missing(db: omma.Client, photos: omma.Collection) -> None:
+    training = db.collection("no-thumbnails", create=True, thumbnails=False)
+    assert training.put("a", jpeg(scene(0)), find_duplicates=True).incomplete
+    assert training.ingest([("b", jpeg(scene(1)))], find_duplicates=True).duplicates_incomplete == 1
+    photos.put("a", smaller(0))
+
+    with pytest.warns(UserWarning, match="thumbnail"):
+        assert list(photos.duplicates.compare(training)) == []
+    with pytest.warns(UserWarning, match="thumbnail"):
+        assert training.duplicates.search(smaller(0)) == []
+
+
 def test_mistakes_are_named(photos: omma.Collection) -> None:
     duplicates = photos.duplicates
     with pytest.raises(errors.InvalidArgumentError, match="same_picture"):
@@ -164,8 +176,6 @@ def test_mistakes_are_named(photos: omma.Collection) -> None:
         duplicates.search(draw(1), image_id="a")
     with pytest.raises(errors.InvalidArgumentError, match="embedding"):
         duplicates.search([0.5, 0.5])
-    with pytest.raises(errors.InvalidArgumentError, match="search"):
-        photos.put_if(None, "a", draw(1), find_duplicates=True)
     with pytest.raises(errors.InvalidArgumentError, match="collapse_duplicates"):
         photos.search(draw(1), collapse_duplicates=True, group_by="folder")
     with pytest.raises(errors.NotFoundError):

@@ -18,7 +18,7 @@ def test_the_server_reads_the_file_and_the_users_attributes_win(db: omma.Client)
     Image.radial_gradient("L").save(file, "JPEG", exif=exif)
     photos = db.collection("what-files-know", create=True, keep_gps=True)
     try:
-        photos.put("a", file.getvalue(), camera="mine")
+        photos.put("a", file.getvalue(), {"camera": "mine"})
         (hit,) = photos.search(file.getvalue(), filter="taken >= 2024-01-01 and place within 1 km of (-33.86, 151.2)")
         assert (hit.attributes, hit["camera"]) == ({"camera": "mine"}, "mine")
         assert hit.file_attributes["camera"] == "Apple iPhone 15"

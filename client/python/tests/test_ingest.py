@@ -36,7 +36,7 @@ def test_a_folder_again_and_again(photos: omma.Collection, folder: Path) -> None
         "pipe.jpg": "FILE_NOT_READABLE",
     }
     assert "PSD is not supported: convert it to JPEG" in str(report) and "2 other files skipped" in str(report)
-    photos.put("1.jpg", (folder / "1.jpg").read_bytes(), price=5)
+    photos.put("1.jpg", (folder / "1.jpg").read_bytes(), {"price": 5})
     assert photos.ingest(folder).unchanged == 12
     assert photos.get("1.jpg")["price"] == 5, "attributes stay"
     again = photos.ingest(folder, attributes=lambda id: {"year": int(id[:4])} if "/" in id else {})
@@ -65,7 +65,7 @@ def test_an_ingest_undoes_no_write_of_another_client(
     photos: omma.Collection, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     write_pictures(tmp_path, {"a.jpg": 1, "b.jpg": 2})
-    photos.put("a.jpg", tmp_path / "a.jpg", price=5, sold=False)
+    photos.put("a.jpg", tmp_path / "a.jpg", {"price": 5, "sold": False})
     look_up = _ingest.Ingest._look_up
     meanwhile = {"a.jpg": (jpeg(draw(1)), {"price": 7}), "b.jpg": (jpeg(draw(3)), {})}
 
@@ -81,10 +81,10 @@ def test_an_ingest_undoes_no_write_of_another_client(
     assert (photos.get("a.jpg").attributes, photos.get("b.jpg").attributes) == ({"price": 7, "year": 2024}, {})
 
     read = photos.get("a.jpg")
-    assert photos.put_if(read, "a.jpg", tmp_path / "a.jpg", price=8) == "replaced"
+    assert photos.put_if(read, "a.jpg", tmp_path / "a.jpg", {"price": 8}) == "replaced"
     for stored in (read, None):
         with pytest.raises(errors.PreconditionError, match="IMAGE_CHANGED"):
-            photos.put_if(stored, "a.jpg", tmp_path / "a.jpg", price=9)
+            photos.put_if(stored, "a.jpg", tmp_path / "a.jpg", {"price": 9})
     assert (photos.delete_if(read), photos.delete_if(photos.get("a.jpg"))) == (False, True)
 
 
@@ -147,11 +147,11 @@ def test_an_ingest_stays_with_its_collection(db: omma.Client) -> None:
 def test_times_of_numpy_are_times(photos: omma.Collection) -> None:
     units = ("D", "h", "s", "ms", "us", "ns")
     times: dict[str, Any] = {unit: np.datetime64("2020-01-01").astype(f"datetime64[{unit}]") for unit in units}
-    photos.put("a", draw(1), times, never=np.datetime64("NaT", "ns"), nothing=np.float32("nan"))
+    photos.put("a", draw(1), {**times, "never": np.datetime64("NaT", "ns"), "nothing": np.float32("nan")})
     assert photos.get("a").attributes == dict.fromkeys(units, datetime(2020, 1, 1, tzinfo=UTC))
     for value in (np.timedelta64(5, "ns"), np.datetime64("20000-01-01")):
         with pytest.raises(errors.InvalidArgumentError):
-            photos.put("b", draw(1), until=value)
+            photos.put("b", draw(1), {"until": value})
 
 
 def test_tables_and_iterables(photos: omma.Collection, folder: Path) -> None:

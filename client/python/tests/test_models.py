@@ -92,7 +92,7 @@ def test_a_background_model_follows_the_writes_until_it_is_cancelled(db: omma.Cl
 
 
 def test_a_model_of_ones_own(photos: omma.Collection) -> None:
-    photos.put("a", draw(1), price=5)
+    photos.put("a", draw(1), {"price": 5})
     assert photos.add_field("mine", 2).fields["mine"].source == "supplied"
     photos.update_embeddings("mine", {"a": np.array([1.0, 0.0])})
     photos.put("b", draw(2), embeddings={"mine": [0, 1]})

@@ -113,7 +113,7 @@ def test_round_trip(db: omma.Client, vectors: omma.Collection, tmp_path: Path, m
         collection.add_field("mine", 3)
     vectors.ingest((f"{number:03}", [1, 0], {"price": number}) for number in range(300))
     for number, value in enumerate([2**63 - 1, 1.0, True, "", [], ["a"], datetime(9999, 1, 1, 0, 0, 0, 1)]):
-        vectors.put(f"late {number}", [0, 1], price=value, price_float=number, embeddings={"mine": [0, 0, 1]})
+        vectors.put(f"late {number}", [0, 1], {"price": value, "price_float": number}, embeddings={"mine": [0, 0, 1]})
     names = ("id", "attribute_id", "embedding", "embeddings", "image", "path", "boxes")
     vectors.put("names", None, {name: name for name in names}, embeddings={"mine": [0, 1, 0]})
     fine = pa.array([1_700_000_000_123_456_789], pa.timestamp("ns", "UTC"))
@@ -129,7 +129,7 @@ def test_round_trip(db: omma.Client, vectors: omma.Collection, tmp_path: Path, m
 
 def test_an_export_is_complete_or_absent(vectors: omma.Collection, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = tmp_path / "a.parquet"
-    vectors.put("a", [1, 0], price=5)
+    vectors.put("a", [1, 0], {"price": 5})
     with pytest.warns(UserWarning, match="no image has an attribute 'prize'"):
         assert vectors.to_parquet(path, filter="prize = 5") == vectors.ingest(path).processed == 0
     before = path.read_bytes()

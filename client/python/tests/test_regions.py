@@ -68,7 +68,9 @@ def test_wrong_boxes_are_explained(photos: omma.Collection) -> None:
         photos.search(text="a lamp", box=CORNER)
     with pytest.raises(errors.InvalidArgumentError, match=r"must be \(left, top, width, height\)"):
         photos.put("a", draw(1), boxes=CORNER)
-    photos.put("a", draw(1), boxes=3)
+    with pytest.raises(errors.InvalidArgumentError, match="must be a list of rectangles"):
+        photos.put("a", draw(1), boxes=["0.1,0.2,0.3,0.4"])
+    photos.put("a", draw(1), {"boxes": 3})
     assert photos.get("a")["boxes"] == 3, "other values are attributes"
 
 

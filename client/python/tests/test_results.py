@@ -58,7 +58,7 @@ def all_errors(base: type[errors.OmmaError] = errors.OmmaError) -> list[type[err
 
 @pytest.mark.parametrize("duplicate", [copy.copy, copy.deepcopy, through_pickle])
 def test_results_and_errors_can_be_copied(photos: omma.Collection, duplicate: Callable[[Any], Any]) -> None:
-    photos.put("a", draw(1), colour="red")
+    photos.put("a", draw(1), {"colour": "red"})
     with pytest.warns(UserWarning, match="zyxgrblfx"):
         hits = photos.search(draw(1), text="zyxgrblfx a cat")
     found: list[Any] = [hits, photos.page(), photos.get("a", embeddings=True), photos.facet("colour"), photos.info()]

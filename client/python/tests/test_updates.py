@@ -14,7 +14,7 @@ from tests.drawing import draw
 
 
 def test_a_price_changes_without_the_picture(photos: omma.Collection) -> None:
-    photos.put("a", draw(1), price=20, colour="red", new=True)
+    photos.put("a", draw(1), {"price": 20, "colour": "red", "new": True})
     photos.subscriptions.create("cheap", filter="price < 10")
     before = photos.get("a", thumbnail=True)
     assert photos.update_attributes("a", {"price": 5}, remove="new", if_match=before.etag) == "replaced"
@@ -30,8 +30,8 @@ def test_a_price_changes_without_the_picture(photos: omma.Collection) -> None:
 
 
 def test_what_is_empty_by_mistake_widens_no_write(photos: omma.Collection) -> None:
-    photos.put("a", draw(1), shop=8)
-    photos.put("b", draw(2), shop=9)
+    photos.put("a", draw(1), {"shop": 8})
+    photos.put("b", draw(2), {"shop": 9})
     own = omma.where("shop = $shop", shop=8)
     empties: list[omma.Filter] = ["", {}, omma.where("")]
     for empty in empties:
@@ -47,8 +47,8 @@ def test_what_is_empty_by_mistake_widens_no_write(photos: omma.Collection) -> No
 
 
 def test_a_table_rounds_no_integer(photos: omma.Collection) -> None:
-    photos.put("a", draw(1), n=2**60 + 1)
-    photos.put("b", draw(2), n=1.5)
+    photos.put("a", draw(1), {"n": 2**60 + 1})
+    photos.put("b", draw(2), {"n": 1.5})
     assert [*photos.to_pandas()["n"]] == [2**60 + 1, 1.5]
 
 
@@ -103,3 +103,15 @@ def test_an_unknown_outcome_is_asked_for_again(photos: omma.Collection, monkeypa
 
     monkeypatch.setattr(photos._connection, "call", lose_once)
     assert photos.update_attributes("a", {"n": 1}) == "replaced", "another request id would get `unchanged`"
+
+
+def test_a_keyword_of_a_put_is_never_an_attribute(photos: omma.Collection) -> None:
+    photos.put("a", draw(1), attributes={"rev": 3, "condition": "used"})
+
+    for options in ({"condition": "rev < 1"}, {"if_match": "1"}, {"find_duplicate": True}, {"rev": 1}):
+        with pytest.raises(TypeError, match=next(iter(options))):
+            photos.put("a", draw(1), {"rev": 1}, **options)
+    with pytest.raises(errors.InvalidArgumentError, match="dict of embeddings"):
+        photos.put("a", draw(1), embeddings="mine")  # type: ignore[call-overload]
+
+    assert photos.get("a").attributes == {"rev": 3, "condition": "used"}

@@ -58,7 +58,7 @@ fn is_spelt(word: &str) -> bool {
 }
 
 /// Whether two different words have a Damerau-Levenshtein distance of 1.
-fn is_one_error(asked: &str, written: &str) -> bool {
+pub fn is_one_error(asked: &str, written: &str) -> bool {
     let (mut a, mut b) = (asked.chars(), written.chars());
     while a.clone().next().is_some_and(|next| b.clone().next() == Some(next)) {
         a.next();

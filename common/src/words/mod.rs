@@ -10,7 +10,7 @@ mod split;
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
-pub use self::fit::{add_compounds, fit, is_prefix, may_be_mistyped, singular};
+pub use self::fit::{add_compounds, fit, is_one_error, is_prefix, may_be_mistyped, singular};
 pub use self::split::{MAX_WORD_BYTES, asked, is_unspaced, written};
 
 /// Stands for an image's id among the names of attributes.

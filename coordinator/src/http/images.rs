@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_BOXES, MAX_FIELDS, MAX_LIST_STRINGS, MAX_PUT_IMAGES};
+use omma_common::words::is_one_error;
 use omma_proto::attributes::{parse_timestamp, string, strings, timestamp};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::new_image::Content;
@@ -146,6 +147,54 @@ fn attribute(text: &str) -> pb::AttributeValue {
     serde_json::from_str(text).unwrap_or_else(|_| parse_timestamp(text).map_or_else(|| string(text), timestamp))
 }
 
+/// Options of writes, which a caller may expect to work in a query string or a form.
+const WRITE_OPTIONS: [&str; 15] = [
+    "attributes",
+    "boxes",
+    "carry_over",
+    "condition",
+    "drop_picture",
+    "embeddings",
+    "file_attributes",
+    "find_duplicates",
+    "if_absent",
+    "if_match",
+    "if_none_match",
+    "reencode",
+    "remove_others",
+    "request_id",
+    "update_mask",
+];
+
+/// Rejects a parameter that would be stored as an attribute although its name is that of an option, or nearly so.
+fn check_not_an_option(name: &str) -> Result<(), ApiError> {
+    /// Shorter names are one typo away from ordinary words.
+    const MIN_LENGTH_FOR_TYPOS: usize = 7;
+    let normalize = |name: &str| name.to_lowercase().replace(['_', '-'], "");
+
+    let given = normalize(name);
+    let option = WRITE_OPTIONS.into_iter().find(|option| {
+        let option = normalize(option);
+        option == given || (option.len() >= MIN_LENGTH_FOR_TYPOS && is_one_error(&option, &given))
+    });
+    let Some(option) = option else { return Ok(()) };
+
+    let advice = match option {
+        "condition" => "only PATCH takes a condition; make a put conditional with the header If-Match",
+        "remove_others" => "a put replaces all attributes anyway",
+        "if_match" | "if_absent" | "if_none_match" => "use the header If-Match or If-None-Match",
+        "request_id" => "use the header Idempotency-Key",
+        "attributes" | "embeddings" => "spell it exactly so, and send a JSON object",
+        "find_duplicates" => "spell it exactly so",
+        _ => "send it in a JSON body",
+    };
+    let problem = format!(
+        "would be stored as an attribute. If you mean the option {option}: {advice}. If you mean an attribute, send it as \
+         attributes={{{name:?}: …}}"
+    );
+    Err(ApiError::field(name, problem))
+}
+
 /// Adds attributes that the image does not have yet. A name that is given several times has a list of texts. An object
 /// that is called `attributes` has several of them, and one that is called `embeddings` is none, as in JSON.
 fn add_attributes<'a>(
@@ -154,20 +203,6 @@ fn add_attributes<'a>(
 ) -> Result<(), ApiError> {
     let mut given = BTreeMap::<&str, Vec<&str>>::new();
     for (name, text) in texts {
-        if [
-            "if_match",
-            "if_absent",
-            "reencode",
-            "update_mask",
-            "drop_picture",
-            "carry_over",
-            "boxes",
-        ]
-        .contains(&name.as_str())
-        {
-            let advice = "would be an attribute here: send it in JSON, or use the headers If-Match and If-None-Match";
-            return Err(ApiError::field(name, advice));
-        }
         let unreadable = |e| ApiError::field(name, format!("is not valid JSON for {name}: {e}"));
         match (name.as_str(), text.trim_start().starts_with('{')) {
             ("find_duplicates", _) => {
@@ -185,7 +220,10 @@ fn add_attributes<'a>(
             ("embeddings", true) => {
                 image.embeddings = named(serde_json::from_str::<Embeddings>(text).map_err(unreadable)?.0);
             }
-            _ => given.entry(name).or_default().push(text),
+            _ => {
+                check_not_an_option(name)?;
+                given.entry(name).or_default().push(text);
+            }
         }
     }
     for (name, texts) in given {
@@ -398,5 +436,48 @@ mod tests {
             [attribute("\"5\""), attribute("[\"a\"]")],
             [string("5"), strings(["a"])]
         );
+    }
+
+    fn attribute_names(name: &str, text: &str) -> Result<Vec<String>, ApiError> {
+        let mut image = pb::NewImage::default();
+        add_attributes(&mut image, &[(name.to_owned(), text.to_owned())])?;
+        Ok(image.attributes.into_keys().collect())
+    }
+
+    #[test]
+    fn no_spelling_of_an_option_is_stored_as_an_attribute() {
+        // Taken from the schema, so that a new option cannot be forgotten.
+        let schema = serde_json::to_value(schemars::schema_for!(NewImage)).unwrap();
+        let fields = schema["properties"].as_object().unwrap().keys().map(String::as_str);
+        let options = fields
+            .filter(|name| !["id", "picture"].contains(name))
+            .chain(["condition", "if_none_match"]);
+
+        for option in options {
+            let mut spellings = vec![
+                option.to_owned(),
+                option.to_uppercase(),
+                option.replace('_', "-"),
+                option.replace('_', ""),
+            ];
+            if option.len() > 7 && option != "embedding" {
+                spellings.push(option[1..].to_owned());
+            }
+
+            for name in spellings {
+                let stored = attribute_names(&name, "true").unwrap_or_default();
+                assert!(stored.is_empty(), "{name}");
+
+                let explicit = format!("{{{name:?}: true}}");
+                assert_eq!(attribute_names("attributes", &explicit).unwrap(), [name]);
+            }
+        }
+    }
+
+    #[test]
+    fn ordinary_names_are_attributes() {
+        for name in ["price", "set", "box", "foxes", "match", "attribution", "revision"] {
+            assert_eq!(attribute_names(name, "1").unwrap(), [name]);
+        }
     }
 }

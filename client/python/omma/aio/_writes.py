@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal, overload
 
 from omma import _ingest
+from omma._boxes import boxes_in
 from omma._filters import Filter
 from omma._pictures import Picture, new_image
 from omma._proto import api_pb2 as pb
@@ -20,6 +21,19 @@ from omma.results import Effect, Image, PutResult, Report
 _MAX_DELETED_IDS = 1000
 
 
+def _as_row(embeddings: Mapping[str, Any] | None, boxes: Iterable[Any] | None) -> dict[str, Any]:
+    """Returns these options of a put in the form that a row of `ingest` has them.
+
+    Raises InvalidArgumentError for a value that such a row would store as an attribute.
+    """
+    row = {"embeddings": embeddings or None, "boxes": boxes}
+    if embeddings is not None and not isinstance(embeddings, Mapping):
+        raise invalid_argument('embeddings= must be a dict of embeddings by field name, such as {"mine": [0.1, 0.2]}')
+    if boxes is not None and boxes_in(row) is None:
+        raise invalid_argument("boxes= must be a list of rectangles, such as [(0.1, 0.2, 0.3, 0.4)]")
+    return row
+
+
 class CollectionWrites(CollectionCalls):
     """The methods of a `Collection` that store and delete images."""
 
@@ -29,10 +43,11 @@ class CollectionWrites(CollectionCalls):
         id: str,
         picture: Picture | None,
         attributes: Mapping[str, Any] | None = None,
-        /,
         *,
+        embeddings: Mapping[str, Any] | None = None,
+        boxes: Iterable[Any] | None = None,
+        drop_picture: bool = False,
         find_duplicates: Literal[True],
-        **more: Any,
     ) -> PutResult: ...
     @overload
     async def put(
@@ -40,32 +55,41 @@ class CollectionWrites(CollectionCalls):
         id: str,
         picture: Picture | None,
         attributes: Mapping[str, Any] | None = None,
-        /,
         *,
-        find_duplicates: bool,
-        **more: Any,
-    ) -> Effect | PutResult: ...
-    @overload
-    async def put(
-        self, id: str, picture: Picture | None, attributes: Mapping[str, Any] | None = None, /, **more: Any
+        embeddings: Mapping[str, Any] | None = None,
+        boxes: Iterable[Any] | None = None,
+        drop_picture: bool = False,
+        find_duplicates: Literal[False] = False,
     ) -> Effect: ...
+    @overload
     async def put(
         self,
         id: str,
         picture: Picture | None,
         attributes: Mapping[str, Any] | None = None,
-        /,
         *,
-        find_duplicates: bool = False,
+        embeddings: Mapping[str, Any] | None = None,
+        boxes: Iterable[Any] | None = None,
         drop_picture: bool = False,
-        **more: Any,
+        find_duplicates: bool,
+    ) -> Effect | PutResult: ...
+    async def put(
+        self,
+        id: str,
+        picture: Picture | None,
+        attributes: Mapping[str, Any] | None = None,
+        *,
+        embeddings: Mapping[str, Any] | None = None,
+        boxes: Iterable[Any] | None = None,
+        drop_picture: bool = False,
+        find_duplicates: bool = False,
     ) -> Effect | PutResult:
         """Stores an image, and replaces a stored image with the same id. When this returns, the image is durable, and
         searches find it.
 
         - `id`: 1 to 256 bytes of UTF-8 without control characters.
-        - `attributes`: up to 64 texts, numbers, booleans, times, or lists of texts, as a dict or as keyword arguments. Times
-          without a time zone are in UTC. None is skipped.
+        - `attributes`: a dict of up to 64 strings, numbers, booleans, times, or lists of strings. Times without a time zone
+          are in UTC. None is skipped. Keyword arguments are always options, never attributes.
         - `embeddings={"mine": [0.1, …]}`: those of models that you run yourself. With them, `picture` may be None.
         - `boxes=[(left, top, width, height), …]`: up to 16 things in the picture, in fractions from 0 to 1. They are its
           regions in place of a grid, and stay while the picture does. The collection must have regions.
@@ -77,7 +101,7 @@ class CollectionWrites(CollectionCalls):
         InvalidArgumentError if the picture cannot be decoded. Warns if the replaced image had values that are lost.
         """
         # Reading and encoding a picture would hold up other tasks.
-        image = await to_thread(new_image, id, picture, attributes, more)
+        image = await to_thread(new_image, id, picture, attributes, _as_row(embeddings, boxes))
         image.find_duplicates, image.drop_picture = find_duplicates, drop_picture and not image.picture
         result = await self._put(image)
         return result if find_duplicates else result.effect
@@ -88,17 +112,15 @@ class CollectionWrites(CollectionCalls):
         id: str,
         picture: Picture | None,
         attributes: Mapping[str, Any] | None = None,
-        /,
         *,
+        embeddings: Mapping[str, Any] | None = None,
+        boxes: Iterable[Any] | None = None,
         drop_picture: bool = False,
-        **more: Any,
     ) -> Effect:
         """Like `put`, but undoes no change of another client. `stored` is the image as it was read, or None if there must be
         none with this id. Raises PreconditionError with the reason `IMAGE_CHANGED` otherwise: read the image again.
         """
-        if "find_duplicates" in more:
-            raise invalid_argument("put_if has no find_duplicates=; call duplicates.search(image_id=…) after it")
-        image = await to_thread(new_image, id, picture, attributes, more)
+        image = await to_thread(new_image, id, picture, attributes, _as_row(embeddings, boxes))
         image.if_match, image.if_absent = stored.etag if stored else "", not stored
         image.drop_picture = drop_picture and not image.picture
         return (await self._put(image)).effect
