@@ -153,3 +153,49 @@ async fn a_request_is_remembered_for_the_retry_window() -> Result<()> {
     ensure!(begun.elapsed() >= WINDOW, "forgotten after {:?}", begun.elapsed());
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_attribute_with_other_values_than_times_cannot_become_the_expiry_attribute() -> Result<()> {
+    use omma_client::{CollectionChanges, Omma, attribute_update, attributes, image_from_embedding};
+
+    const NAME: &str = "expiry-types";
+    let cluster = Cluster::shared().await?;
+    cluster.client()?.create(NAME, Some(2)).await?;
+    let omma = Omma::connect(cluster.address()?).await?;
+    let image = image_from_embedding("a", vec![1.0, 0.0]);
+    omma.put_images(NAME, vec![image]).await?.remove(0).result?;
+
+    let set_until = async |value: AttributeValue| {
+        let update = attribute_update("a", [("until", value)]);
+        omma.update_attributes(NAME, vec![update]).await?.remove(0).result
+    };
+    let enable_expiry = async || {
+        let changes = CollectionChanges {
+            expiry_attribute: Some("until".into()),
+            ..CollectionChanges::default()
+        };
+        omma.update_collection(NAME, changes).await
+    };
+    let other_values = [
+        attributes::string("2020-01-01T00:00:00Z"),
+        attributes::integer(1_577_836_800),
+        attributes::boolean(true),
+        attributes::strings(["soon"]),
+    ];
+
+    for value in other_values.clone() {
+        set_until(value).await?;
+        let error = enable_expiry().await.err().context("the attribute was accepted")?;
+        ensure!(error.to_string().contains("not a time in 1 of"), "{error}");
+    }
+
+    let tomorrow = SystemTime::now() + Duration::from_secs(24 * 3600);
+    set_until(attributes::timestamp(tomorrow.into())).await?;
+    enable_expiry().await?;
+
+    for value in other_values {
+        let error = set_until(value).await.err().context("the value was accepted")?;
+        ensure!(error.reason() == Some(Reason::InvalidArgument), "{error}");
+    }
+    Ok(())
+}

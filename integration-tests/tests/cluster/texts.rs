@@ -333,3 +333,35 @@ async fn no_other_meaning_of_a_word_hides_the_image_that_has_it() -> Result<()> 
     );
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn has_words_searches_a_long_attribute_to_its_end() -> Result<()> {
+    const NAME: &str = "long-attributes";
+    let cluster = Cluster::shared().await?;
+    let omma = Omma::connect(cluster.address()?).await?;
+    let space = VectorSpace {
+        id: "custom".into(),
+        dimension: 2,
+    };
+    omma.create_collection(NAME, Some(space)).await?;
+
+    let mut images = Vec::new();
+    for kibibytes in [0, 9, 60] {
+        let padding = "pad ".repeat(kibibytes * 256);
+        for value in [string(format!("{padding}keep")), strings([padding.as_str(), "keep"])] {
+            images.push(NewImage {
+                attributes: [("notes".to_owned(), value)].into(),
+                ..omma_client::image_from_embedding(images.len().to_string(), vec![1.0, 0.0])
+            });
+        }
+    }
+    for outcome in omma.put_images(NAME, images).await? {
+        outcome.result?;
+    }
+
+    let has_word = filter::parse("notes has words 'keep'")?;
+    let counted = omma.count_images(NAME, Some(has_word.clone()), Vec::new(), 0).await?;
+    ensure!(counted.image_count == 6, "{counted:?}");
+    ensure!(omma.delete_matching(NAME, filter::not(has_word), |_| {}).await? == 0);
+    Ok(())
+}

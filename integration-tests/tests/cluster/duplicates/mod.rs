@@ -4,6 +4,7 @@
 mod commands;
 mod faults;
 mod freeing;
+mod incomplete;
 
 use anyhow::Result;
 use bytes::Bytes;

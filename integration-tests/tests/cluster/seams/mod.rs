@@ -7,6 +7,7 @@ mod every_sort;
 mod hiding;
 mod sample;
 mod succession;
+mod supplied_values;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

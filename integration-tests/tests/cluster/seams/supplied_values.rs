@@ -1,0 +1,87 @@
+//! What a caller has supplied for an image survives re-encoding and renaming. What `omma index` has read does not.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Result, ensure};
+use omma_client::attributes::{integer, string, strings, timestamp};
+use omma_client::{ReadOptions, image_from_picture};
+use omma_proto::v1::{AttributeUpdate, BoundingBox, NewImage};
+use prost_types::Timestamp;
+
+use super::store;
+use crate::home::Home;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn supplied_file_attributes_survive_reencoding_and_renaming() -> Result<()> {
+    let home = Home::start("supplied_values").await?;
+    let folder = home.folder.join("pictures");
+    std::fs::write(
+        folder.join("1.jpg.json"),
+        r#"{"title": "1.jpg", "description": "from a sidecar", "photoTakenTime": {"timestamp": "1"}}"#,
+    )?;
+    home.says("index pictures", "")?;
+    home.says("collection update photos --regions on", "")?;
+
+    let omma = home.client().await?;
+    let file_attributes = async |id: &str| {
+        let image = omma.get_image("photos", id, &ReadOptions::default()).await?;
+        anyhow::Ok(image.file_attributes)
+    };
+    ensure!(file_attributes("1.jpg").await?.contains_key("caption"));
+
+    let taken = Timestamp {
+        seconds: 1_000_000_000,
+        nanos: 0,
+    };
+    let mut supplied = BTreeMap::from([
+        ("keywords".to_owned(), strings(["cat"])),
+        ("taken".to_owned(), timestamp(taken)),
+        ("title".to_owned(), string("supplied")),
+    ]);
+    let image = NewImage {
+        file_attributes: supplied.clone(),
+        boxes: vec![BoundingBox {
+            left: 0.25,
+            top: 0.25,
+            width: 0.5,
+            height: 0.5,
+        }],
+        ..image_from_picture("1.jpg", std::fs::read(folder.join("1.jpg"))?)
+    };
+    store(&omma, "photos", vec![image]).await?;
+    supplied.insert("boxes".to_owned(), strings(["0.25,0.25,0.5,0.5"]));
+
+    let update = AttributeUpdate {
+        id: "1.jpg".into(),
+        file_attributes: [("rating".to_owned(), integer(4))].into(),
+        ..AttributeUpdate::default()
+    };
+    supplied.extend(update.file_attributes.clone());
+    omma.update_attributes("photos", vec![update]).await?.remove(0).result?;
+    std::fs::remove_file(folder.join("1.jpg.json"))?;
+
+    let mut id = "1.jpg";
+    for (new_id, flags) in [
+        ("1.jpg", "--reencode"),
+        ("renamed.jpg", "--prune=all"),
+        ("renamed.jpg", "--reencode"),
+        ("again.jpg", "--prune=all --reencode"),
+    ] {
+        std::fs::rename(folder.join(id), folder.join(new_id))?;
+        id = new_id;
+        home.says(&format!("index pictures {flags}"), "")?;
+
+        let stored = file_attributes(id).await?;
+        for (name, value) in &supplied {
+            ensure!(
+                stored.get(name) == Some(value),
+                "{id} lost {name} with {flags}: {stored:?}"
+            );
+        }
+        ensure!(
+            !stored.contains_key("caption"),
+            "{id} kept a value of its deleted sidecar"
+        );
+    }
+    Ok(())
+}
