@@ -164,7 +164,7 @@ async fn a_disk_that_is_full_before_anybody_looks_costs_nothing_acknowledged() -
         let _ = tokio::time::timeout(Duration::from_secs(2), images.put(&client, 20)).await;
     }
     let said = process.log_tail(3_000);
-    ensure!(said.contains("is full: make room on it"), "{said}");
+    ensure!(said.contains("is full: free up disk space"), "{said}");
     note!("{} images acknowledged before the disk was full", images.put);
     process.kill();
     give_back(&folder)?;

@@ -54,7 +54,7 @@ impl Reader {
         // The lock is no longer held. If compaction deletes the segment now, the open file remains readable.
         let mut value = vec![0; location.length as usize];
         if let Err(source) = file.read_exact_at(&mut value, location.offset.into()) {
-            let error = StoreError::of(&segment::path(&self.0.dir, location.segment), source);
+            let error = StoreError::from_io(&segment::path(&self.0.dir, location.segment), source);
             return Err(self.0.fatal_error.get_or_init(|| error).clone());
         }
         Ok(Some(value))

@@ -40,7 +40,7 @@ pub(crate) struct OpenedLog {
 /// more than the contents of entries; damaged entries are listed in [`OpenedLog::suspect_entries`] instead. Also fails
 /// on I/O errors.
 pub(crate) fn open(dir: &Path, segment_bytes: usize, disk_space: DiskSpace) -> Result<OpenedLog, StoreError> {
-    let open_error = |source| match StoreError::of(dir, source) {
+    let open_error = |source| match StoreError::from_io(dir, source) {
         StoreError::Io { path, source } => StoreError::Open { path, source },
         other => other,
     };
@@ -115,7 +115,7 @@ struct Replay {
 impl Replay {
     /// Replays the segments in `dir`.
     fn run(dir: &Path) -> Result<Self, StoreError> {
-        let all_segments = segment::list(dir).map_err(|error| StoreError::of(dir, error))?;
+        let all_segments = segment::list(dir).map_err(|error| StoreError::from_io(dir, error))?;
 
         // Skip the segments before the last gap in the numbering. Obsolete segments are deleted oldest first, but a
         // power failure can undo any of those deletions.
@@ -143,7 +143,7 @@ impl Replay {
     /// Applies all frames of segment `number` to the index. If it is the last segment, also discards a torn write.
     fn replay_segment(&mut self, dir: &Path, number: u32, is_last: bool) -> Result<(), StoreError> {
         let path = segment::path(dir, number);
-        let io_error = |source| StoreError::of(&path, source);
+        let io_error = |source| StoreError::from_io(&path, source);
         let file = File::options().read(true).write(true).open(&path).map_err(io_error)?;
         let bytes = std::fs::read(&path).map_err(io_error)?;
 
@@ -211,7 +211,7 @@ impl Replay {
         let mut bytes = [0; SEGMENT_HEADER_BYTES];
         File::open(&path)
             .and_then(|file| file.read_exact_at(&mut bytes, 0))
-            .map_err(|error| StoreError::of(&path, error))?;
+            .map_err(|error| StoreError::from_io(&path, error))?;
 
         let header = SegmentHeader::decode(&path, &bytes).ok();
         Ok(header.map(|header| header.first_frame))

@@ -161,7 +161,9 @@ impl Writer {
             return Ok(());
         };
         let shared = &self.reader.0;
-        let fatal_error = shared.fatal_error.get_or_init(|| StoreError::of(&shared.dir, source));
+        let fatal_error = shared
+            .fatal_error
+            .get_or_init(|| StoreError::from_io(&shared.dir, source));
         Err(fatal_error.clone())
     }
 

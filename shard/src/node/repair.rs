@@ -136,7 +136,7 @@ async fn store_error(store: &Store) -> Option<StoreError> {
     }
     tracing::warn!(%error, "reading the whole store, which has closed, to find out whether it is damaged");
     let store = store.clone();
-    let found = blocking(move || store.check()).await.err();
+    let found = blocking(move || store.verify()).await.err();
     found
         .filter(|found| matches!(found, StoreError::Damaged { .. }))
         .or(Some(error))

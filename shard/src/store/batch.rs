@@ -1,47 +1,55 @@
-//! Changes of a table, and reads that see them before they are made.
+//! Write batches, and reads that see a batch's changes before it is applied.
 
 use std::collections::BTreeMap;
 
 use super::{StoreError, TableView, Value};
 
-/// Changes of one table that take effect together or not at all. The last change of a key counts.
+/// Estimated memory that a memtable needs for each entry, in addition to its key and value.
+const ENTRY_OVERHEAD_BYTES: usize = 100;
+
+/// Changes to one table that are applied atomically. If a key is changed more than once, the last change wins.
 #[derive(Default)]
-pub struct Batch(pub(super) BTreeMap<Value, Option<Value>>);
+pub struct Batch(
+    /// The new value of each key, or `None` to remove the key.
+    pub(super) BTreeMap<Value, Option<Value>>,
+);
 
 impl Batch {
-    /// Sets `key`.
+    /// Sets `key` to `value`.
     pub fn insert(&mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
         self.0.insert(key.as_ref().into(), Some(value.as_ref().into()));
     }
 
-    /// Removes `key`, if it is there.
+    /// Removes `key` if it exists.
     pub fn remove(&mut self, key: impl AsRef<[u8]>) {
         self.0.insert(key.as_ref().into(), None);
     }
 
-    /// Number of changes.
+    /// Returns the number of keys that the batch sets or removes.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// About what its changes take in a memtable.
-    pub(super) fn memory_bytes(&self) -> usize {
-        const OF_ENTRY: usize = 100;
-        self.0
-            .iter()
-            .map(|(key, value)| OF_ENTRY + key.len() + value.as_ref().map_or(0, |value| value.len()))
-            .sum()
-    }
-
-    /// Whether nothing would change.
+    /// Returns whether the batch has no changes.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    /// Estimates how much memory the changes take in a memtable.
+    pub(super) fn memtable_bytes(&self) -> usize {
+        self.0
+            .iter()
+            .map(|(key, value)| ENTRY_OVERHEAD_BYTES + key.len() + value.as_ref().map_or(0, |value| value.len()))
+            .sum()
+    }
 }
 
-/// Where keys can be looked up.
+/// Point lookups, for code that reads either a [`TableView`] or a [`Staged`] table.
 pub(crate) trait Lookup {
-    /// The value at `key`.
+    /// Returns the value of `key`, if it exists.
+    ///
+    /// # Errors
+    /// Fails on damage or an I/O error.
     fn look_up(&self, key: &[u8]) -> Result<Option<Value>, StoreError>;
 }
 
@@ -51,13 +59,14 @@ impl Lookup for TableView {
     }
 }
 
-/// A table as it will be after a batch.
+/// A table overlaid with a batch that has not been applied yet. Lookups see the batch's changes (read-your-writes).
 pub(crate) struct Staged<'a> {
     pub(crate) table: &'a TableView,
     pub(crate) batch: Batch,
 }
 
 impl<'a> Staged<'a> {
+    /// Starts an empty batch on top of `table`.
     pub(crate) fn new(table: &'a TableView) -> Self {
         Self {
             table,
@@ -68,6 +77,9 @@ impl<'a> Staged<'a> {
 
 impl Lookup for Staged<'_> {
     fn look_up(&self, key: &[u8]) -> Result<Option<Value>, StoreError> {
-        self.batch.0.get(key).cloned().map_or_else(|| self.table.get(key), Ok)
+        match self.batch.0.get(key) {
+            Some(staged_value) => Ok(staged_value.clone()),
+            None => self.table.get(key),
+        }
     }
 }

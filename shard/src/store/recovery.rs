@@ -1,4 +1,5 @@
-//! Opens a store after any crash, and makes up for what fjall's own recovery lacks.
+//! Crash recovery for the cases that fjall does not handle itself: an interrupted creation of the store, a torn write
+//! in the middle of the journal, and reused sequence numbers.
 
 use std::fs::File;
 use std::io::ErrorKind;
@@ -9,65 +10,92 @@ use fjall::{Database, KeyspaceCreateOptions, PersistMode};
 
 use super::integrity;
 
-/// The store's own table, to which each start writes.
-pub(super) const STARTS: &str = "starts";
-/// A file with a sequence number, below which all batches were flushed: no power failure can have torn those.
-pub(super) const FLUSHED: &str = "flushed";
+/// An internal table that is written at every startup. See [`skip_used_sequence_numbers`].
+pub(super) const STARTUP_TABLE: &str = "starts";
+/// The file that holds the flush watermark, a little-endian `u64`. All batches with lower sequence numbers have been
+/// fsynced, so no power failure can have torn them.
+pub(super) const FLUSH_WATERMARK_FILE: &str = "flushed";
+/// How far each startup advances the sequence number.
+const SEQUENCE_NUMBER_GAP: u64 = 1 << 32;
 
-/// Creates the store if its folder is missing or empty: under another name, which is then changed, because fjall cannot
-/// open a store whose creation was interrupted.
+/// Creates the store if the directory `path` is missing or empty.
+///
+/// fjall cannot open a store whose creation was interrupted, so the store is created under a temporary name and then
+/// renamed.
 pub(super) fn create_if_missing(path: &Path, open: impl FnOnce(&Path) -> fjall::Result<Database>) -> fjall::Result<()> {
-    let is_missing = |error: std::io::Error| error.kind() == ErrorKind::NotFound;
-    if !std::fs::read_dir(path).map_or_else(is_missing, |mut entries| entries.next().is_none()) {
+    let is_missing_or_empty = match std::fs::read_dir(path) {
+        Ok(mut entries) => entries.next().is_none(),
+        Err(error) => error.kind() == ErrorKind::NotFound,
+    };
+    if !is_missing_or_empty {
         return Ok(());
     }
-    let new = path.with_extension("new");
-    if new.exists() {
-        std::fs::remove_dir_all(&new)?;
+
+    let temporary_path = path.with_extension("new");
+    if temporary_path.exists() {
+        std::fs::remove_dir_all(&temporary_path)?;
     }
-    drop(open(&new)?);
-    std::fs::rename(&new, path)?;
-    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())?;
+    drop(open(&temporary_path)?);
+
+    std::fs::rename(&temporary_path, path)?;
+    if let Some(parent) = path.parent() {
+        File::open(parent)?.sync_all()?;
+    }
     Ok(())
 }
 
-/// Opens an existing store.
+/// Checks an existing store for damage and opens it. If fjall rejects the journal because of a torn write, truncates
+/// the journal and tries again.
 pub(super) fn recover(path: &Path, open: impl Fn(&Path) -> fjall::Result<Database>) -> fjall::Result<Database> {
     integrity::check(path)?;
-    match open(path) {
-        Err(fjall::Error::JournalRecovery(_)) if integrity::cut_torn_write(path, first_unflushed(path))? => open(path),
-        opened => opened,
+
+    let result = open(path);
+    if matches!(result, Err(fjall::Error::JournalRecovery(_))) {
+        let was_torn = integrity::truncate_torn_write(path, read_flush_watermark(path))?;
+        if was_torn {
+            return open(path);
+        }
     }
+    result
 }
 
-/// fjall goes on counting from the newest entry of any table, and forgets the numbers with which it has created and dropped tables
-/// since. A new table that gets a dropped one's id would then seem older than that drop, and the next start would delete it.
+/// Advances the sequence number past any that were used before the restart.
+///
+/// fjall resumes counting from the newest entry of any table, and forgets the sequence numbers that it has used since
+/// then to create and drop tables. If a new table reused the id of a dropped one, it would appear older than that drop,
+/// and the next startup would delete it.
 pub(super) fn skip_used_sequence_numbers(path: &Path, database: &Database) -> fjall::Result<()> {
-    database.supervisor.seqno.fetch_max(database.seqno() + (1 << 32));
-    // The next start must count on from here, even if nothing else is written.
+    let next_sequence = database.seqno() + SEQUENCE_NUMBER_GAP;
+    database.supervisor.seqno.fetch_max(next_sequence);
+
+    // Write an entry, so that the next startup resumes from here even if nothing else is written.
     database
-        .keyspace(STARTS, KeyspaceCreateOptions::default)?
+        .keyspace(STARTUP_TABLE, KeyspaceCreateOptions::default)?
         .insert("newest", "")?;
     flush(path, database)
 }
 
-/// Syncs the journal, and notes how far.
+/// Fsyncs the journal and advances the flush watermark.
 pub(super) fn flush(path: &Path, database: &Database) -> fjall::Result<()> {
-    let next = database.seqno();
+    let watermark = database.seqno();
     database.persist(PersistMode::SyncAll)?;
-    // An older number stays true, so this write needs no sync, and may fail.
+
+    // An older watermark remains correct, so this write needs no fsync and is allowed to fail.
+    let _ = write_flush_watermark(path, watermark);
+    Ok(())
+}
+
+fn write_flush_watermark(path: &Path, watermark: u64) -> std::io::Result<()> {
     let file = File::options()
         .write(true)
         .create(true)
         .truncate(false)
-        .open(path.join(FLUSHED));
-    let _ = file.and_then(|file| file.write_all_at(&next.to_le_bytes(), 0));
-    Ok(())
+        .open(path.join(FLUSH_WATERMARK_FILE))?;
+    file.write_all_at(&watermark.to_le_bytes(), 0)
 }
 
-fn first_unflushed(path: &Path) -> u64 {
-    std::fs::read(path.join(FLUSHED))
-        .unwrap_or_default()
-        .try_into()
-        .map_or(0, u64::from_le_bytes)
+/// Returns the flush watermark, or 0 if its file is missing or invalid.
+fn read_flush_watermark(path: &Path) -> u64 {
+    let bytes = std::fs::read(path.join(FLUSH_WATERMARK_FILE)).unwrap_or_default();
+    bytes.try_into().map_or(0, u64::from_le_bytes)
 }

@@ -1,3 +1,5 @@
+//! Tests of tables, views and compaction. The submodules test recovery from crashes and damage.
+
 mod damage;
 mod journals;
 mod kills;
@@ -6,97 +8,123 @@ mod tables;
 use std::ops::{Bound, RangeBounds};
 
 use super::*;
-use damage::files;
+use damage::list_files;
 use proptest::prelude::*;
 
-fn open(dir: &tempfile::TempDir) -> Store {
+fn open_store(dir: &tempfile::TempDir) -> Store {
     Store::open(dir.path(), 64 << 20).unwrap()
 }
 
 fn keys(entries: impl Iterator<Item = Result<(Value, Value), StoreError>>) -> Vec<Vec<u8>> {
-    entries.map(|e| e.unwrap().0.to_vec()).collect()
+    entries.map(|entry| entry.unwrap().0.to_vec()).collect()
 }
 
-/// The most versions that a table of the store in `folder` keeps. Each has a file, and the memtables of its time.
-pub(crate) fn most_versions(folder: &Path) -> usize {
-    let entries = |folder: &Path| std::fs::read_dir(folder).unwrap().flatten();
-    let is_version = |file: &std::fs::DirEntry| file.file_name().to_string_lossy().starts_with('v');
-    // The first is fjall's own list of tables, which gains versions with each table, and has no memtables.
-    let tables = entries(&folder.join("keyspaces")).filter(|table| table.file_name() != "0");
-    tables
-        .map(|table| entries(&table.path()).filter(is_version).count())
+/// Reads a number from the environment variable `name`, if it is set.
+fn env_number(name: &str) -> Option<u64> {
+    std::env::var(name).ok().map(|value| value.parse().unwrap())
+}
+
+/// Returns the seed in `OMMA_SEED` or a random one, and prints it so that a failure can be reproduced.
+fn test_seed() -> u64 {
+    let seed = env_number("OMMA_SEED").unwrap_or_else(rand::random);
+    println!("OMMA_SEED={seed}");
+    seed
+}
+
+/// Returns the highest number of LSM tree versions that any table of the store in `store_dir` retains.
+///
+/// Each retained version keeps its memtables in memory, and has a manifest file, which is what this counts.
+pub(crate) fn max_retained_versions(store_dir: &Path) -> usize {
+    let list_dir = |dir: &Path| std::fs::read_dir(dir).unwrap().flatten();
+    let is_manifest = |file: &std::fs::DirEntry| file.file_name().to_string_lossy().starts_with('v');
+
+    // Keyspace 0 is fjall's internal list of tables. It gains versions with each new table, but they hold no memtables.
+    list_dir(&store_dir.join("keyspaces"))
+        .filter(|table_dir| table_dir.file_name() != "0")
+        .map(|table_dir| list_dir(&table_dir.path()).filter(is_manifest).count())
         .max()
         .unwrap()
 }
 
 #[test]
-fn what_a_view_has_kept_is_released_without_further_writes() {
+fn versions_retained_by_a_dropped_view_are_released_without_further_writes() {
     let dir = tempfile::tempdir().unwrap();
-    let table = open(&dir).table("t").unwrap();
+    let table = open_store(&dir).table("t").unwrap();
     table.insert("a", "old").unwrap();
+
     let view = table.view();
     for _ in 0..20 {
         table.insert("a", "new").unwrap();
         table.release_old_versions().unwrap();
     }
     assert_eq!(view.get("a").unwrap().unwrap(), b"old");
+
     drop(view);
-    assert!(most_versions(dir.path()) >= 20);
+    assert!(max_retained_versions(dir.path()) >= 20);
     table.release_old_versions().unwrap();
-    assert!(most_versions(dir.path()) < 10);
+    assert!(max_retained_versions(dir.path()) < 10);
 }
 
 #[test]
-fn no_slow_reader_keeps_the_writes_of_other_tables_in_memory() {
+fn slow_reader_does_not_retain_writes_to_other_tables() {
     let dir = tempfile::tempdir().unwrap();
-    let store = open(&dir);
-    let (table, other) = (store.table("t").unwrap(), store.table("other").unwrap());
-    ["a", "b"].iter().for_each(|key| table.insert(key, "old").unwrap());
+    let store = open_store(&dir);
+    let table = store.table("t").unwrap();
+    let other_table = store.table("other").unwrap();
+    table.insert("a", "old").unwrap();
+    table.insert("b", "old").unwrap();
+
     let view = table.view();
     let iterators = [view.prefix(b""), table.prefix(b"")];
     for _ in 0..24 {
-        table.insert("a", "new").and_then(|()| table.remove("b")).unwrap();
-        other.insert("large", vec![0; MEMTABLE_BYTES as usize / 4]).unwrap();
-        other.release_old_versions().unwrap();
+        table.insert("a", "new").unwrap();
+        table.remove("b").unwrap();
+        other_table
+            .insert("large", vec![0; MEMTABLE_BYTES as usize / 4])
+            .unwrap();
+        other_table.release_old_versions().unwrap();
     }
     table.compact().unwrap();
-    assert!(most_versions(dir.path()) < 10);
+
+    assert!(max_retained_versions(dir.path()) < 10);
     assert_eq!(view.get("a").unwrap().unwrap(), b"old");
     assert_eq!(iterators.map(keys), [[b"a", b"b"]; 2]);
 }
 
 #[test]
-fn a_pinned_view_outlasts_compactions_and_keeps_no_later_writes() {
+fn pinned_view_survives_compactions_and_retains_no_later_writes() {
     let dir = tempfile::tempdir().unwrap();
-    let table = open(&dir).table("t").unwrap();
-    ["in a file", "removed"]
-        .iter()
-        .for_each(|key| table.insert(key, "old").unwrap());
+    let table = open_store(&dir).table("t").unwrap();
+    table.insert("in a file", "old").unwrap();
+    table.insert("removed", "old").unwrap();
     table.compact().unwrap();
     table.insert("in memory", "old").unwrap();
     table.remove("removed").unwrap();
+
     let view = table.view();
     table.insert("later", "new").unwrap();
     table.compact().unwrap();
+
     let view = view.pinned();
     for _ in 0..10 {
         table.remove("in a file").unwrap();
-        ["in memory", "removed"]
-            .iter()
-            .for_each(|key| table.insert(key, "new").unwrap());
+        table.insert("in memory", "new").unwrap();
+        table.insert("removed", "new").unwrap();
         table.compact().unwrap();
     }
-    assert!(most_versions(dir.path()) < 10);
+
+    assert!(max_retained_versions(dir.path()) < 10);
     assert_eq!(keys(view.prefix(b"")), [b"in a file", b"in memory"]);
     assert_eq!(view.get("in memory").unwrap().unwrap(), b"old");
     assert_eq!(view.get("removed").unwrap(), None);
 }
 
 #[test]
-fn batches_ranges_and_prefixes() {
+fn scans_and_prefix_removal_see_an_applied_batch() {
     let dir = tempfile::tempdir().unwrap();
-    let store = open(&dir);
+    let store = open_store(&dir);
     let table = store.table("t").unwrap();
+
     let mut batch = Batch::default();
     for key in ["a1", "a2", "b1"] {
         batch.insert(key, key);
@@ -105,56 +133,76 @@ fn batches_ranges_and_prefixes() {
     table.apply(batch).unwrap();
     assert_eq!(keys(table.prefix(b"a")), [b"a2"]);
     assert_eq!(keys(table.range(b"a".to_vec()..)), [b"a2", b"b1"]);
+
     assert_eq!(table.remove_prefix(b"a", || ()).unwrap(), 1);
-    assert!(table.get("a2").unwrap().is_none() && table.get("b1").unwrap().is_some());
+    assert!(table.get("a2").unwrap().is_none());
+    assert!(table.get("b1").unwrap().is_some());
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
-    /// Tables of several blocks, with bounds at entries, between them and outside.
+    /// The tables span several blocks, and the bounds fall on entries, between them, and outside them.
     #[test]
-    fn ranges_are_those_of_a_sorted_map(
-        held in prop::collection::btree_set(0u8..200, 0..150), start in 0u8..210, end in 0u8..210, bounds in 0usize..6,
+    fn range_scans_match_a_sorted_map(
+        stored in prop::collection::btree_set(0u8..200, 0..150),
+        start in 0u8..210,
+        end in 0u8..210,
+        bound_kinds in 0usize..6,
     ) {
         let dir = tempfile::tempdir().unwrap();
-        let table = open(&dir).table("t").unwrap();
+        let table = open_store(&dir).table("t").unwrap();
+        let to_key = |number: u8| vec![number, 0];
         let mut batch = Batch::default();
-        held.iter().for_each(|key| batch.insert([*key, 0], [7; 50]));
+        for number in &stored {
+            batch.insert(to_key(*number), [7; 50]);
+        }
         table.apply(batch).unwrap();
-        let key = |at: u8| vec![at, 0];
-        let start = if bounds < 3 { Bound::Included(start) } else { Bound::Excluded(start) };
-        let end = [Bound::Included(end), Bound::Excluded(end), Bound::Unbounded][bounds % 3];
-        let expected: Vec<_> = held.iter().filter(|at| (start, end).contains(*at)).map(|at| key(*at)).collect();
-        prop_assert_eq!(keys(table.range((start.map(key), end.map(key)))), expected);
+
+        let start = if bound_kinds < 3 { Bound::Included(start) } else { Bound::Excluded(start) };
+        let end = [Bound::Included(end), Bound::Excluded(end), Bound::Unbounded][bound_kinds % 3];
+        let expected: Vec<_> = stored
+            .iter()
+            .filter(|number| (start, end).contains(*number))
+            .map(|number| to_key(*number))
+            .collect();
+        prop_assert_eq!(keys(table.range((start.map(to_key), end.map(to_key)))), expected);
     }
 }
 
-#[test]
-fn a_reopened_store_has_the_flushed_data() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = open(&dir);
+/// Returns a batch that sets `count` keys to values of 3,000 bytes.
+fn large_batch(count: u32) -> Batch {
     let mut batch = Batch::default();
-    (0..1000u32).for_each(|i| batch.insert(i.to_be_bytes(), vec![7; 3000]));
-    store.table("t").unwrap().apply(batch).unwrap();
+    for key in 0..count {
+        batch.insert(key.to_be_bytes(), vec![7; 3000]);
+    }
+    batch
+}
+
+#[test]
+fn flushed_data_survives_reopening() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_store(&dir);
+    store.table("t").unwrap().apply(large_batch(1000)).unwrap();
     store.flush().unwrap();
     drop(store);
-    let store = open(&dir);
+
+    let store = open_store(&dir);
     assert_eq!(store.table("t").unwrap().prefix(b"").count(), 1000);
+
     store.drop_table("t").unwrap();
     assert_eq!(store.table("t").unwrap().prefix(b"").count(), 0);
 }
 
 #[test]
-fn a_store_opens_after_tables_were_dropped() {
+fn dropped_tables_stay_empty_after_reopening() {
     let dir = tempfile::tempdir().unwrap();
     for round in 0..3 {
-        let store = open(&dir);
+        let store = open_store(&dir);
         for name in ["a", "b"] {
             let table = store.table(name).unwrap();
-            assert_eq!(table.prefix(b"").count(), 0, "{name} in round {round}");
-            let mut batch = Batch::default();
-            (0..500u32).for_each(|i| batch.insert(i.to_be_bytes(), vec![7; 3000]));
-            table.apply(batch).unwrap();
+            assert_eq!(table.prefix(b"").count(), 0, "table {name} in round {round}");
+
+            table.apply(large_batch(500)).unwrap();
             store.flush().unwrap();
             store.drop_table(name).unwrap();
         }
@@ -165,49 +213,47 @@ fn a_store_opens_after_tables_were_dropped() {
 #[test]
 fn compaction_frees_the_space_of_removed_entries() {
     let dir = tempfile::tempdir().unwrap();
-    let table = open(&dir).table("t").unwrap();
-    for first in (0..20_000u32).step_by(500) {
+    let table = open_store(&dir).table("t").unwrap();
+    for first_key in (0..20_000u32).step_by(500) {
         let mut batch = Batch::default();
-        (first..first + 500).for_each(|i| batch.insert(i.to_be_bytes(), vec![i as u8; 2000]));
+        for key in first_key..first_key + 500 {
+            batch.insert(key.to_be_bytes(), vec![key as u8; 2000]);
+        }
         table.apply(batch).unwrap();
     }
-    let used_after_compaction = || {
+
+    let compact_and_measure = || {
         table.compact().unwrap();
-        files(&dir.path().join("keyspaces"))
+        list_files(&dir.path().join("keyspaces"))
             .iter()
             .map(|file| file.metadata().unwrap().len())
             .sum::<u64>()
     };
-    let full = used_after_compaction();
+    let bytes_before = compact_and_measure();
     table.remove_prefix(&[0, 0], || ()).unwrap();
-    let left = used_after_compaction();
-    assert!(full > 20 << 20 && left < full / 50, "{left} of {full}");
+    let bytes_after = compact_and_measure();
+
+    assert!(bytes_before > 20 << 20, "{bytes_before} bytes");
+    assert!(bytes_after < bytes_before / 50, "{bytes_after} of {bytes_before} bytes");
 }
 
 #[test]
-fn a_view_does_not_change() {
+fn view_is_isolated_from_later_changes() {
     let dir = tempfile::tempdir().unwrap();
-    let store = open(&dir);
+    let store = open_store(&dir);
     let table = store.table("t").unwrap();
-    let put = |key: &str, value: &str| {
-        let mut batch = Batch::default();
-        batch.insert(key, value);
-        table.apply(batch).unwrap();
-    };
-    put("a", "1");
-    put("b", "1");
+    table.insert("a", "1").unwrap();
+    table.insert("b", "1").unwrap();
+
     let view = table.view();
-    put("a", "2");
+    table.insert("a", "2").unwrap();
     table.remove_prefix(b"b", || ()).unwrap();
-    assert_eq!(
-        (view.get("a").unwrap().unwrap().as_ref(), keys(view.prefix(b"")).len()),
-        (&b"1"[..], 2)
-    );
-    assert_eq!(
-        (table.get("a").unwrap().unwrap().as_ref(), keys(table.prefix(b"")).len()),
-        (&b"2"[..], 1)
-    );
+    assert_eq!(view.get("a").unwrap().unwrap(), b"1");
+    assert_eq!(keys(view.prefix(b"")).len(), 2);
+    assert_eq!(table.get("a").unwrap().unwrap(), b"2");
+    assert_eq!(keys(table.prefix(b"")).len(), 1);
+
     store.drop_table("t").unwrap();
-    assert_eq!(keys(view.prefix(b"")).len(), 2, "also when the table is gone");
+    assert_eq!(keys(view.prefix(b"")).len(), 2, "the view outlives its table");
     assert_eq!(keys(store.table("t").unwrap().prefix(b"")).len(), 0);
 }

@@ -1,7 +1,9 @@
-//! Reads a table: its current state, or that of one moment.
+//! Reads a table, either its latest state or a point-in-time snapshot.
 //!
-//! While one of fjall's snapshots exists, the store keeps all later writes of all tables in memory. So a view only borrows one, for
-//! its fast lookups, and the writers take it away before it keeps much. The view then reads the memtables and files of its moment.
+//! As long as one of fjall's own snapshots exists, fjall keeps all later writes to all tables in memory, so a slow
+//! reader could exhaust the memory. A snapshot view therefore holds a fjall snapshot only for a while, because it makes
+//! point lookups fast. Once about a memtable of data has been written, the [`SnapshotTracker`] releases it. From then
+//! on, the view reads directly from the memtables and SSTables that the table had when the view was created.
 
 use std::collections::HashMap;
 use std::ops::{Bound, RangeBounds};
@@ -14,106 +16,137 @@ use parking_lot::{Mutex, RwLock};
 
 use super::{MEMTABLE_BYTES, StoreError, StoreInner, Value};
 
-type Entries = Box<dyn Iterator<Item = fjall::Result<(Value, Value)>> + Send>;
-/// Reads between two keys, backwards if asked. A closure, because the tree does not export the type of its versions.
-type ReadRange = dyn Fn(Bound<Value>, Bound<Value>, bool) -> Entries + Send + Sync;
+type EntryIter = Box<dyn Iterator<Item = fjall::Result<(Value, Value)>> + Send>;
+/// Scans a key range in one version of the LSM tree. This is a closure because lsm-tree does not export the version's
+/// type.
+type ScanFn = dyn Fn(Bound<Value>, Bound<Value>, KeyOrder) -> EntryIter + Send + Sync;
 
-/// A table at one moment. It keeps the memtables and the files of that moment.
-pub(super) struct Moment {
-    read: Box<ReadRange>,
-    /// Lookups through it use the Bloom filters.
+/// The order in which a scan returns keys.
+#[derive(Clone, Copy)]
+enum KeyOrder {
+    Ascending,
+    Descending,
+}
+
+/// The state of a table at one point in time. It keeps the memtables and SSTables of that time alive.
+pub(super) struct FrozenTable {
+    scan: Box<ScanFn>,
+    /// fjall's snapshot, until it is released. Unlike a scan, a lookup through it uses the Bloom filters.
     snapshot: RwLock<Option<Snapshot>>,
-    /// Their ids and sizes, if the view is pinned.
-    files: Mutex<Vec<(TableId, u64)>>,
+    /// Id and size in bytes of each SSTable when the view was pinned. Empty if it is not pinned.
+    pinned_sstables: Mutex<Vec<(TableId, u64)>>,
 }
 
-/// The views of a store that still have their snapshots.
+/// Tracks the views that still hold a fjall snapshot, and releases each snapshot before it retains too much memory.
 #[derive(Default)]
-pub(super) struct Loans {
+pub(super) struct SnapshotTracker {
+    /// Total bytes written to all tables since the store was opened.
     written_bytes: u64,
-    /// Each with the bytes that were written before it.
-    open: Vec<(u64, Weak<Moment>)>,
+    /// The tracked views, oldest first, each with the value of `written_bytes` when it was created.
+    views: Vec<(u64, Weak<FrozenTable>)>,
 }
 
-impl Loans {
-    fn add(&mut self, moment: &Arc<Moment>) {
-        self.open.retain(|(_, moment)| moment.strong_count() > 0);
-        self.open.push((self.written_bytes, Arc::downgrade(moment)));
+impl SnapshotTracker {
+    fn track(&mut self, view: &Arc<FrozenTable>) {
+        self.views.retain(|(_, tracked)| tracked.strong_count() > 0);
+        self.views.push((self.written_bytes, Arc::downgrade(view)));
     }
 
-    /// Counts a write, and ends the snapshots that keep more than a memtable. Returns their views, to be dropped without this lock.
-    pub(super) fn count(&mut self, bytes: usize) -> Vec<Arc<Moment>> {
+    /// Accounts for a write of `bytes`, and releases the snapshots that now retain more than one memtable of later
+    /// writes.
+    ///
+    /// Returns the affected views. These may be the last references, so drop them only after unlocking the tracker.
+    pub(super) fn record_write(&mut self, bytes: usize) -> Vec<Arc<FrozenTable>> {
         self.written_bytes += bytes as u64;
-        let old = self
-            .open
-            .partition_point(|(before, _)| self.written_bytes - before > MEMTABLE_BYTES);
-        let ended = Vec::from_iter(self.open.drain(..old).filter_map(|(_, moment)| moment.upgrade()));
-        ended.iter().for_each(|moment| *moment.snapshot.write() = None);
-        ended
+
+        let expired_count = self
+            .views
+            .partition_point(|(written_before, _)| self.written_bytes - written_before > MEMTABLE_BYTES);
+        let expired: Vec<Arc<FrozenTable>> = self
+            .views
+            .drain(..expired_count)
+            .filter_map(|(_, view)| view.upgrade())
+            .collect();
+
+        for view in &expired {
+            *view.snapshot.write() = None;
+        }
+        expired
     }
 }
 
-/// A snapshot of a table, or its current state.
+/// Read access to a table: either a snapshot from [`super::Table::view`], or the table's latest state.
 #[derive(Clone)]
 pub struct TableView {
-    /// `None` for the current state.
-    pub(super) moment: Option<Arc<Moment>>,
+    /// The snapshot's state, or `None` if the view reads the latest state.
+    pub(super) frozen: Option<Arc<FrozenTable>>,
     pub(super) keyspace: Keyspace,
-    /// Dropped last: this closes the store.
-    pub(super) inner: Arc<StoreInner>,
+    /// Declared last, because dropping it may close the store.
+    pub(super) store: Arc<StoreInner>,
 }
 
 impl TableView {
-    fn now(&self) -> Arc<Moment> {
-        let snapshot = self.inner.database.snapshot();
+    /// Captures the table's latest state.
+    fn freeze(&self) -> Arc<FrozenTable> {
+        let snapshot = self.store.database.snapshot();
         let seqno = snapshot.seqno();
-        // The tree has this version as long as the snapshot exists.
+        // The tree retains this version for as long as the snapshot exists, so the lookup cannot fail.
         let version = self
             .keyspace
             .tree
             .get_version_history_lock()
             .get_version_for_snapshot(seqno);
-        let read = move |first: Bound<Value>, last: Bound<Value>, backwards: bool| -> Entries {
-            let entries = Tree::create_internal_range(version.clone(), &(first, last), seqno, None);
+
+        let scan = move |start: Bound<Value>, end: Bound<Value>, order: KeyOrder| -> EntryIter {
+            let entries = Tree::create_internal_range(version.clone(), &(start, end), seqno, None);
             let entries = entries.map(|entry| Ok(entry.map(|entry| (entry.key.user_key, entry.value))?));
-            if backwards {
-                Box::new(entries.rev())
-            } else {
-                Box::new(entries)
+            match order {
+                KeyOrder::Ascending => Box::new(entries),
+                KeyOrder::Descending => Box::new(entries.rev()),
             }
         };
-        Arc::new(Moment {
-            read: Box::new(read),
+        Arc::new(FrozenTable {
+            scan: Box::new(scan),
             snapshot: RwLock::new(Some(snapshot)),
-            files: Mutex::default(),
+            pinned_sstables: Mutex::default(),
         })
     }
 
-    pub(super) fn of_this_moment(&self) -> Self {
-        let moment = self.now();
-        self.inner.loans.lock().add(&moment);
+    /// Returns a snapshot of the table's latest state.
+    pub(super) fn snapshot(&self) -> Self {
+        let frozen = self.freeze();
+        self.store.snapshot_tracker.lock().track(&frozen);
         Self {
-            moment: Some(moment),
+            frozen: Some(frozen),
             ..self.clone()
         }
     }
 
-    /// The same moment, for a reader that takes minutes. It keeps no later writes at all, and knows its [`TableView::replaced_bytes`].
+    /// Prepares the view for a reader that runs for minutes, such as a backup. A view of the latest state becomes a
+    /// snapshot.
+    ///
+    /// A pinned view releases its fjall snapshot at once, so it retains no later writes at all. It also supports
+    /// [`TableView::replaced_bytes`].
     pub fn pinned(mut self) -> Self {
-        let moment = self.moment.take().unwrap_or_else(|| self.now());
-        (*moment.files.lock(), *moment.snapshot.write()) = (self.files(), None);
+        let frozen = self.frozen.take().unwrap_or_else(|| self.freeze());
+        let sstables = self.current_sstables();
+        *frozen.pinned_sstables.lock() = sstables;
+        *frozen.snapshot.write() = None;
+
         Self {
-            moment: Some(moment),
+            frozen: Some(frozen),
             ..self
         }
     }
 
-    /// Approximate size of the files that the table has replaced since this view was pinned. They stay on the disk as long as the view.
+    /// Returns the approximate size of the SSTables that compaction has replaced since this view was pinned. They stay
+    /// on disk until the view is dropped. Returns 0 if the view is not pinned.
     pub fn replaced_bytes(&self) -> u64 {
-        let Some(moment) = &self.moment else { return 0 };
-        let current = HashMap::<_, _>::from_iter(self.files());
-        moment
-            .files
+        let Some(frozen) = &self.frozen else { return 0 };
+
+        let current: HashMap<TableId, u64> = self.current_sstables().into_iter().collect();
+        frozen
+            .pinned_sstables
             .lock()
             .iter()
             .filter(|(id, _)| !current.contains_key(id))
@@ -121,55 +154,79 @@ impl TableView {
             .sum()
     }
 
-    fn files(&self) -> Vec<(TableId, u64)> {
+    /// Returns the id and size in bytes of each SSTable in the table's latest state.
+    fn current_sstables(&self) -> Vec<(TableId, u64)> {
         self.keyspace
             .tree
             .current_version()
             .iter_tables()
-            .map(|file| (file.id(), file.metadata.file_size))
+            .map(|sstable| (sstable.id(), sstable.metadata.file_size))
             .collect()
     }
 
-    /// The value at `key`.
+    /// Returns the value of `key`, if it exists.
+    ///
+    /// # Errors
+    /// Fails on damage or an I/O error.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, StoreError> {
         let key = key.as_ref();
-        let found = match self.moment.as_ref().map(|moment| moment.snapshot.read()).as_deref() {
+        let result = match &self.frozen {
             None => self.keyspace.get(key),
-            Some(Some(snapshot)) => snapshot.get(&self.keyspace, key),
-            Some(None) => return self.range(key..=key).next().map(|entry| Ok(entry?.1)).transpose(),
+            Some(frozen) => match &*frozen.snapshot.read() {
+                Some(snapshot) => snapshot.get(&self.keyspace, key),
+                None => return self.get_by_scan(key),
+            },
         };
-        found.map_err(|e| self.inner.error(e))
+        result.map_err(|error| self.store.record_error(error))
     }
 
-    /// Entries with keys in `range`, in order. It ends after the first error.
+    /// Looks up `key` with a range scan, which is slower but needs no fjall snapshot.
+    fn get_by_scan(&self, key: &[u8]) -> Result<Option<Value>, StoreError> {
+        let entry = self.range(key..=key).next().transpose()?;
+        Ok(entry.map(|(_, value)| value))
+    }
+
+    /// Iterates over the entries whose keys are in `range`, in ascending key order. The iterator ends after its first
+    /// error.
     pub fn range<K: AsRef<[u8]>, R: RangeBounds<K>>(
         &self,
         range: R,
     ) -> impl Iterator<Item = Result<(Value, Value), StoreError>> + Send + use<K, R> {
-        self.range_in_order(range, false)
+        self.scan(range, KeyOrder::Ascending)
     }
 
-    /// The same, from the last key to the first one if `backwards` is set.
-    pub fn range_in_order<K: AsRef<[u8]>, R: RangeBounds<K>>(
+    /// Iterates over the entries whose keys are in `range`, in descending key order. The iterator ends after its first
+    /// error.
+    pub fn range_descending<K: AsRef<[u8]>, R: RangeBounds<K>>(
         &self,
         range: R,
-        backwards: bool,
     ) -> impl Iterator<Item = Result<(Value, Value), StoreError>> + Send + use<K, R> {
-        let owned = |bound: Bound<&K>| bound.map(|key| Value::from(key.as_ref()));
-        let moment = self.moment.clone().unwrap_or_else(|| self.now());
-        let entries = (moment.read)(owned(range.start_bound()), owned(range.end_bound()), backwards);
-        let inner = self.inner.clone();
-        let mut failed = false;
-        entries
-            .map(move |entry| entry.map_err(|e| inner.error(e)))
-            .take_while(move |entry| {
-                let before = std::mem::replace(&mut failed, entry.is_err());
-                !before
-            })
+        self.scan(range, KeyOrder::Descending)
     }
 
-    /// Entries whose keys begin with `prefix`, in order, as with [`TableView::range`].
+    /// Iterates over the entries whose keys start with `prefix`, in ascending key order. The iterator ends after its
+    /// first error.
     pub fn prefix(&self, prefix: &[u8]) -> impl Iterator<Item = Result<(Value, Value), StoreError>> + Send + use<> {
         self.range(prefix_to_range(prefix))
+    }
+
+    fn scan<K: AsRef<[u8]>, R: RangeBounds<K>>(
+        &self,
+        range: R,
+        order: KeyOrder,
+    ) -> impl Iterator<Item = Result<(Value, Value), StoreError>> + Send + use<K, R> {
+        let to_owned = |bound: Bound<&K>| bound.map(|key| Value::from(key.as_ref()));
+        let frozen = self.frozen.clone().unwrap_or_else(|| self.freeze());
+        let entries = (frozen.scan)(to_owned(range.start_bound()), to_owned(range.end_bound()), order);
+
+        let store = self.store.clone();
+        let mut has_failed = false;
+        entries
+            .map(move |entry| entry.map_err(|error| store.record_error(error)))
+            .take_while(move |entry| {
+                // Yield the first error, and stop after it.
+                let previous_failed = std::mem::replace(&mut has_failed, entry.is_err());
+                !previous_failed
+            })
     }
 }

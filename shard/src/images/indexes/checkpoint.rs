@@ -122,7 +122,7 @@ pub(in crate::images) fn write(
     if let Err(error) = files.and_then(|files| write_durably(&path, &message_with_checksum(&manifest(files)))) {
         // Frees the space of the incomplete checkpoint, as the disk may be full.
         drop(remove_folder(&path));
-        return Err(StoreError::of(&path, error).into());
+        return Err(StoreError::from_io(&path, error).into());
     }
     fs::File::open(folder)
         .and_then(|folder| folder.sync_all())

@@ -224,7 +224,7 @@ impl Images<'_, TableView> {
     /// The documents before `end`, the newest first, without values.
     pub(in crate::images) fn scan_back(&self, end: DocId) -> Documents {
         let range = keys::record(self.collection.uid, 0)..keys::record(self.collection.uid, end);
-        Box::new(self.table.range_in_order(range, true).map(|entry| {
+        Box::new(self.table.range_descending(range).map(|entry| {
             let (key, record) = entry?;
             Ok(Document {
                 doc: keys::trailing_key(&key)?,

@@ -15,7 +15,7 @@ use crate::images::digest_history::compare;
 use crate::images::read::recall::{AnsweredQuery, Recall};
 use crate::images::{ImageState, ImagesConfig};
 use crate::store::Store;
-use crate::store::tests::most_versions;
+use crate::store::tests::max_retained_versions;
 
 /// Applies a log in chunks of random lengths, as replicas do.
 fn apply_in_chunks(state: &ImageState, log: &[(u64, Command)], rng: &mut StdRng) {
@@ -88,7 +88,7 @@ fn measuring_recall_keeps_no_old_versions_of_the_store_while_it_rests() {
         (0..8).for_each(|_| state.data().table.release_old_versions().unwrap());
         until("old versions are released", || {
             state.data().table.release_old_versions().unwrap();
-            most_versions(dir.path()) < 6
+            max_retained_versions(dir.path()) < 6
         });
         true
     };

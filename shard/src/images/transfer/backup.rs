@@ -293,7 +293,7 @@ mod tests {
         let state = open(&dir);
         let (snapshot, other) = (begin(&state).unwrap(), state.inner.store.table("other").unwrap());
         (0..20).for_each(|_| other.release_old_versions().unwrap());
-        assert!(crate::store::tests::most_versions(state.inner.store.path()) < 10);
+        assert!(crate::store::tests::max_retained_versions(state.inner.store.path()) < 10);
         assert!(read_all(&state, &snapshot, 10).is_ok());
     }
 }

@@ -1,4 +1,4 @@
-//! Flips bits in a store's files. The store must report the damage, or open in an earlier state.
+//! Damages the files of a store. The store must either report the damage, or open in a state that it had earlier.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -6,272 +6,324 @@ use std::time::{Duration, Instant};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use super::{env_number, test_seed};
 use crate::store::*;
 
-pub(super) fn files(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).unwrap().map(|e| e.unwrap().path());
-    let mut files: Vec<_> = entries
-        .flat_map(|p| if p.is_dir() { files(&p) } else { vec![p] })
-        .collect();
+/// The subdirectory in which [`create_crashed_store`] leaves the store.
+pub(super) const CRASHED_DIR: &str = "crashed";
+/// The subdirectory for a copy of the store that a test damages.
+const DAMAGED_DIR: &str = "damaged";
+const CACHE_BYTES: usize = 4 << 20;
+
+/// The keys and values of the tables `a` and `b`, in this order.
+pub(super) type Entries = Vec<(Vec<u8>, Vec<u8>)>;
+
+/// Lists all files in `dir` and its subdirectories, sorted by path.
+pub(super) fn list_files(dir: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(dir).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            files.extend(list_files(&path));
+        } else {
+            files.push(path);
+        }
+    }
+
     files.sort();
     files
 }
 
-pub(super) fn copy(from: &Path, to: &Path) {
-    for file in files(from) {
-        let copied = to.join(file.strip_prefix(from).unwrap());
-        std::fs::create_dir_all(copied.parent().unwrap()).unwrap();
-        std::fs::copy(&file, copied).unwrap();
+pub(super) fn copy_dir(from: &Path, to: &Path) {
+    for file in list_files(from) {
+        let target = to.join(file.strip_prefix(from).unwrap());
+        std::fs::create_dir_all(target.parent().unwrap()).unwrap();
+        std::fs::copy(&file, target).unwrap();
     }
 }
 
-pub(super) type Entries = Vec<(Vec<u8>, Vec<u8>)>;
-
-/// All entries of a store; an error if it is damaged.
-pub(super) fn contents(folder: &Path) -> Result<Entries, StoreError> {
-    let store = Store::open(folder, 4 << 20)?;
-    entries(&store).inspect_err(|error| {
-        assert!(
-            store.fatal_error().is_some_and(|t| t.to_string() == error.to_string()),
-            "{error}"
-        );
-    })
+/// Opens the store in `dir` and reads all entries. If reading fails, also asserts that the store recorded the error as
+/// fatal.
+pub(super) fn open_and_read(dir: &Path) -> Result<Entries, StoreError> {
+    let store = Store::open(dir, CACHE_BYTES)?;
+    let result = read_entries(&store);
+    if let Err(error) = &result {
+        let fatal_error = store.fatal_error().map(|fatal| fatal.to_string());
+        assert_eq!(fatal_error, Some(error.to_string()));
+    }
+    result
 }
 
-/// Entries of both tables.
-fn entries(store: &Store) -> Result<Entries, StoreError> {
-    let mut all = Entries::new();
+fn read_entries(store: &Store) -> Result<Entries, StoreError> {
+    let mut entries = Entries::new();
     for name in ["a", "b"] {
         for entry in store.table(name)?.prefix(b"") {
             let (key, value) = entry?;
-            all.push((key.to_vec(), value.to_vec()));
+            entries.push((key.to_vec(), value.to_vec()));
         }
     }
-    Ok(all)
+    Ok(entries)
 }
 
-/// Leaves a store in `left` as a killed process does, half in sorted files and half in the journal; returns its contents
-/// after each change.
-pub(super) fn leave_killed_store(dir: &Path) -> Vec<Entries> {
-    let (live, left) = (dir.join("live"), dir.join("left"));
-    let store = Store::open(&live, 4 << 20).unwrap();
+/// Creates a store in the subdirectory [`CRASHED_DIR`] of `dir`, in the state in which a killed process would leave it:
+/// half of the batches are in SSTables, and half only in the journal.
+///
+/// Returns every state that the store has had. Element `n` is its contents after `n` batches.
+pub(super) fn create_crashed_store(dir: &Path) -> Vec<Entries> {
+    let live_dir = dir.join("live");
+    let store = Store::open(&live_dir, CACHE_BYTES).unwrap();
+
     let mut states = vec![Entries::new()];
     for round in 0..12u32 {
         for name in ["a", "b"] {
             let mut batch = Batch::default();
-            let value = |i: u32| {
-                (0..700 + i)
-                    .map(|n| (n * 7 + round * 31 + i) as u8)
-                    .collect::<Vec<u8>>()
-            };
-            (0..40u32).for_each(|i| batch.insert((round % 3 * 100 + i).to_be_bytes(), value(i)));
+            for i in 0..40u32 {
+                let key = round % 3 * 100 + i;
+                let value: Vec<u8> = (0..700 + i).map(|n| (n * 7 + round * 31 + i) as u8).collect();
+                batch.insert(key.to_be_bytes(), value);
+            }
+
             let table = store.table(name).unwrap();
             table.apply(batch).unwrap();
             if round == 5 {
                 table.0.keyspace.rotate_memtable_and_wait().unwrap();
             }
-            states.push(entries(&store).unwrap());
+            states.push(read_entries(&store).unwrap());
         }
         store.flush().unwrap();
     }
-    copy(&live, &left);
+
+    // Copying the files while the store is open skips its clean shutdown.
+    copy_dir(&live_dir, &dir.join(CRASHED_DIR));
     assert_eq!(states.last().unwrap().len(), 240);
     states
 }
 
-/// Copies the store in `left` and flips one random bit, but none in the journal's unused end; returns where.
-fn flipped(left: &Path, to: &Path, rng: &mut StdRng) -> String {
-    copy(left, to);
-    let used = |f: &PathBuf| {
-        std::fs::read(f)
-            .unwrap()
-            .iter()
-            .rposition(|byte| *byte != 0)
-            .map_or(0, |last| last + 1)
-    };
-    let sizes: Vec<_> = files(left).into_iter().map(|f| (used(&f), f)).collect();
-    let mut at = rng.random_range(0..sizes.iter().map(|(size, _)| size).sum());
-    let hit = |(size, _): &&(usize, PathBuf)| {
-        let hit = at < *size;
-        at -= if hit { 0 } else { *size };
-        hit
-    };
-    let (_, file) = sizes.iter().find(hit).unwrap();
-    let name = file.strip_prefix(left).unwrap();
-    let mut bytes = std::fs::read(file).unwrap();
-    bytes[at] ^= 1 << rng.random_range(0..8);
-    std::fs::write(to.join(name), bytes).unwrap();
-    format!("byte {at} of {}", name.display())
+/// Returns the length of a file without its trailing zeros.
+fn used_len(file: &Path) -> usize {
+    let bytes = std::fs::read(file).unwrap();
+    bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }
 
-/// Damage in the journal can look like a torn write. The store is then as it was before that write. `GroupHost` notices
-/// that entries are missing when it starts the replica.
-/// `OMMA_SEED` chooses the flips, `OMMA_FLIPS` their number.
+/// Copies the store in `from` to `to`, flips one random bit in the copy, and describes its position. Trailing zeros,
+/// such as the unused end of the journal, are never chosen.
+fn copy_and_flip_random_bit(from: &Path, to: &Path, rng: &mut StdRng) -> String {
+    copy_dir(from, to);
+
+    let files = list_files(from);
+    let used_lens: Vec<usize> = files.iter().map(|file| used_len(file)).collect();
+    let total_len: usize = used_lens.iter().sum();
+
+    // Choose an offset in the concatenation of all files, and find the file that contains it.
+    let mut offset = rng.random_range(0..total_len);
+    let mut file_index = 0;
+    while offset >= used_lens[file_index] {
+        offset -= used_lens[file_index];
+        file_index += 1;
+    }
+    let file = &files[file_index];
+
+    let name = file.strip_prefix(from).unwrap();
+    let mut bytes = std::fs::read(file).unwrap();
+    bytes[offset] ^= 1 << rng.random_range(0..8);
+    std::fs::write(to.join(name), bytes).unwrap();
+    format!("byte {offset} of {}", name.display())
+}
+
+/// Damage in the journal can look like a torn write, in which case the store opens in the state before that write.
+/// `GroupHost` detects the missing entries when it starts the replica.
+///
+/// Set `OMMA_SEED` to repeat a run, and `OMMA_FLIPS` to change the number of flips.
 #[test]
-fn a_flipped_bit_is_reported_or_restores_an_earlier_state() {
-    let number = |name: &str| std::env::var(name).ok().map(|v| v.parse::<u64>().unwrap());
-    let (seed, flips) = (
-        number("OMMA_SEED").unwrap_or_else(rand::random),
-        number("OMMA_FLIPS").unwrap_or(40),
-    );
-    println!("OMMA_SEED={seed}");
+fn flipped_bit_is_detected_or_restores_an_earlier_state() {
+    let seed = test_seed();
+    let flip_count = env_number("OMMA_FLIPS").unwrap_or(40);
     let mut rng = StdRng::seed_from_u64(seed);
+
     let dir = tempfile::tempdir().unwrap();
-    let states = leave_killed_store(dir.path());
-    let (left, tried) = (dir.path().join("left"), dir.path().join("tried"));
-    let (mut noticed, mut earlier, mut harmless) = (0, 0, 0);
-    for _ in 0..flips {
-        let flip = flipped(&left, &tried, &mut rng);
-        match contents(&tried) {
-            Ok(found) if Some(&found) == states.last() => harmless += 1,
-            Ok(found) => {
+    let states = create_crashed_store(dir.path());
+    let crashed_dir = dir.path().join(CRASHED_DIR);
+    let damaged_dir = dir.path().join(DAMAGED_DIR);
+
+    let mut detected = 0;
+    let mut rolled_back = 0;
+    let mut harmless = 0;
+    for _ in 0..flip_count {
+        let flip = copy_and_flip_random_bit(&crashed_dir, &damaged_dir, &mut rng);
+        match open_and_read(&damaged_dir) {
+            Ok(entries) if Some(&entries) == states.last() => harmless += 1,
+            Ok(entries) => {
                 assert!(
-                    states.contains(&found),
-                    "OMMA_SEED={seed}: {flip}: contents that the store never had"
+                    states.contains(&entries),
+                    "OMMA_SEED={seed}: {flip}: the store never had these contents"
                 );
-                earlier += 1;
+                rolled_back += 1;
             }
             Err(error) => {
-                let damaged = matches!(&error, StoreError::Damaged { .. });
-                assert!(damaged, "OMMA_SEED={seed}: {flip}: {error}");
-                noticed += 1;
+                let is_damage = matches!(&error, StoreError::Damaged { .. });
+                assert!(is_damage, "OMMA_SEED={seed}: {flip}: {error}");
+                detected += 1;
             }
         }
-        std::fs::remove_dir_all(&tried).unwrap();
+        std::fs::remove_dir_all(&damaged_dir).unwrap();
     }
-    println!("noticed {noticed} times, an earlier state {earlier} times, harmless {harmless} times");
-    assert!(flips < 40 || noticed > 0);
+
+    println!("{detected} flips detected, {rolled_back} restored an earlier state, {harmless} harmless");
+    assert!(flip_count < 40 || detected > 0);
 }
 
-/// Small files say which tables there are, and which sorted files each of them has. Only the lowest bit of a byte is flipped:
-/// a higher one could make fjall ask for more memory than there is (`docs/reliability.md`).
+/// The small files are fjall's metadata: they list the tables and their SSTables.
+///
+/// Only the lowest bit of a byte is flipped. A higher one could make fjall allocate more memory than the machine has,
+/// which is a known limitation.
 #[test]
-fn damage_in_a_small_file_hides_no_entries() {
-    const PLACES: usize = 40;
+fn damaged_metadata_file_does_not_hide_entries() {
+    const MAX_FLIPS_PER_FILE: usize = 40;
+
     let dir = tempfile::tempdir().unwrap();
-    let states = leave_killed_store(dir.path());
-    let (left, tried) = (dir.path().join("left"), dir.path().join("tried"));
-    // This also cuts off the journal's unused end, which would be copied each time.
-    assert!(Some(&contents(&left).unwrap()) == states.last());
-    for file in files(&left) {
-        let (name, intact) = (file.strip_prefix(&left).unwrap(), std::fs::read(&file).unwrap());
+    let states = create_crashed_store(dir.path());
+    let crashed_dir = dir.path().join(CRASHED_DIR);
+    let damaged_dir = dir.path().join(DAMAGED_DIR);
+    // Opening the store also truncates the journal's unused end, which would otherwise be copied for every flip.
+    assert!(Some(&open_and_read(&crashed_dir).unwrap()) == states.last());
+
+    for file in list_files(&crashed_dir) {
+        let name = file.strip_prefix(&crashed_dir).unwrap();
+        let intact = std::fs::read(&file).unwrap();
         if intact.is_empty() || intact.len() > 10_000 {
             continue;
         }
-        let flipped = (0..intact.len()).step_by(intact.len().div_ceil(PLACES)).map(|at| {
+
+        let mut variants = Vec::new();
+        for offset in (0..intact.len()).step_by(intact.len().div_ceil(MAX_FLIPS_PER_FILE)) {
             let mut bytes = intact.clone();
-            bytes[at] ^= 1;
-            (format!("byte {at}"), bytes)
-        });
-        // Last, the file is empty.
-        for (place, bytes) in flipped.chain([("all".to_owned(), Vec::new())]) {
-            copy(&left, &tried);
-            std::fs::write(tried.join(name), bytes).unwrap();
-            match contents(&tried) {
-                Ok(found) => assert!(
-                    Some(&found) == states.last(),
-                    "{place} of {}: other entries",
-                    name.display()
-                ),
+            bytes[offset] ^= 1;
+            variants.push((format!("flipping byte {offset} of {}", name.display()), bytes));
+        }
+        variants.push((format!("emptying {}", name.display()), Vec::new()));
+
+        for (description, bytes) in variants {
+            copy_dir(&crashed_dir, &damaged_dir);
+            std::fs::write(damaged_dir.join(name), bytes).unwrap();
+            match open_and_read(&damaged_dir) {
+                Ok(entries) => assert!(Some(&entries) == states.last(), "{description} changed the contents"),
                 Err(StoreError::Damaged { .. }) => {}
-                Err(error) => panic!("{place} of {}: {error}", name.display()),
+                Err(error) => panic!("{description}: {error}"),
             }
-            std::fs::remove_dir_all(&tried).unwrap();
+            std::fs::remove_dir_all(&damaged_dir).unwrap();
         }
     }
 }
 
-/// Without its file `current`, a table looks as if it was being dropped, and fjall removes the rest of it. So that file is left.
 #[test]
-fn a_missing_file_is_reported_or_restores_an_earlier_state() {
+fn missing_file_is_detected_or_restores_an_earlier_state() {
     let dir = tempfile::tempdir().unwrap();
-    let states = leave_killed_store(dir.path());
-    let (left, tried) = (dir.path().join("left"), dir.path().join("tried"));
-    for file in files(&left) {
-        let name = file.strip_prefix(&left).unwrap();
+    let states = create_crashed_store(dir.path());
+    let crashed_dir = dir.path().join(CRASHED_DIR);
+    let damaged_dir = dir.path().join(DAMAGED_DIR);
+
+    for file in list_files(&crashed_dir) {
+        // A table without its `current` file looks like an interrupted drop, and fjall deletes the rest of it. That
+        // loss cannot be detected, so the test skips this file, except in fjall's internal keyspace 0.
+        let name = file.strip_prefix(&crashed_dir).unwrap();
         if name.ends_with("current") && !name.starts_with("keyspaces/0") {
             continue;
         }
-        copy(&left, &tried);
-        std::fs::remove_file(tried.join(name)).unwrap();
-        match contents(&tried) {
-            Ok(found) => assert!(
-                states.contains(&found),
-                "without {}: contents that it never had",
+
+        copy_dir(&crashed_dir, &damaged_dir);
+        std::fs::remove_file(damaged_dir.join(name)).unwrap();
+        match open_and_read(&damaged_dir) {
+            Ok(entries) => assert!(
+                states.contains(&entries),
+                "without {}: the store never had these contents",
                 name.display()
             ),
             Err(StoreError::Damaged { .. }) => {}
             Err(error) => panic!("without {}: {error}", name.display()),
         }
-        std::fs::remove_dir_all(&tried).unwrap();
+        std::fs::remove_dir_all(&damaged_dir).unwrap();
     }
 }
 
-/// A process that is killed while it drops a table may leave some of its files.
+/// A process that is killed while it drops a table can leave some of the table's files behind.
 #[test]
-fn the_rest_of_a_dropped_table_is_no_damage() {
+fn leftover_files_of_a_dropped_table_are_not_damage() {
     let dir = tempfile::tempdir().unwrap();
-    let states = leave_killed_store(dir.path());
-    let left = dir.path().join("left");
-    let rest = left.join("keyspaces/99");
-    std::fs::create_dir(&rest).unwrap();
-    std::fs::copy(left.join("keyspaces/0/current"), rest.join("current")).unwrap();
-    assert!(Some(&contents(&left).unwrap()) == states.last());
-    assert!(!rest.exists());
+    let states = create_crashed_store(dir.path());
+    let crashed_dir = dir.path().join(CRASHED_DIR);
+    let leftover_dir = crashed_dir.join("keyspaces/99");
+    std::fs::create_dir(&leftover_dir).unwrap();
+    std::fs::copy(crashed_dir.join("keyspaces/0/current"), leftover_dir.join("current")).unwrap();
+
+    assert!(Some(&open_and_read(&crashed_dir).unwrap()) == states.last());
+    assert!(!leftover_dir.exists());
 }
 
-/// A store with damage in its sorted files that opening it does not meet.
-fn store_with_damaged_entries(dir: &Path) -> Store {
-    leave_killed_store(dir);
-    let left = dir.join("left");
-    for file in files(&left.join("keyspaces")) {
+/// Opens a store whose SSTables have damaged data blocks. Opening succeeds, because it does not read those blocks.
+fn open_store_with_damaged_sstables(dir: &Path) -> Store {
+    create_crashed_store(dir);
+    let crashed_dir = dir.join(CRASHED_DIR);
+    for file in list_files(&crashed_dir.join("keyspaces")) {
         let mut bytes = std::fs::read(&file).unwrap();
         if bytes.len() > 50_000 {
-            bytes[1_000..40_000].iter_mut().step_by(64).for_each(|byte| *byte ^= 1);
+            for byte in bytes[1_000..40_000].iter_mut().step_by(64) {
+                *byte ^= 1;
+            }
             std::fs::write(&file, bytes).unwrap();
         }
     }
-    Store::open(&left, 4 << 20).unwrap()
+
+    Store::open(&crashed_dir, CACHE_BYTES).unwrap()
 }
 
-/// fjall merges sorted files on threads of its own. One that meets damage closes the store, and the next write does not say
-/// why.
+/// fjall compacts SSTables on background threads. A compaction that runs into damage poisons the store, and the next
+/// write fails without saying why.
 #[test]
-fn damage_that_only_a_merge_meets_is_found() {
+fn damage_found_only_by_a_background_compaction_is_reported() {
     let dir = tempfile::tempdir().unwrap();
-    let store = store_with_damaged_entries(dir.path());
-    let (table, begun) = (store.table("a").unwrap(), Instant::now());
-    let closed = loop {
-        assert!(begun.elapsed() < Duration::from_secs(60), "no merge meets the damage");
+    let store = open_store_with_damaged_sstables(dir.path());
+    let table = store.table("a").unwrap();
+
+    // Create SSTables that overlap the damaged one, until a compaction merges them with it.
+    let started_at = Instant::now();
+    let write_error = loop {
+        assert!(
+            started_at.elapsed() < Duration::from_secs(60),
+            "no compaction ran into the damage"
+        );
         let mut batch = Batch::default();
-        (0..400u32).for_each(|i| batch.insert(i.to_be_bytes(), [7; 100]));
+        for key in 0..400u32 {
+            batch.insert(key.to_be_bytes(), [7; 100]);
+        }
         if let Err(error) = table.apply(batch) {
             break error;
         }
-        // Some files of the same keys are merged with the damaged one.
         table.0.keyspace.rotate_memtable().unwrap();
         std::thread::sleep(Duration::from_millis(20));
     };
-    assert!(matches!(closed, StoreError::Io { .. }), "{closed}");
-    assert!(matches!(store.check(), Err(StoreError::Damaged { .. })));
-    drop((table, store));
-    // Each start begins that merge again, which races with the start's own write.
+    assert!(matches!(write_error, StoreError::Io { .. }), "{write_error}");
+    assert!(matches!(store.verify(), Err(StoreError::Damaged { .. })));
+    drop(table);
+    drop(store);
+
+    // Every startup retries the compaction, which races with the write in `Store::open`.
     for _ in 0..30 {
-        let found = Store::open(&dir.path().join("left"), 4 << 20).and_then(|store| store.check());
-        assert!(matches!(found, Err(StoreError::Damaged { .. })), "{found:?}");
+        let result = Store::open(&dir.path().join(CRASHED_DIR), CACHE_BYTES).and_then(|store| store.verify());
+        assert!(matches!(result, Err(StoreError::Damaged { .. })), "{result:?}");
     }
 }
 
-/// Otherwise a caller that collects a range would fill the memory with errors.
+/// If a scan kept yielding errors, a caller that collects it would run out of memory.
 #[test]
-fn damage_ends_a_range() {
+fn scan_ends_after_its_first_error() {
     let dir = tempfile::tempdir().unwrap();
-    let table = store_with_damaged_entries(dir.path()).table("a").unwrap();
-    let read: Vec<_> = table.prefix(b"").take(1000).collect();
+    let table = open_store_with_damaged_sstables(dir.path()).table("a").unwrap();
+
+    let results: Vec<_> = table.prefix(b"").take(1000).collect();
     assert!(
-        matches!(read.last(), Some(Err(StoreError::Damaged { .. }))),
+        matches!(results.last(), Some(Err(StoreError::Damaged { .. }))),
         "{:?}",
-        read.last()
+        results.last()
     );
-    assert_eq!(read.iter().filter(|entry| entry.is_err()).count(), 1);
+    assert_eq!(results.iter().filter(|result| result.is_err()).count(), 1);
 }

@@ -1,4 +1,8 @@
-//! Kills a process again and again, mostly while it opens its store. Everything that it reported as flushed must be there.
+//! Repeatedly kills a child process with SIGKILL, most often while it opens its store. Every batch that the child has
+//! reported as flushed must survive.
+//!
+//! The child is this test binary, running the ignored test [`child_process`]. It executes a deterministic sequence of
+//! *steps*, each of which is one batch and one flush, and reports its progress on stdout.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -10,116 +14,138 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use super::{env_number, test_seed};
 use crate::store::*;
 
-const FOLDER: &str = "OMMA_KILLED_FOLDER";
-const SEED: &str = "OMMA_SEED";
-const STEP: &str = "OMMA_KILLED_STEP";
-const KEYS: u32 = 1500;
+/// Environment variable that passes the store's directory to the child.
+const DIR_VARIABLE: &str = "OMMA_KILLED_FOLDER";
+/// Environment variable that passes the seed of the steps to the child.
+const SEED_VARIABLE: &str = "OMMA_SEED";
+/// Environment variable that tells the child how many steps earlier children have reported.
+const STEPS_VARIABLE: &str = "OMMA_KILLED_STEP";
+const KEY_COUNT: u32 = 1500;
 const MAX_VALUE_BYTES: usize = 1200;
-/// Time limit for the victim to start, or to open its store.
-const VICTIM_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for the child to start, and to open its store.
+const CHILD_TIMEOUT: Duration = Duration::from_secs(60);
+const SIGKILL: i32 = 9;
 
-/// Length and salt of each key's value.
-type Model = BTreeMap<u32, (usize, u8)>;
-
-fn value(&(length, salt): &(usize, u8)) -> Vec<u8> {
-    (0..length)
-        .map(|at| ((at as u32).wrapping_mul(0x9E37_79B9) >> 24) as u8 ^ salt)
-        .collect()
+/// A compact description of a value, from which its bytes can be generated.
+#[derive(Clone, Copy)]
+struct ValueSpec {
+    length: usize,
+    salt: u8,
 }
 
-/// What step `number` sets and removes. Some steps remove nearly all keys, so that files become shorter.
-fn step(seed: u64, number: u64) -> Vec<(u32, Option<(usize, u8)>)> {
-    let mut rng = StdRng::seed_from_u64(seed ^ number.wrapping_mul(0x9E37_79B9_7F4A_7C15));
-    if number % 12 == 11 {
-        return (0..KEYS)
+impl ValueSpec {
+    fn to_bytes(self) -> Vec<u8> {
+        (0..self.length)
+            .map(|offset| ((offset as u32).wrapping_mul(0x9E37_79B9) >> 24) as u8 ^ self.salt)
+            .collect()
+    }
+}
+
+/// Returns the changes of step number `step`: each key with its new value, or with `None` if it is removed.
+fn changes_of_step(seed: u64, step: u64) -> Vec<(u32, Option<ValueSpec>)> {
+    let mut rng = StdRng::seed_from_u64(seed ^ step.wrapping_mul(0x9E37_79B9_7F4A_7C15));
+
+    // Every twelfth step removes nearly all keys, so that files also shrink.
+    if step % 12 == 11 {
+        return (0..KEY_COUNT)
             .filter(|_| rng.random_bool(0.97))
             .map(|key| (key, None))
             .collect();
     }
-    let (begin, longest) = (rng.random_range(0..KEYS), rng.random_range(1..MAX_VALUE_BYTES));
-    let keys = begin..(begin + rng.random_range(1..200)).min(KEYS);
-    let removed = rng.random_bool(0.2);
-    keys.map(|key| (key, (!removed).then(|| (rng.random_range(0..longest), rng.random()))))
-        .collect()
+
+    let first_key = rng.random_range(0..KEY_COUNT);
+    let max_length = rng.random_range(1..MAX_VALUE_BYTES);
+    let keys = first_key..(first_key + rng.random_range(1..200)).min(KEY_COUNT);
+    if rng.random_bool(0.2) {
+        return keys.map(|key| (key, None)).collect();
+    }
+
+    keys.map(|key| {
+        let value = ValueSpec {
+            length: rng.random_range(0..max_length),
+            salt: rng.random(),
+        };
+        (key, Some(value))
+    })
+    .collect()
 }
 
-fn after(seed: u64, steps: u64) -> Model {
-    let mut model = Model::new();
-    for (key, entry) in (0..steps).flat_map(|number| step(seed, number)) {
-        match entry {
-            Some(entry) => model.insert(key, entry),
+/// Returns what the table must contain after the first `step_count` steps.
+fn expected_contents(seed: u64, step_count: u64) -> BTreeMap<u32, Vec<u8>> {
+    let mut model = BTreeMap::<u32, ValueSpec>::new();
+    for (key, value) in (0..step_count).flat_map(|step| changes_of_step(seed, step)) {
+        match value {
+            Some(value) => model.insert(key, value),
             None => model.remove(&key),
         };
     }
-    model
+
+    model.into_iter().map(|(key, value)| (key, value.to_bytes())).collect()
 }
 
-fn contents(table: &Table) -> BTreeMap<u32, Vec<u8>> {
-    let entries = table.prefix(b"").map(|entry| entry.unwrap());
-    entries
+fn read_contents(table: &Table) -> BTreeMap<u32, Vec<u8>> {
+    table
+        .prefix(b"")
+        .map(|entry| entry.unwrap())
         .map(|(key, value)| (u32::from_be_bytes(*key.first_chunk().unwrap()), value.to_vec()))
         .collect()
 }
 
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|value| value.parse().unwrap())
+/// Sends `message` to the parent. The `@` prefix sets it apart from the output of the test harness.
+fn report(message: &str) {
+    let mut stdout = std::io::stdout();
+    stdout.write_all(format!("\n@{message}\n").as_bytes()).unwrap();
+    stdout.flush().unwrap();
 }
 
-fn report(what: &str) {
-    let mut out = std::io::stdout();
-    out.write_all(format!("\n@{what}\n").as_bytes()).unwrap();
-    out.flush().unwrap();
-}
-
-/// The process that is killed. The test below starts it.
+/// The process that gets killed. It verifies the store's contents, and then executes steps forever.
 #[test]
 #[ignore = "helper: the test below runs it as a child process"]
-fn victim() {
-    // Run without that test, it would never end.
-    let Ok(folder) = std::env::var(FOLDER) else { return };
-    let (seed, reported) = (number(SEED).unwrap(), number(STEP).unwrap());
+fn child_process() {
+    // Without a parent to kill it, it would never end.
+    let Ok(dir) = std::env::var(DIR_VARIABLE) else { return };
+    let seed = env_number(SEED_VARIABLE).unwrap();
+    let reported_steps = env_number(STEPS_VARIABLE).unwrap();
+
     report("opening");
-    let store = Store::open(Path::new(&folder), 1 << 20).unwrap();
+    let store = Store::open(Path::new(&dir), 1 << 20).unwrap();
     let table = store.table("t").unwrap();
-    let found = contents(&table);
-    let expected = |steps| {
-        after(seed, steps)
-            .iter()
-            .map(|(key, entry)| (*key, value(entry)))
-            .collect::<BTreeMap<_, _>>()
-    };
-    // The kill may have come before or after the last flush.
-    let steps = [reported, reported + 1]
+
+    // The previous child may have been killed after it applied a step, but before it reported it.
+    let contents = read_contents(&table);
+    let mut completed_steps = [reported_steps, reported_steps + 1]
         .into_iter()
-        .find(|steps| found == expected(*steps));
-    let mut steps = steps.unwrap_or_else(|| panic!("{} entries, not those after {reported} steps", found.len()));
-    report(&format!("{steps}"));
+        .find(|steps| contents == expected_contents(seed, *steps))
+        .unwrap_or_else(|| panic!("the {} entries do not match step {reported_steps}", contents.len()));
+    report(&completed_steps.to_string());
+
     loop {
         let mut batch = Batch::default();
-        for (key, entry) in step(seed, steps) {
-            match entry {
-                Some(entry) => batch.insert(key.to_be_bytes(), value(&entry)),
+        for (key, value) in changes_of_step(seed, completed_steps) {
+            match value {
+                Some(value) => batch.insert(key.to_be_bytes(), value.to_bytes()),
                 None => batch.remove(key.to_be_bytes()),
             }
         }
         table.apply(batch).unwrap();
         store.flush().unwrap();
-        steps += 1;
-        report(&format!("{steps}"));
+
+        completed_steps += 1;
+        report(&completed_steps.to_string());
     }
 }
 
-/// Lines of `out` that begin with `@`, until it ends.
-fn read_reports(out: impl Read + Send + 'static) -> Receiver<String> {
+/// Forwards the messages that the child sends with [`report`] to a channel, until its `stdout` is closed.
+fn read_reports(stdout: impl Read + Send + 'static) -> Receiver<String> {
     let (sender, reports) = channel();
     std::thread::spawn(move || {
-        for line in BufReader::new(out).split(b'\n').map_while(Result::ok) {
+        for line in BufReader::new(stdout).split(b'\n').map_while(Result::ok) {
             let line = String::from_utf8_lossy(&line).into_owned();
-            if line
-                .strip_prefix('@')
-                .is_some_and(|what| sender.send(what.to_owned()).is_err())
+            if let Some(message) = line.strip_prefix('@')
+                && sender.send(message.to_owned()).is_err()
             {
                 return;
             }
@@ -128,89 +154,104 @@ fn read_reports(out: impl Read + Send + 'static) -> Receiver<String> {
     reports
 }
 
-/// Starts the victim and kills it at `moment`; returns how many steps it has done. The error says why it ended by itself.
-fn kill_once(folder: &Path, seed: u64, steps: u64, moment: Moment) -> Result<u64, String> {
-    let mut victim = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "store::tests::kills::victim", "--ignored", "--nocapture"])
-        .env(FOLDER, folder)
-        .env(SEED, seed.to_string())
-        .env(STEP, steps.to_string())
+/// When to kill the child.
+#[derive(Clone, Copy)]
+struct KillPoint {
+    /// Whether `delay` starts once the child has opened and verified its store, rather than when it starts to open it.
+    after_open: bool,
+    delay: Duration,
+}
+
+impl KillPoint {
+    const RIGHT_AFTER_OPEN: Self = Self {
+        after_open: true,
+        delay: Duration::ZERO,
+    };
+
+    fn random(rng: &mut StdRng) -> Self {
+        let after_open = rng.random_bool(0.4);
+        let max_delay_micros = if after_open { 200_000 } else { 40_000 };
+        Self {
+            after_open,
+            delay: Duration::from_micros(rng.random_range(0..max_delay_micros)),
+        }
+    }
+}
+
+/// Starts a child that continues after `completed_steps`, kills it at `kill_point`, and returns the new number of
+/// completed steps. Fails with the child's stderr if it exits by itself or does not report in time.
+fn run_and_kill_child(dir: &Path, seed: u64, completed_steps: u64, kill_point: KillPoint) -> Result<u64, String> {
+    let mut child = Command::new(std::env::current_exe().unwrap())
+        .args([
+            "--exact",
+            "store::tests::kills::child_process",
+            "--ignored",
+            "--nocapture",
+        ])
+        .env(DIR_VARIABLE, dir)
+        .env(SEED_VARIABLE, seed.to_string())
+        .env(STEPS_VARIABLE, completed_steps.to_string())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let stderr = victim.stderr.take().unwrap();
-    let errors = std::thread::spawn(move || std::io::read_to_string(stderr).unwrap());
-    let reports = read_reports(victim.stdout.take().unwrap());
-    let next_report = || reports.recv_timeout(VICTIM_TIMEOUT);
-    let opening = next_report().is_ok_and(|what| what == "opening");
-    let opened = moment
-        .opened
-        .then(|| next_report().ok().and_then(|what| what.parse().ok()));
-    std::thread::sleep(moment.later);
-    victim.kill().unwrap();
-    let last = reports.iter().filter_map(|what| what.parse().ok()).last();
-    let steps = last.or(opened.flatten()).unwrap_or(steps);
-    let (ended, errors) = (victim.wait().unwrap(), errors.join().unwrap());
-    match (ended.signal(), opening, opened) {
-        (Some(9), true, None | Some(Some(_))) => Ok(steps),
-        _ => Err(format!("{ended}, opened: {opened:?}\n{errors}")),
+    let stderr = child.stderr.take().unwrap();
+    let stderr_reader = std::thread::spawn(move || std::io::read_to_string(stderr).unwrap());
+    let reports = read_reports(child.stdout.take().unwrap());
+
+    let next_report = || reports.recv_timeout(CHILD_TIMEOUT).ok();
+    let has_started = next_report().is_some_and(|message| message == "opening");
+    let steps_at_open: Option<u64> = if kill_point.after_open {
+        next_report().and_then(|message| message.parse().ok())
+    } else {
+        None
+    };
+    std::thread::sleep(kill_point.delay);
+    child.kill().unwrap();
+
+    let last_reported_steps: Option<u64> = reports.iter().filter_map(|message| message.parse().ok()).last();
+    let status = child.wait().unwrap();
+    let error_output = stderr_reader.join().unwrap();
+
+    let reached_kill_point = has_started && (!kill_point.after_open || steps_at_open.is_some());
+    if status.signal() != Some(SIGKILL) || !reached_kill_point {
+        return Err(format!("{status}, steps at open: {steps_at_open:?}\n{error_output}"));
     }
+    Ok(last_reported_steps.or(steps_at_open).unwrap_or(completed_steps))
 }
 
-/// When to kill the victim: so long after it begins to open its store, or after it has opened it.
-#[derive(Clone, Copy)]
-struct Moment {
-    opened: bool,
-    later: Duration,
-}
-
-impl Moment {
-    fn draw(rng: &mut StdRng) -> Self {
-        let opened = rng.random_bool(0.4);
-        Self {
-            opened,
-            later: Duration::from_micros(rng.random_range(0..if opened { 200_000 } else { 40_000 })),
-        }
-    }
-}
-
-/// `OMMA_SEED` chooses the kills, `OMMA_KILLS` their number.
+/// Set `OMMA_SEED` to repeat the random choices, and `OMMA_KILLS` to change the number of kills.
 #[test]
-fn flushed_data_survive_kills() {
-    let (seed, kills) = (
-        number(SEED).unwrap_or_else(rand::random),
-        number("OMMA_KILLS").unwrap_or(15),
-    );
-    println!("OMMA_SEED={seed}");
+fn flushed_data_survives_kills() {
+    let seed = test_seed();
+    let kill_count = env_number("OMMA_KILLS").unwrap_or(15);
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
-    let folder = dir.path().join("store");
+    let store_dir = dir.path().join("store");
+
     let mut steps = 0;
-    let mut idle = 0;
-    for kill in 0..=kills {
-        let before = steps;
-        // The last round only checks what the kills left.
-        let moment = if kill == kills {
-            Moment {
-                opened: true,
-                later: Duration::ZERO,
-            }
+    let mut kills_without_progress = 0;
+    for kill in 0..=kill_count {
+        // The last child only verifies what the earlier ones left behind.
+        let kill_point = if kill == kill_count {
+            KillPoint::RIGHT_AFTER_OPEN
         } else {
-            Moment::draw(&mut rng)
+            KillPoint::random(&mut rng)
         };
-        match kill_once(&folder, seed, steps, moment) {
-            Ok(done) => steps = done,
+
+        match run_and_kill_child(&store_dir, seed, steps, kill_point) {
+            Ok(new_steps) if new_steps == steps => kills_without_progress += 1,
+            Ok(new_steps) => steps = new_steps,
             Err(reason) => {
-                println!("kept in {}", dir.keep().display());
+                println!("the store is kept in {}", dir.keep().display());
                 panic!("OMMA_SEED={seed}: after {kill} kills and {steps} steps: {reason}");
             }
         }
-        idle += u64::from(steps == before);
     }
-    println!("{kills} kills, {idle} of them before anything was done, {steps} steps");
+
+    println!("{kill_count} kills, {kills_without_progress} of them before any progress, {steps} steps");
     assert!(
-        kills < 50 || (steps > kills && idle > kills / 10),
-        "too few kills before or after the opening"
+        kill_count < 50 || (steps > kill_count && kills_without_progress > kill_count / 10),
+        "too few kills happened during startup, or too few after it"
     );
 }

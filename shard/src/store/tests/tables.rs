@@ -1,40 +1,54 @@
-//! Creates, fills and drops tables at random, between restarts.
+//! Randomly creates, fills and drops tables, and restarts the store in between.
 
 use std::collections::BTreeMap;
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::open;
-use crate::store::recovery::STARTS;
+use super::{open_store, test_seed};
+use crate::store::Store;
+use crate::store::recovery::STARTUP_TABLE;
 
-/// Most tables stay empty: no journal names them, so fjall gives their ids to others. `OMMA_SEED` repeats a run.
+/// Returns the name of each table, and whether it has the entry whose key is that name.
+fn list_tables(store: &Store) -> BTreeMap<String, bool> {
+    let mut tables = BTreeMap::new();
+    for name in store.0.database.list_keyspace_names() {
+        let name = name.to_string();
+        if name != STARTUP_TABLE {
+            let has_entry = store.table(&name).unwrap().get(&name).unwrap().is_some();
+            tables.insert(name, has_entry);
+        }
+    }
+    tables
+}
+
+/// Most tables stay empty, so that no journal refers to them and fjall reuses their ids. Set `OMMA_SEED` to repeat a
+/// run.
 #[test]
-fn a_restart_loses_no_table_and_renames_none() {
-    let seed = std::env::var("OMMA_SEED").map_or_else(|_| rand::random(), |seed| seed.parse().unwrap());
-    println!("OMMA_SEED={seed}");
-    let (mut rng, dir) = (StdRng::seed_from_u64(seed), tempfile::tempdir().unwrap());
+fn restarts_never_lose_or_rename_a_table() {
+    let mut rng = StdRng::seed_from_u64(test_seed());
+    let dir = tempfile::tempdir().unwrap();
     let mut expected = BTreeMap::<String, bool>::new();
-    for start in 0..40 {
-        let store = open(&dir);
-        let is_filled = |name: &str| store.table(name).unwrap().get(name).unwrap().is_some();
-        let mut names = store.0.database.list_keyspace_names();
-        names.retain(|name| &**name != STARTS);
-        let found: BTreeMap<_, _> = names.iter().map(|name| (name.to_string(), is_filled(name))).collect();
-        assert_eq!(found, expected, "at start {start}");
+
+    for restart in 0..40 {
+        let store = open_store(&dir);
+        assert_eq!(list_tables(&store), expected, "after restart {restart}");
+
         for step in 0..rng.random_range(1..5) {
-            if rng.random()
-                && let Some((newest, _)) = expected.pop_last()
-            {
+            let should_drop: bool = rng.random();
+            if should_drop && let Some((newest, _)) = expected.pop_last() {
                 store.drop_table(&newest).unwrap();
                 continue;
             }
-            let (name, is_filled) = (format!("{start:02}.{step}"), rng.random_bool(0.25));
+
+            let name = format!("{restart:02}.{step}");
+            let has_entry = rng.random_bool(0.25);
             let table = store.table(&name).unwrap();
-            if is_filled {
-                table.insert(&name, "value").and_then(|()| store.flush()).unwrap();
+            if has_entry {
+                table.insert(&name, "value").unwrap();
+                store.flush().unwrap();
             }
-            expected.insert(name, is_filled);
+            expected.insert(name, has_entry);
         }
     }
 }
