@@ -17,6 +17,8 @@ type Query struct {
 	Picture []byte
 	// Text describes the images, such as "a red bicycle".
 	Text string
+	// ParseDates turns a date in Text, such as "in March 2022", into a filter on the attribute taken. See [Page.DateFilter].
+	ParseDates bool
 	// ImageID asks for more like this stored image, which is itself no hit.
 	ImageID   string
 	Embedding []float32
@@ -54,7 +56,7 @@ func (q Query) encode(collection string) (*ommav1.SearchRequest, error) {
 	}
 	query := &ommav1.Query{
 		Terms: q.Terms, Box: q.Box, Filter: q.Filter.encoded, K: uint32(cmp.Or(q.K, 10)),
-		MinScore: q.MinScore, MinRelevance: q.MinRelevance, CollapseDuplicates: q.CollapseDuplicates,
+		MinScore: q.MinScore, MinRelevance: q.MinRelevance, CollapseDuplicates: q.CollapseDuplicates, ParseDates: q.ParseDates,
 		Fields: each(q.Fields, func(name string) *ommav1.WeightedField { return &ommav1.WeightedField{Name: name} }),
 	}
 	targets := min(len(q.Terms), 1)

@@ -77,19 +77,40 @@ type ListOptions struct {
 	PageSize int32
 }
 
+// An ImagePage is one page of a list.
+type ImagePage struct {
+	Images []Image
+	// NextPageToken is empty after the last page.
+	NextPageToken string
+	// MissingCounts has, for each field in the filter or the order, the number of images that have no value for it yet.
+	// If it is not empty, the list and the result of [Collection.Count] for the same filter may be incomplete.
+	MissingCounts map[string]uint64
+}
+
+// ListPage returns the page of images that begins at pageToken, which is empty for the first page.
+func (c *Collection) ListPage(ctx context.Context, options ListOptions, pageToken string) (ImagePage, error) {
+	if options.Filter.err != nil {
+		return ImagePage{}, options.Filter.err
+	}
+	response, err := c.images.ListImages(ctx, &ommav1.ListImagesRequest{
+		Collection: c.name, Filter: options.Filter.encoded, IdPrefix: options.IDPrefix, Order: options.Order,
+		PageSize: options.PageSize, PageToken: pageToken,
+		IncludeThumbnail:  slices.Contains(options.Include, IncludeThumbnail),
+		IncludeEmbeddings: slices.Contains(options.Include, IncludeEmbeddings),
+	})
+	if err != nil {
+		return ImagePage{}, err
+	}
+	return ImagePage{
+		Images: each(response.Images, decodeImage), NextPageToken: response.NextPageToken, MissingCounts: response.MissingCounts,
+	}, nil
+}
+
 // List iterates over images, and fetches them page by page. It ends after an error.
 func (c *Collection) List(ctx context.Context, options ListOptions) iter.Seq2[Image, error] {
 	return paged("", func(token string) ([]Image, string, error) {
-		if options.Filter.err != nil {
-			return nil, "", options.Filter.err
-		}
-		answer, err := c.images.ListImages(ctx, &ommav1.ListImagesRequest{
-			Collection: c.name, Filter: options.Filter.encoded, IdPrefix: options.IDPrefix, Order: options.Order,
-			PageSize: options.PageSize, PageToken: token,
-			IncludeThumbnail:  slices.Contains(options.Include, IncludeThumbnail),
-			IncludeEmbeddings: slices.Contains(options.Include, IncludeEmbeddings),
-		})
-		return each(answer.GetImages(), decodeImage), answer.GetNextPageToken(), err
+		page, err := c.ListPage(ctx, options, token)
+		return page.Images, page.NextPageToken, err
 	})
 }
 

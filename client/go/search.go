@@ -45,6 +45,8 @@ type Page struct {
 	UnknownAttributes, MistypedAttributes []string
 	// MissingCounts has the number of images that could not be found because they lack a field, by the field's name.
 	MissingCounts map[string]uint64
+	// DateFilter is the filter that [Query.ParseDates] has made of a date in the query text, or empty.
+	DateFilter string
 }
 
 // IDs returns the ids of the hits.
@@ -68,6 +70,7 @@ func (c *Collection) Search(ctx context.Context, query Query) (Page, error) {
 			return Page{
 				Hits: hits, NextPageToken: answer.NextPageToken, UnknownWords: answer.UnknownWords, MissingCounts: answer.MissingCounts,
 				UnknownAttributes: answer.UnknownAttributes, MistypedAttributes: answer.MistypedAttributes,
+				DateFilter: answer.Reading.GetFilter(),
 			}, nil
 		}
 		request.PageToken, request.Query.K = answer.NextPageToken, request.Query.K-count

@@ -1,8 +1,8 @@
 //! Lists, counts and deletes images by filter.
 
 use omma_proto::v1::{
-    Consistency, CountImagesRequest, CountImagesResponse, DeleteMatchingImagesRequest, Filter, Image, ImageOrder, Job,
-    JobState, ListImagesRequest, ListImagesResponse, Period,
+    Consistency, CountImagesRequest, CountImagesResponse, DeleteMatchingImagesRequest, DeleteMatchingImagesResponse,
+    Filter, Image, ImageOrder, Job, JobState, ListImagesRequest, ListImagesResponse, Period,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -106,15 +106,26 @@ impl Omma {
     /// Starts a job that deletes all images that satisfy a filter, and gives it two seconds. If `collection` is an alias,
     /// the job stays with the collection that has it now.
     pub async fn start_deletion(&self, collection: &str, filter: Filter) -> Result<Job, ClientError> {
-        let (collection, filter) = (collection.to_owned(), Some(filter));
+        self.take_job(self.delete_matching_images(collection, filter).await?.job)
+    }
+
+    /// Starts a deletion like [`Omma::start_deletion`], and returns the whole response, including its `missing_counts`.
+    ///
+    /// # Errors
+    /// Fails with `InvalidArgument` if the filter is invalid, or may match more images than intended.
+    pub async fn delete_matching_images(
+        &self,
+        collection: &str,
+        filter: Filter,
+    ) -> Result<DeleteMatchingImagesResponse, ClientError> {
         let request = DeleteMatchingImagesRequest {
-            collection,
-            filter,
+            collection: collection.to_owned(),
+            filter: Some(filter),
             request_id: new_request_id(),
             ..Default::default()
         };
         let send = |request| async move { self.images().delete_matching_images(request).await };
-        self.take_job(self.call("DeleteMatchingImages", request, send).await?.job)
+        self.call("DeleteMatchingImages", request, send).await
     }
 
     /// As [`Omma::start_deletion`], and then [`Omma::wait_for_job`]. Returns the number of deleted images, which may be

@@ -1,6 +1,9 @@
 //! Changes the attributes of stored images.
 
-use omma_proto::v1::{AttributeUpdate, AttributeValue, Job, UpdateAttributesRequest, UpdateMatchingImagesRequest};
+use omma_proto::v1::{
+    AttributeUpdate, AttributeValue, Job, UpdateAttributesRequest, UpdateMatchingImagesRequest,
+    UpdateMatchingImagesResponse,
+};
 
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
@@ -45,11 +48,22 @@ impl Omma {
     /// Starts a job that updates all images that satisfy a filter, and gives it two seconds. [`Omma::wait_for_job`] follows it.
     /// The request id is set here.
     pub async fn start_update(&self, request: UpdateMatchingImagesRequest) -> Result<Job, ClientError> {
+        self.take_job(self.update_matching_images(request).await?.job)
+    }
+
+    /// Starts an update like [`Omma::start_update`], and returns the whole response, including its `missing_counts`.
+    ///
+    /// # Errors
+    /// Fails with `InvalidArgument` if the update or its filter is invalid, or if the filter may match more images than intended.
+    pub async fn update_matching_images(
+        &self,
+        request: UpdateMatchingImagesRequest,
+    ) -> Result<UpdateMatchingImagesResponse, ClientError> {
         let request = UpdateMatchingImagesRequest {
             request_id: new_request_id(),
             ..request
         };
         let send = |request| async move { self.images().update_matching_images(request).await };
-        self.take_job(self.call("UpdateMatchingImages", request, send).await?.job)
+        self.call("UpdateMatchingImages", request, send).await
     }
 }

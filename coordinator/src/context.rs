@@ -16,7 +16,6 @@ use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
 use crate::config::Limits;
 use crate::scatter::event_poll::EventPoll;
 use crate::scatter::hedge::HedgeDelay;
-use crate::scatter::vacancies::VacancyCache;
 
 const MAX_WAITING_TO_LEARN: usize = 64;
 
@@ -27,7 +26,6 @@ pub(crate) struct Coordinator {
     pub(crate) search_hedge: HedgeDelay,
     /// Lookups by id take far less time than searches.
     pub(crate) lookup_hedge: HedgeDelay,
-    pub(crate) vacancies: VacancyCache,
     pub(crate) events: EventPoll,
     pub(crate) limits: Limits,
     pub(crate) clients: Arc<ClientLimits>,
@@ -45,7 +43,6 @@ impl Coordinator {
             cluster,
             search_hedge: HedgeDelay::default(),
             lookup_hedge: HedgeDelay::default(),
-            vacancies: VacancyCache::default(),
             events: EventPoll::default(),
             limits,
             clients: ClientLimits::new(&limits),

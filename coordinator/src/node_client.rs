@@ -148,7 +148,7 @@ requests! {
         Read list_group(ListGroupRequest.header) -> ListGroupResponse;
         Read count_group(CountGroupRequest.header) -> CountGroupResponse;
         Write change_duplicates(ChangeDuplicatesRequest.header) -> ChangeDuplicatesResponse;
-        Read get_stand_ins(GetStandInsRequest.header) -> GetStandInsResponse;
+        Read get_kept_copies(GetKeptCopiesRequest.header) -> GetKeptCopiesResponse;
         Read match_pictures(MatchPicturesRequest.header) -> MatchPicturesResponse;
         Read begin_group_backup(BeginGroupBackupRequest.header) -> BeginGroupBackupResponse;
         Read read_group_backup(ReadGroupBackupRequest.header) -> ReadGroupBackupResponse;

@@ -13,7 +13,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, NodeId};
 use omma_common::retry::Backoff;
-use omma_proto::internal::v1::{CountGroupRequest, GetStandInsRequest, Group, ListGroupRequest, SearchGroupRequest};
+use omma_proto::internal::v1::{CountGroupRequest, GetKeptCopiesRequest, Group, ListGroupRequest, SearchGroupRequest};
 use tonic::Code;
 
 use crate::cluster_map::leaders::{Leader, Leaders, next_node};
@@ -240,7 +240,7 @@ macro_rules! scatter_requests {
     };
 }
 
-scatter_requests!(ListGroupRequest, CountGroupRequest, GetStandInsRequest, SearchGroupRequest {
+scatter_requests!(ListGroupRequest, CountGroupRequest, GetKeptCopiesRequest, SearchGroupRequest {
     async fn together(
         &self,
         reader: GroupReader<'_>,
@@ -304,6 +304,15 @@ impl GroupReader<'_> {
             Ok(answers)
         };
         moves::repeat_if_moved(self.context, self.freshness.min_epoch(), send).await
+    }
+
+    /// Sends `request` to every group like [`GroupReader::all`], and returns all responses.
+    ///
+    /// # Errors
+    /// Fails with the error of the first group that fails.
+    pub(crate) async fn all_or_fail<R: ScatterRequest>(self, request: &R) -> Result<Vec<R::Response>, ApiError> {
+        let results = self.all(request, false).await?;
+        results.into_iter().map(|(_, result)| result).collect()
     }
 
     /// Asks `node` for all its `groups` together, and then each of those that it has left out.

@@ -5,8 +5,8 @@ use omma_client::filter;
 use omma_client::proto::{Filter, JobState};
 use serde_json::json;
 
-use super::Context;
 use super::nothing_found::{compared, tell_wrong_name};
+use super::{Context, missing_counts};
 use crate::args::InCollection;
 use crate::exit::CliError;
 use crate::job_progress;
@@ -30,7 +30,9 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliEr
     let omma = context.connect().await?;
     let collection = &args.within.collection;
     let (deleted, absent) = if let Some(filter) = args.filter {
-        let mut job = omma.start_deletion(collection, filter.clone()).await?;
+        let response = omma.delete_matching_images(collection, filter.clone()).await?;
+        missing_counts::print_warnings(&response.missing_counts);
+        let mut job = response.job.unwrap_or_default();
         if job.state() != JobState::Done {
             job = job_progress::follow(&omma, job.job_id).await?;
             job_progress::outcome(&omma, &job).await?;

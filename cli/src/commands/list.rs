@@ -7,9 +7,9 @@ use omma_client::{ListOptions, filter};
 use omma_common::limits::MAX_IDS;
 use serde_json::json;
 
-use super::Context;
 use super::get::table;
 use super::nothing_found::{compared, tell_wrong_name};
+use super::{Context, missing_counts};
 use crate::args::InCollection;
 use crate::exit::CliError;
 use crate::originals::print_paths;
@@ -99,16 +99,23 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
         page_size: limit.saturating_add(1).min(MAX_IDS) as u32,
         ..ListOptions::default()
     };
-    let (mut images, mut more) = (Vec::<Image>::new(), false);
-    let take = |image| {
-        more = images.len() == limit;
-        if !more {
-            images.push(image);
-        }
-        !more
-    };
     let collection = &args.within.collection;
-    omma.each_image(collection, &options, take).await?;
+    let mut images = Vec::<Image>::new();
+    let mut page_token = String::new();
+    loop {
+        let page = omma.list_images(collection, &options, &page_token).await?;
+        if page_token.is_empty() {
+            missing_counts::print_warnings(&page.missing_counts);
+        }
+        images.extend(page.images);
+        page_token = page.next_page_token;
+        if images.len() > limit || page_token.is_empty() {
+            break;
+        }
+    }
+    let more = images.len() > limit;
+    images.truncate(limit);
+
     if images.is_empty() {
         let order = options.order.iter().filter(|order| !order.attribute.is_empty());
         // Without a filter, an order by numbers or times lists some: so the attribute has another type.
@@ -142,6 +149,7 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
     let counts = omma
         .count_by_period(collection, args.filter.clone(), args.by, period, args.limit)
         .await?;
+    missing_counts::print_warnings(&counts.missing_counts);
     if counts.image_count == 0 {
         tell_wrong_name(&omma, collection, args.filter.iter().flat_map(compared).collect()).await?;
     }

@@ -14,6 +14,7 @@ pub(crate) mod jobs;
 pub(crate) mod keys;
 pub(crate) mod learn;
 pub(crate) mod list;
+mod missing_counts;
 pub(crate) mod model;
 mod model_test;
 mod nothing_found;

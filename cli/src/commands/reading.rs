@@ -1,21 +1,20 @@
-//! Says what a search has made of a date or a negation among its words.
+//! Explains the date and the negation that the server found in the text of a query.
 
 use omma_client::proto::Reading;
 
-pub(super) fn explained(
-    Reading {
+/// Returns one paragraph for a date and one for a negation, each after a blank line.
+pub(super) fn explained(reading: &Reading) -> String {
+    let Reading {
         date, filter, negated, ..
-    }: &Reading,
-) -> String {
-    let of_date = match (date.as_str(), filter.as_str()) {
-        ("", _) => String::new(),
-        (_, "") => format!("\nNo picture was taken at the time that {date:?} names, so that was searched as words.\n"),
-        _ => format!("\n{date:?} is the filter `{filter}`. In quotation marks it would be words.\n"),
-    };
-    match negated.as_str() {
-        "" => of_date,
-        _ => format!(
-            "{of_date}\nModels ignore negations. Leave it out, and avoid the thing with --less-text {negated:?}.\n"
-        ),
+    } = reading;
+
+    let mut text = String::new();
+    if !date.is_empty() {
+        text += &format!("\n{date:?} became the filter `{filter}`. To search for it as text, add --no-parse-dates.\n");
     }
+    if !negated.is_empty() {
+        text +=
+            &format!("\nModels ignore negations. Leave it out, and avoid the thing with --less-text {negated:?}.\n");
+    }
+    text
 }

@@ -94,6 +94,6 @@ fn human(answer: &RecommendResponse) -> String {
             answer.field
         );
     }
-    out += &super::search::missing(&answer.missing_counts);
+    out.extend(super::missing_counts::warnings(&answer.missing_counts).map(|warning| format!("\n{warning}\n")));
     out
 }

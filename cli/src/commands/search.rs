@@ -1,6 +1,5 @@
 //! `omma search`: finds similar images.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -23,7 +22,7 @@ use super::{Context, duplicates, nothing_found};
 use crate::args::InCollection;
 use crate::exit::CliError;
 use crate::originals::print_paths;
-use crate::text::{count, duration, proto_duration};
+use crate::text::{duration, proto_duration};
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("target").required(true).multiple(true), after_long_help = filters())]
@@ -47,6 +46,9 @@ pub(crate) struct SearchArgs {
     /// what the pictures show counts.
     #[arg(long, value_name = "WEIGHT", value_parser = number(0.0, 100.0), requires = "text")]
     text_weight: Option<f32>,
+    /// Search for a date in the text as ordinary words, instead of turning it into a filter on when the photo was taken.
+    #[arg(long, requires = "text")]
+    no_parse_dates: bool,
     /// Number of hits.
     #[arg(short, long, alias = "limit", default_value_t = DEFAULT_K, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K)))]
     k: u32,
@@ -188,6 +190,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         accuracy: args.accuracy,
         diversity: args.diverse,
         text_weight: args.text_weight,
+        parse_dates: !args.no_parse_dates,
         filter: args.filter,
         fields: args.fields,
         group_by: args.group_by.map(|attribute| GroupBy {
@@ -365,7 +368,7 @@ fn human(collection: &str, answer: &SearchResponse, found: String) -> String {
         ));
     }
     out.extend(answer.reading.as_ref().map(super::reading::explained));
-    out.push_str(&missing(&answer.missing_counts));
+    out.extend(super::missing_counts::warnings(&answer.missing_counts).map(|warning| format!("\n{warning}\n")));
     if let Some(timings) = &answer.timings {
         out.push_str(&format!("\n{}\n", where_time_went(timings)));
     }
@@ -410,15 +413,6 @@ pub(crate) fn where_time_went(t: &SearchTimings) -> String {
         "",
     );
     format!("Took {}{steps}.", duration(proto_duration(t.total.as_ref())))
-}
-
-/// A warning for each field that images lack.
-pub(super) fn missing(counts: &BTreeMap<String, u64>) -> String {
-    let warning = |(field, images): (&String, &u64)| {
-        let images = count(*images, "image", "images");
-        format!("\nHits may be missing: {field} has not seen {images}. `omma jobs` shows whether a job computes it.\n")
-    };
-    counts.iter().map(warning).collect()
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ use omma_client::{Omma, attribute_update, filter};
 use omma_common::file_attributes;
 use serde_json::json;
 
-use super::Context;
 use super::nothing_found::{compared, tell_wrong_name};
+use super::{Context, missing_counts};
 use crate::args::InCollection;
 use crate::exit::CliError;
 use crate::job_progress;
@@ -114,7 +114,9 @@ async fn by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> Result<(
         remove: args.remove,
         ..Default::default()
     };
-    let mut job = omma.start_update(request).await?;
+    let response = omma.update_matching_images(request).await?;
+    missing_counts::print_warnings(&response.missing_counts);
+    let mut job = response.job.unwrap_or_default();
     if job.state() != JobState::Done {
         job = job_progress::follow(omma, job.job_id).await?;
     }

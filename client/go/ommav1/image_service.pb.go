@@ -1040,8 +1040,10 @@ type UpdateMatchingImagesResponse struct {
 	CollectionUid uint64 `protobuf:"varint,2,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
 	// See ListImagesResponse.unknown_attributes.
 	UnknownAttributes []string `protobuf:"bytes,3,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// For each field in the filter, the number of images that lacked it when the request arrived. The job may pass them over.
+	MissingCounts map[string]uint64 `protobuf:"bytes,4,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateMatchingImagesResponse) Reset() {
@@ -1091,6 +1093,13 @@ func (x *UpdateMatchingImagesResponse) GetCollectionUid() uint64 {
 func (x *UpdateMatchingImagesResponse) GetUnknownAttributes() []string {
 	if x != nil {
 		return x.UnknownAttributes
+	}
+	return nil
+}
+
+func (x *UpdateMatchingImagesResponse) GetMissingCounts() map[string]uint64 {
+	if x != nil {
+		return x.MissingCounts
 	}
 	return nil
 }
@@ -1715,8 +1724,10 @@ type ListImagesResponse struct {
 	UnknownAttributes []string `protobuf:"bytes,3,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
 	// See SearchResponse.mistyped_attributes.
 	MistypedAttributes []string `protobuf:"bytes,4,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// For each field in the filter or the order, the number of images that lack it: see SearchResponse.missing_counts.
+	MissingCounts map[string]uint64 `protobuf:"bytes,5,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListImagesResponse) Reset() {
@@ -1773,6 +1784,13 @@ func (x *ListImagesResponse) GetUnknownAttributes() []string {
 func (x *ListImagesResponse) GetMistypedAttributes() []string {
 	if x != nil {
 		return x.MistypedAttributes
+	}
+	return nil
+}
+
+func (x *ListImagesResponse) GetMissingCounts() map[string]uint64 {
+	if x != nil {
+		return x.MissingCounts
 	}
 	return nil
 }
@@ -1882,8 +1900,10 @@ type CountImagesResponse struct {
 	UnknownAttributes []string `protobuf:"bytes,3,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
 	// See SearchResponse.mistyped_attributes.
 	MistypedAttributes []string `protobuf:"bytes,4,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// For each field in the filter or the counted attributes, the number of images that lack it: see SearchResponse.missing_counts.
+	MissingCounts map[string]uint64 `protobuf:"bytes,5,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CountImagesResponse) Reset() {
@@ -1940,6 +1960,13 @@ func (x *CountImagesResponse) GetUnknownAttributes() []string {
 func (x *CountImagesResponse) GetMistypedAttributes() []string {
 	if x != nil {
 		return x.MistypedAttributes
+	}
+	return nil
+}
+
+func (x *CountImagesResponse) GetMissingCounts() map[string]uint64 {
+	if x != nil {
+		return x.MissingCounts
 	}
 	return nil
 }
@@ -2149,8 +2176,10 @@ type DeleteMatchingImagesResponse struct {
 	CollectionUid uint64 `protobuf:"varint,2,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
 	// See ListImagesResponse.unknown_attributes.
 	UnknownAttributes []string `protobuf:"bytes,3,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// For each field in the filter, the number of images that lacked it when the request arrived. The job may pass them over.
+	MissingCounts map[string]uint64 `protobuf:"bytes,4,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeleteMatchingImagesResponse) Reset() {
@@ -2200,6 +2229,13 @@ func (x *DeleteMatchingImagesResponse) GetCollectionUid() uint64 {
 func (x *DeleteMatchingImagesResponse) GetUnknownAttributes() []string {
 	if x != nil {
 		return x.UnknownAttributes
+	}
+	return nil
+}
+
+func (x *DeleteMatchingImagesResponse) GetMissingCounts() map[string]uint64 {
+	if x != nil {
+		return x.MissingCounts
 	}
 	return nil
 }
@@ -2314,11 +2350,15 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"request_id\x18\b \x01(\tR\trequestId\x1aO\n" +
 	"\bSetEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
-	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"\x94\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"\xb7\x02\n" +
 	"\x1cUpdateMatchingImagesResponse\x12\x1e\n" +
 	"\x03job\x18\x01 \x01(\v2\f.omma.v1.JobR\x03job\x12%\n" +
 	"\x0ecollection_uid\x18\x02 \x01(\x04R\rcollectionUid\x12-\n" +
-	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes\"\x93\x02\n" +
+	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes\x12_\n" +
+	"\x0emissing_counts\x18\x04 \x03(\v28.omma.v1.UpdateMatchingImagesResponse.MissingCountsEntryR\rmissingCounts\x1a@\n" +
+	"\x12MissingCountsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x93\x02\n" +
 	"\x0fGetImageRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2381,12 +2421,16 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"descending\x18\x02 \x01(\bR\n" +
 	"descending\x12$\n" +
 	"\x0eby_create_time\x18\x03 \x01(\bR\fbyCreateTime\x12\x1a\n" +
-	"\bshuffled\x18\x04 \x01(\bR\bshuffled\"\xc4\x01\n" +
+	"\bshuffled\x18\x04 \x01(\bR\bshuffled\"\xdd\x02\n" +
 	"\x12ListImagesResponse\x12&\n" +
 	"\x06images\x18\x01 \x03(\v2\x0e.omma.v1.ImageR\x06images\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12-\n" +
 	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes\x12/\n" +
-	"\x13mistyped_attributes\x18\x04 \x03(\tR\x12mistypedAttributes\"\xbb\x02\n" +
+	"\x13mistyped_attributes\x18\x04 \x03(\tR\x12mistypedAttributes\x12U\n" +
+	"\x0emissing_counts\x18\x05 \x03(\v2..omma.v1.ListImagesResponse.MissingCountsEntryR\rmissingCounts\x1a@\n" +
+	"\x12MissingCountsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xbb\x02\n" +
 	"\x12CountImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2399,7 +2443,7 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"max_values\x18\x04 \x01(\rR\tmaxValues\x126\n" +
 	"\vconsistency\x18\x05 \x01(\x0e2\x14.omma.v1.ConsistencyR\vconsistency\x12<\n" +
 	"\x0esession_tokens\x18\x06 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\x12'\n" +
-	"\x06period\x18\a \x01(\x0e2\x0f.omma.v1.PeriodR\x06period\"\xd0\x01\n" +
+	"\x06period\x18\a \x01(\x0e2\x0f.omma.v1.PeriodR\x06period\"\xea\x02\n" +
 	"\x13CountImagesResponse\x12\x1f\n" +
 	"\vimage_count\x18\x01 \x01(\x04R\n" +
 	"imageCount\x128\n" +
@@ -2407,7 +2451,11 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"attributes\x18\x02 \x03(\v2\x18.omma.v1.AttributeCountsR\n" +
 	"attributes\x12-\n" +
 	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes\x12/\n" +
-	"\x13mistyped_attributes\x18\x04 \x03(\tR\x12mistypedAttributes\"z\n" +
+	"\x13mistyped_attributes\x18\x04 \x03(\tR\x12mistypedAttributes\x12V\n" +
+	"\x0emissing_counts\x18\x05 \x03(\v2/.omma.v1.CountImagesResponse.MissingCountsEntryR\rmissingCounts\x1a@\n" +
+	"\x12MissingCountsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"z\n" +
 	"\x0fAttributeCounts\x12\x1c\n" +
 	"\tattribute\x18\x01 \x01(\tR\tattribute\x12+\n" +
 	"\x06values\x18\x02 \x03(\v2\x13.omma.v1.ValueCountR\x06values\x12\x1c\n" +
@@ -2425,11 +2473,15 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x18allow_unknown_attributes\x18\x03 \x01(\bR\x16allowUnknownAttributes\x12%\n" +
 	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x05 \x01(\tR\trequestId\"\x94\x01\n" +
+	"request_id\x18\x05 \x01(\tR\trequestId\"\xb7\x02\n" +
 	"\x1cDeleteMatchingImagesResponse\x12\x1e\n" +
 	"\x03job\x18\x01 \x01(\v2\f.omma.v1.JobR\x03job\x12%\n" +
 	"\x0ecollection_uid\x18\x02 \x01(\x04R\rcollectionUid\x12-\n" +
-	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes*r\n" +
+	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes\x12_\n" +
+	"\x0emissing_counts\x18\x04 \x03(\v28.omma.v1.DeleteMatchingImagesResponse.MissingCountsEntryR\rmissingCounts\x1a@\n" +
+	"\x12MissingCountsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01*r\n" +
 	"\tPutEffect\x12\x1a\n" +
 	"\x16PUT_EFFECT_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12PUT_EFFECT_CREATED\x10\x01\x12\x17\n" +
@@ -2467,7 +2519,7 @@ func file_omma_v1_image_service_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_image_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_omma_v1_image_service_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_omma_v1_image_service_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_omma_v1_image_service_proto_goTypes = []any{
 	(PutEffect)(0),                       // 0: omma.v1.PutEffect
 	(Period)(0),                          // 1: omma.v1.Period
@@ -2503,95 +2555,103 @@ var file_omma_v1_image_service_proto_goTypes = []any{
 	nil,                                  // 31: omma.v1.AttributeUpdate.SetEntry
 	nil,                                  // 32: omma.v1.AttributeUpdate.FileAttributesEntry
 	nil,                                  // 33: omma.v1.UpdateMatchingImagesRequest.SetEntry
-	nil,                                  // 34: omma.v1.DeleteImagesRequest.IfMatchEntry
-	(*Embedding)(nil),                    // 35: omma.v1.Embedding
-	(*BoundingBox)(nil),                  // 36: omma.v1.BoundingBox
-	(*Status)(nil),                       // 37: omma.v1.Status
-	(*Duplicate)(nil),                    // 38: omma.v1.Duplicate
-	(*SessionToken)(nil),                 // 39: omma.v1.SessionToken
-	(*Filter)(nil),                       // 40: omma.v1.Filter
-	(*Job)(nil),                          // 41: omma.v1.Job
-	(Consistency)(0),                     // 42: omma.v1.Consistency
-	(*Image)(nil),                        // 43: omma.v1.Image
-	(*AttributeValue)(nil),               // 44: omma.v1.AttributeValue
+	nil,                                  // 34: omma.v1.UpdateMatchingImagesResponse.MissingCountsEntry
+	nil,                                  // 35: omma.v1.DeleteImagesRequest.IfMatchEntry
+	nil,                                  // 36: omma.v1.ListImagesResponse.MissingCountsEntry
+	nil,                                  // 37: omma.v1.CountImagesResponse.MissingCountsEntry
+	nil,                                  // 38: omma.v1.DeleteMatchingImagesResponse.MissingCountsEntry
+	(*Embedding)(nil),                    // 39: omma.v1.Embedding
+	(*BoundingBox)(nil),                  // 40: omma.v1.BoundingBox
+	(*Status)(nil),                       // 41: omma.v1.Status
+	(*Duplicate)(nil),                    // 42: omma.v1.Duplicate
+	(*SessionToken)(nil),                 // 43: omma.v1.SessionToken
+	(*Filter)(nil),                       // 44: omma.v1.Filter
+	(*Job)(nil),                          // 45: omma.v1.Job
+	(Consistency)(0),                     // 46: omma.v1.Consistency
+	(*Image)(nil),                        // 47: omma.v1.Image
+	(*AttributeValue)(nil),               // 48: omma.v1.AttributeValue
 }
 var file_omma_v1_image_service_proto_depIdxs = []int32{
-	35, // 0: omma.v1.NewImage.embedding:type_name -> omma.v1.Embedding
+	39, // 0: omma.v1.NewImage.embedding:type_name -> omma.v1.Embedding
 	28, // 1: omma.v1.NewImage.attributes:type_name -> omma.v1.NewImage.AttributesEntry
 	29, // 2: omma.v1.NewImage.embeddings:type_name -> omma.v1.NewImage.EmbeddingsEntry
 	30, // 3: omma.v1.NewImage.file_attributes:type_name -> omma.v1.NewImage.FileAttributesEntry
-	36, // 4: omma.v1.NewImage.boxes:type_name -> omma.v1.BoundingBox
+	40, // 4: omma.v1.NewImage.boxes:type_name -> omma.v1.BoundingBox
 	0,  // 5: omma.v1.PutResult.effect:type_name -> omma.v1.PutEffect
-	37, // 6: omma.v1.PutResult.error:type_name -> omma.v1.Status
-	38, // 7: omma.v1.PutResult.duplicates:type_name -> omma.v1.Duplicate
+	41, // 6: omma.v1.PutResult.error:type_name -> omma.v1.Status
+	42, // 7: omma.v1.PutResult.duplicates:type_name -> omma.v1.Duplicate
 	2,  // 8: omma.v1.PutImagesRequest.images:type_name -> omma.v1.NewImage
 	3,  // 9: omma.v1.PutImagesResponse.results:type_name -> omma.v1.PutResult
-	39, // 10: omma.v1.PutImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	43, // 10: omma.v1.PutImagesResponse.session_token:type_name -> omma.v1.SessionToken
 	2,  // 11: omma.v1.IngestImagesRequest.image:type_name -> omma.v1.NewImage
 	3,  // 12: omma.v1.IngestImagesResponse.result:type_name -> omma.v1.PutResult
-	39, // 13: omma.v1.IngestImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	43, // 13: omma.v1.IngestImagesResponse.session_token:type_name -> omma.v1.SessionToken
 	31, // 14: omma.v1.AttributeUpdate.set:type_name -> omma.v1.AttributeUpdate.SetEntry
-	40, // 15: omma.v1.AttributeUpdate.condition:type_name -> omma.v1.Filter
+	44, // 15: omma.v1.AttributeUpdate.condition:type_name -> omma.v1.Filter
 	32, // 16: omma.v1.AttributeUpdate.file_attributes:type_name -> omma.v1.AttributeUpdate.FileAttributesEntry
 	8,  // 17: omma.v1.UpdateAttributesRequest.updates:type_name -> omma.v1.AttributeUpdate
 	3,  // 18: omma.v1.UpdateAttributesResponse.results:type_name -> omma.v1.PutResult
-	39, // 19: omma.v1.UpdateAttributesResponse.session_token:type_name -> omma.v1.SessionToken
-	40, // 20: omma.v1.UpdateMatchingImagesRequest.filter:type_name -> omma.v1.Filter
+	43, // 19: omma.v1.UpdateAttributesResponse.session_token:type_name -> omma.v1.SessionToken
+	44, // 20: omma.v1.UpdateMatchingImagesRequest.filter:type_name -> omma.v1.Filter
 	33, // 21: omma.v1.UpdateMatchingImagesRequest.set:type_name -> omma.v1.UpdateMatchingImagesRequest.SetEntry
-	41, // 22: omma.v1.UpdateMatchingImagesResponse.job:type_name -> omma.v1.Job
-	42, // 23: omma.v1.GetImageRequest.consistency:type_name -> omma.v1.Consistency
-	39, // 24: omma.v1.GetImageRequest.session_tokens:type_name -> omma.v1.SessionToken
-	43, // 25: omma.v1.GetImageResponse.image:type_name -> omma.v1.Image
-	42, // 26: omma.v1.BatchGetImagesRequest.consistency:type_name -> omma.v1.Consistency
-	39, // 27: omma.v1.BatchGetImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	43, // 28: omma.v1.BatchGetImagesResponse.images:type_name -> omma.v1.Image
-	34, // 29: omma.v1.DeleteImagesRequest.if_match:type_name -> omma.v1.DeleteImagesRequest.IfMatchEntry
-	39, // 30: omma.v1.DeleteImagesResponse.session_token:type_name -> omma.v1.SessionToken
-	40, // 31: omma.v1.ListImagesRequest.filter:type_name -> omma.v1.Filter
-	20, // 32: omma.v1.ListImagesRequest.order:type_name -> omma.v1.ImageOrder
-	42, // 33: omma.v1.ListImagesRequest.consistency:type_name -> omma.v1.Consistency
-	39, // 34: omma.v1.ListImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	43, // 35: omma.v1.ListImagesResponse.images:type_name -> omma.v1.Image
-	40, // 36: omma.v1.CountImagesRequest.filter:type_name -> omma.v1.Filter
-	42, // 37: omma.v1.CountImagesRequest.consistency:type_name -> omma.v1.Consistency
-	39, // 38: omma.v1.CountImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	1,  // 39: omma.v1.CountImagesRequest.period:type_name -> omma.v1.Period
-	24, // 40: omma.v1.CountImagesResponse.attributes:type_name -> omma.v1.AttributeCounts
-	25, // 41: omma.v1.AttributeCounts.values:type_name -> omma.v1.ValueCount
-	44, // 42: omma.v1.ValueCount.value:type_name -> omma.v1.AttributeValue
-	40, // 43: omma.v1.DeleteMatchingImagesRequest.filter:type_name -> omma.v1.Filter
-	41, // 44: omma.v1.DeleteMatchingImagesResponse.job:type_name -> omma.v1.Job
-	44, // 45: omma.v1.NewImage.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	35, // 46: omma.v1.NewImage.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
-	44, // 47: omma.v1.NewImage.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	44, // 48: omma.v1.AttributeUpdate.SetEntry.value:type_name -> omma.v1.AttributeValue
-	44, // 49: omma.v1.AttributeUpdate.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	44, // 50: omma.v1.UpdateMatchingImagesRequest.SetEntry.value:type_name -> omma.v1.AttributeValue
-	4,  // 51: omma.v1.ImageService.PutImages:input_type -> omma.v1.PutImagesRequest
-	6,  // 52: omma.v1.ImageService.IngestImages:input_type -> omma.v1.IngestImagesRequest
-	9,  // 53: omma.v1.ImageService.UpdateAttributes:input_type -> omma.v1.UpdateAttributesRequest
-	11, // 54: omma.v1.ImageService.UpdateMatchingImages:input_type -> omma.v1.UpdateMatchingImagesRequest
-	13, // 55: omma.v1.ImageService.GetImage:input_type -> omma.v1.GetImageRequest
-	15, // 56: omma.v1.ImageService.BatchGetImages:input_type -> omma.v1.BatchGetImagesRequest
-	17, // 57: omma.v1.ImageService.DeleteImages:input_type -> omma.v1.DeleteImagesRequest
-	19, // 58: omma.v1.ImageService.ListImages:input_type -> omma.v1.ListImagesRequest
-	22, // 59: omma.v1.ImageService.CountImages:input_type -> omma.v1.CountImagesRequest
-	26, // 60: omma.v1.ImageService.DeleteMatchingImages:input_type -> omma.v1.DeleteMatchingImagesRequest
-	5,  // 61: omma.v1.ImageService.PutImages:output_type -> omma.v1.PutImagesResponse
-	7,  // 62: omma.v1.ImageService.IngestImages:output_type -> omma.v1.IngestImagesResponse
-	10, // 63: omma.v1.ImageService.UpdateAttributes:output_type -> omma.v1.UpdateAttributesResponse
-	12, // 64: omma.v1.ImageService.UpdateMatchingImages:output_type -> omma.v1.UpdateMatchingImagesResponse
-	14, // 65: omma.v1.ImageService.GetImage:output_type -> omma.v1.GetImageResponse
-	16, // 66: omma.v1.ImageService.BatchGetImages:output_type -> omma.v1.BatchGetImagesResponse
-	18, // 67: omma.v1.ImageService.DeleteImages:output_type -> omma.v1.DeleteImagesResponse
-	21, // 68: omma.v1.ImageService.ListImages:output_type -> omma.v1.ListImagesResponse
-	23, // 69: omma.v1.ImageService.CountImages:output_type -> omma.v1.CountImagesResponse
-	27, // 70: omma.v1.ImageService.DeleteMatchingImages:output_type -> omma.v1.DeleteMatchingImagesResponse
-	61, // [61:71] is the sub-list for method output_type
-	51, // [51:61] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	45, // 22: omma.v1.UpdateMatchingImagesResponse.job:type_name -> omma.v1.Job
+	34, // 23: omma.v1.UpdateMatchingImagesResponse.missing_counts:type_name -> omma.v1.UpdateMatchingImagesResponse.MissingCountsEntry
+	46, // 24: omma.v1.GetImageRequest.consistency:type_name -> omma.v1.Consistency
+	43, // 25: omma.v1.GetImageRequest.session_tokens:type_name -> omma.v1.SessionToken
+	47, // 26: omma.v1.GetImageResponse.image:type_name -> omma.v1.Image
+	46, // 27: omma.v1.BatchGetImagesRequest.consistency:type_name -> omma.v1.Consistency
+	43, // 28: omma.v1.BatchGetImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	47, // 29: omma.v1.BatchGetImagesResponse.images:type_name -> omma.v1.Image
+	35, // 30: omma.v1.DeleteImagesRequest.if_match:type_name -> omma.v1.DeleteImagesRequest.IfMatchEntry
+	43, // 31: omma.v1.DeleteImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	44, // 32: omma.v1.ListImagesRequest.filter:type_name -> omma.v1.Filter
+	20, // 33: omma.v1.ListImagesRequest.order:type_name -> omma.v1.ImageOrder
+	46, // 34: omma.v1.ListImagesRequest.consistency:type_name -> omma.v1.Consistency
+	43, // 35: omma.v1.ListImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	47, // 36: omma.v1.ListImagesResponse.images:type_name -> omma.v1.Image
+	36, // 37: omma.v1.ListImagesResponse.missing_counts:type_name -> omma.v1.ListImagesResponse.MissingCountsEntry
+	44, // 38: omma.v1.CountImagesRequest.filter:type_name -> omma.v1.Filter
+	46, // 39: omma.v1.CountImagesRequest.consistency:type_name -> omma.v1.Consistency
+	43, // 40: omma.v1.CountImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	1,  // 41: omma.v1.CountImagesRequest.period:type_name -> omma.v1.Period
+	24, // 42: omma.v1.CountImagesResponse.attributes:type_name -> omma.v1.AttributeCounts
+	37, // 43: omma.v1.CountImagesResponse.missing_counts:type_name -> omma.v1.CountImagesResponse.MissingCountsEntry
+	25, // 44: omma.v1.AttributeCounts.values:type_name -> omma.v1.ValueCount
+	48, // 45: omma.v1.ValueCount.value:type_name -> omma.v1.AttributeValue
+	44, // 46: omma.v1.DeleteMatchingImagesRequest.filter:type_name -> omma.v1.Filter
+	45, // 47: omma.v1.DeleteMatchingImagesResponse.job:type_name -> omma.v1.Job
+	38, // 48: omma.v1.DeleteMatchingImagesResponse.missing_counts:type_name -> omma.v1.DeleteMatchingImagesResponse.MissingCountsEntry
+	48, // 49: omma.v1.NewImage.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	39, // 50: omma.v1.NewImage.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
+	48, // 51: omma.v1.NewImage.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	48, // 52: omma.v1.AttributeUpdate.SetEntry.value:type_name -> omma.v1.AttributeValue
+	48, // 53: omma.v1.AttributeUpdate.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	48, // 54: omma.v1.UpdateMatchingImagesRequest.SetEntry.value:type_name -> omma.v1.AttributeValue
+	4,  // 55: omma.v1.ImageService.PutImages:input_type -> omma.v1.PutImagesRequest
+	6,  // 56: omma.v1.ImageService.IngestImages:input_type -> omma.v1.IngestImagesRequest
+	9,  // 57: omma.v1.ImageService.UpdateAttributes:input_type -> omma.v1.UpdateAttributesRequest
+	11, // 58: omma.v1.ImageService.UpdateMatchingImages:input_type -> omma.v1.UpdateMatchingImagesRequest
+	13, // 59: omma.v1.ImageService.GetImage:input_type -> omma.v1.GetImageRequest
+	15, // 60: omma.v1.ImageService.BatchGetImages:input_type -> omma.v1.BatchGetImagesRequest
+	17, // 61: omma.v1.ImageService.DeleteImages:input_type -> omma.v1.DeleteImagesRequest
+	19, // 62: omma.v1.ImageService.ListImages:input_type -> omma.v1.ListImagesRequest
+	22, // 63: omma.v1.ImageService.CountImages:input_type -> omma.v1.CountImagesRequest
+	26, // 64: omma.v1.ImageService.DeleteMatchingImages:input_type -> omma.v1.DeleteMatchingImagesRequest
+	5,  // 65: omma.v1.ImageService.PutImages:output_type -> omma.v1.PutImagesResponse
+	7,  // 66: omma.v1.ImageService.IngestImages:output_type -> omma.v1.IngestImagesResponse
+	10, // 67: omma.v1.ImageService.UpdateAttributes:output_type -> omma.v1.UpdateAttributesResponse
+	12, // 68: omma.v1.ImageService.UpdateMatchingImages:output_type -> omma.v1.UpdateMatchingImagesResponse
+	14, // 69: omma.v1.ImageService.GetImage:output_type -> omma.v1.GetImageResponse
+	16, // 70: omma.v1.ImageService.BatchGetImages:output_type -> omma.v1.BatchGetImagesResponse
+	18, // 71: omma.v1.ImageService.DeleteImages:output_type -> omma.v1.DeleteImagesResponse
+	21, // 72: omma.v1.ImageService.ListImages:output_type -> omma.v1.ListImagesResponse
+	23, // 73: omma.v1.ImageService.CountImages:output_type -> omma.v1.CountImagesResponse
+	27, // 74: omma.v1.ImageService.DeleteMatchingImages:output_type -> omma.v1.DeleteMatchingImagesResponse
+	65, // [65:75] is the sub-list for method output_type
+	55, // [55:65] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_image_service_proto_init() }
@@ -2613,7 +2673,7 @@ func file_omma_v1_image_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_image_service_proto_rawDesc), len(file_omma_v1_image_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   33,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

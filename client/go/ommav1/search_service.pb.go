@@ -115,7 +115,8 @@ type Query struct {
 	Fields []*WeightedField `protobuf:"bytes,12,rep,name=fields,proto3" json:"fields,omitempty"`
 	// Only the best hit of each group of duplicates: see FindDuplicates. Cannot be combined with group_by.
 	CollapseDuplicates bool `protobuf:"varint,13,opt,name=collapse_duplicates,json=collapseDuplicates,proto3" json:"collapse_duplicates,omitempty"`
-	// Also find duplicates that were hidden: see DecideDuplicatesRequest.hide.
+	// Also returns hidden duplicates: see DecideDuplicatesRequest.hide. Otherwise a hidden image is left out if this query can find
+	// its kept copy: that copy satisfies the filter, and matches the same words of the query.
 	IncludeHidden bool `protobuf:"varint,14,opt,name=include_hidden,json=includeHidden,proto3" json:"include_hidden,omitempty"`
 	// Only this part of the picture or of the stored image is the query. A stored image needs its thumbnail for that. The best
 	// hits are reranked: see Hit.verified.
@@ -130,7 +131,10 @@ type Query struct {
 	TextWeight *float32 `protobuf:"fixed32,18,opt,name=text_weight,json=textWeight,proto3,oneof" json:"text_weight,omitempty"`
 	// For measuring recall: the index searches as if it had never had the stored image that is the first target. Otherwise its own
 	// links lead to its neighbours, which makes it an easier query than a new picture.
-	LeaveOneOut   bool `protobuf:"varint,19,opt,name=leave_one_out,json=leaveOneOut,proto3" json:"leave_one_out,omitempty"`
+	LeaveOneOut bool `protobuf:"varint,19,opt,name=leave_one_out,json=leaveOneOut,proto3" json:"leave_one_out,omitempty"`
+	// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the attribute taken. The result depends only
+	// on the text. A date in quotation marks stays text. SearchResponse.reading reports what was parsed.
+	ParseDates    bool `protobuf:"varint,20,opt,name=parse_dates,json=parseDates,proto3" json:"parse_dates,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -313,6 +317,13 @@ func (x *Query) GetLeaveOneOut() bool {
 	return false
 }
 
+func (x *Query) GetParseDates() bool {
+	if x != nil {
+		return x.ParseDates
+	}
+	return false
+}
+
 type isQuery_Target interface {
 	isQuery_Target()
 }
@@ -335,7 +346,7 @@ type Query_ImageId struct {
 type Query_Text struct {
 	// What the images show, what is written in them or what they are called, such as "a red bicycle" or "IMG_0417": up to 1000
 	// bytes. Fields whose models take no words are left out; FAILED_PRECONDITION if none is left, and no text of an image matches.
-	// In a search, a date among the words becomes a filter: see Reading.
+	// A date among the words is ordinary text, unless parse_dates is set.
 	Text string `protobuf:"bytes,7,opt,name=text,proto3,oneof"`
 }
 
@@ -717,8 +728,9 @@ type SearchResponse struct {
 	UnknownAttributes []string `protobuf:"bytes,5,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
 	// Names of the fields that were compared.
 	Fields []string `protobuf:"bytes,6,rep,name=fields,proto3" json:"fields,omitempty"`
-	// For each field that the search has used, also regions, the number of images that lack it, if any do. The search could
-	// not find them by that field. May be too high while slots move.
+	// For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
+	// for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
+	// incomplete if this is not empty. The counts may be too high while slots move.
 	MissingCounts map[string]uint64 `protobuf:"bytes,7,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Empty if there are no more hits. A full page always has one, so the last page may be empty. It does not expire, any coordinator
 	// takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
@@ -728,7 +740,7 @@ type SearchResponse struct {
 	// Attributes that have a value of the filter, but as a number instead of a string or the other way round, as with "price = '8'".
 	// Only set if no image satisfies the filter.
 	MistypedAttributes []string `protobuf:"bytes,10,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
-	// Absent if the words have neither a date nor a negation.
+	// Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates.
 	Reading       *Reading `protobuf:"bytes,11,opt,name=reading,proto3" json:"reading,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -841,17 +853,18 @@ func (x *SearchResponse) GetReading() *Reading {
 	return nil
 }
 
-// What the words of a query say beside what pictures show. Words in quotation marks are neither a date nor a negation.
+// The date and the negation that were found in the text of a query. Text in quotation marks is neither.
 type Reading struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01".
+	// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". Empty without Query.parse_dates.
 	Date string `protobuf:"bytes,1,opt,name=date,proto3" json:"date,omitempty"`
-	// The filter on the attribute taken that they have become, as a text. Empty if no image is of that time: they have stayed words.
-	// Images with these words in one of their texts pass, too.
+	// The filter on the attribute taken that the date has become, in the filter language. Images that have the words of the date in
+	// one of their texts also pass.
 	Filter string `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
-	// With a filter: the words that are left. If the query has nothing else, all images of that time are hits, with the score 1.
+	// The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1.
 	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
-	// What follows "without", "no", "not" or "except". Models find just that, so give it as a term with a negative weight instead.
+	// The words after "without", "no", "not" or "except". Models ignore negations, so pass these words as a term with a negative
+	// weight instead. Reporting them does not change the search.
 	Negated       string `protobuf:"bytes,4,opt,name=negated,proto3" json:"negated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1934,7 +1947,7 @@ var File_omma_v1_search_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\x9b\x06\n" +
+	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xbc\x06\n" +
 	"\x05Query\x12\x1a\n" +
 	"\apicture\x18\x01 \x01(\fH\x00R\apicture\x122\n" +
 	"\tembedding\x18\x02 \x01(\v2\x12.omma.v1.EmbeddingH\x00R\tembedding\x12\x1b\n" +
@@ -1956,7 +1969,9 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\tdiversity\x18\x11 \x01(\x02H\x04R\tdiversity\x88\x01\x01\x12$\n" +
 	"\vtext_weight\x18\x12 \x01(\x02H\x05R\n" +
 	"textWeight\x88\x01\x01\x12\"\n" +
-	"\rleave_one_out\x18\x13 \x01(\bR\vleaveOneOutB\b\n" +
+	"\rleave_one_out\x18\x13 \x01(\bR\vleaveOneOut\x12\x1f\n" +
+	"\vparse_dates\x18\x14 \x01(\bR\n" +
+	"parseDatesB\b\n" +
 	"\x06targetB\f\n" +
 	"\n" +
 	"_min_scoreB\v\n" +

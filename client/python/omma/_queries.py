@@ -73,6 +73,7 @@ class Query(TypedDict, total=False):
     include_hidden: bool
     without_regions: bool
     text_weight: float
+    parse_dates: bool
     accuracy: float
 
 
@@ -103,6 +104,7 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
         include_hidden=bool(options.get("include_hidden")),
         without_regions=bool(options.get("without_regions")),
         text_weight=options.get("text_weight"),
+        parse_dates=bool(options.get("parse_dates")),
         accuracy=options.get("accuracy"),
         fields=_to_fields(options.get("fields", ())),
     )

@@ -330,7 +330,7 @@ class Hits(Gallery[Hit]):
     unknown_words: tuple[str, ...] = ()
     """Words of the query that the model does not know. They were ignored."""
     date_filter: str = ""
-    """The filter that a date among the words has become, as in `text="dog 2019"`. In quotation marks, a date stays words."""
+    """The filter that `parse_dates=True` has made of a date in the query text, such as `text="dog 2019"`."""
     negated: str = ""
     """What follows "without" or "no" among the words. Models find just that, so give it a negative weight instead."""
     complete: bool = True

@@ -233,10 +233,13 @@ def test_misspelled_attributes_are_said(photos: omma.Collection) -> None:
     assert photos.count("colour = 'blue'") == 0
 
 
-def test_a_date_among_the_words_is_a_filter(photos: omma.Collection) -> None:
+def test_a_date_in_the_text_is_a_filter_only_on_request(photos: omma.Collection) -> None:
     for year in (2019, 2020):
         photos.put(str(year), draw(year), {"taken": datetime(year, 7, 1, tzinfo=UTC)})
-    hits = photos.search(text="July 2019")
+    with pytest.warns(UserWarning, match="july"):
+        literal = photos.search(text="a dog July 2019")
+    assert (len(literal), literal.date_filter) == (2, "")
+    hits = photos.search(text="July 2019", parse_dates=True)
     assert ([hit.id for hit in hits], hits.date_filter) == (["2019"], "taken >= 2019-07-01 and taken <= 2019-07-31")
     assert "the filter taken" in hits._repr_html_()
 

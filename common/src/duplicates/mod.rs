@@ -2,9 +2,9 @@
 
 mod extras;
 mod file;
+pub mod hidden;
 mod merits;
 pub mod relation;
-pub mod stand_ins;
 pub mod state;
 
 pub use extras::{description_count, extras};

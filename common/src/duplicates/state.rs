@@ -18,7 +18,7 @@ pub const GROUP: &str = "omma.duplicates.group";
 pub const KIND: &str = "omma.duplicates.kind";
 /// Of a representative: the kinds of the other images of its group.
 pub const KINDS: &str = "omma.duplicates.kinds";
-/// The image is marked as hidden. Whether it is, [`super::stand_ins`] says.
+/// The image is marked as hidden. [`super::hidden`] decides whether it actually is.
 pub const HIDDEN: &str = "omma.duplicates.hidden";
 /// Of a hidden image: the [`PICTURE`] that it refers to.
 pub const STAND_IN: &str = "omma.duplicates.stand_in";

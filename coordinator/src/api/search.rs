@@ -109,6 +109,14 @@ pub(super) async fn search_many(
         if error.is_none()
             && let Some(found) = found.next()
         {
+            // A text that no model encodes and no image matches fails only its own query.
+            if let Some(refusal) = &found.refusal {
+                results.push(pb::BatchSearchResult {
+                    response: None,
+                    error: Some(refusal.to_rpc_status()),
+                });
+                continue;
+            }
             let before = room;
             let page = found
                 .page(

@@ -50,6 +50,8 @@ struct JsonQuery {
     diversity: Option<f32>,
     /// How much it counts that the texts of an image have the query's words: 0 to 100. Absent: 1.
     text_weight: Option<f32>,
+    /// Turns a date in the query text, such as "in March 2022", into a filter on `taken`.
+    parse_dates: bool,
     /// An attribute. Each of its values gets at most `group_size` hits.
     group_by: Option<String>,
     /// 1 to 1000; 0 means 1.
@@ -178,6 +180,7 @@ impl JsonQuery {
             accuracy: self.accuracy.or(other.accuracy),
             diversity: self.diversity.or(other.diversity),
             text_weight: self.text_weight.or(other.text_weight),
+            parse_dates: self.parse_dates || other.parse_dates,
             group_by: self.group_by.or(other.group_by),
             group_size: if self.group_size == 0 {
                 other.group_size
@@ -242,6 +245,7 @@ impl JsonQuery {
             accuracy: self.accuracy,
             diversity: self.diversity,
             text_weight: self.text_weight,
+            parse_dates: self.parse_dates,
             filter: self.filter,
             group_by,
             collapse_duplicates: self.collapse_duplicates,

@@ -12,6 +12,7 @@ use omma_proto::v1 as pb;
 use omma_proto::v1::attribute_value::Kind;
 
 use super::hidden;
+use super::missing::{MissingCounts, fields_used_by};
 use crate::router::GroupReader;
 
 /// Counts the images that satisfy a filter, and how many of them have each value of some attributes.
@@ -24,7 +25,7 @@ pub(crate) async fn count(
     count_by(reader, filter, attributes, pb::Period::Unspecified, max_values).await
 }
 
-/// The same, with each time as the beginning of its `period`.
+/// Counts like [`count`], but rounds each timestamp down to the start of its `period`.
 pub(crate) async fn count_by(
     reader: GroupReader<'_>,
     filter: Option<&pb::Filter>,
@@ -60,21 +61,34 @@ async fn count_stored(
         period: period.into(),
         ..Default::default()
     };
-    let counts = reader.all(&request, false);
-    let counts = counts
-        .await?
-        .into_iter()
-        .map(|(_, counts)| counts)
-        .collect::<Result<Vec<_>, _>>()?;
-    let of = |(i, name): (usize, &String)| {
+    let counts = reader.all_or_fail(&request).await?;
+
+    let mut missing = MissingCounts::default();
+    for group in &counts {
+        missing.add(&group.missing_counts);
+    }
+    let fields = fields_used_by(reader.collection.schema(), request.filter.as_ref(), attributes);
+    let merge_attribute = |(i, name): (usize, &String)| {
         let parts = counts.iter().filter_map(|count| count.attributes.get(i));
         merge_values(name, parts, max_values)
     };
     Ok(pb::CountImagesResponse {
         image_count: counts.iter().map(|count| count.image_count).sum(),
-        attributes: attributes.iter().enumerate().map(of).collect(),
+        attributes: attributes.iter().enumerate().map(merge_attribute).collect(),
+        missing_counts: missing.by_name(&fields),
         ..Default::default()
     })
+}
+
+/// For each field that `filter` uses, counts the images that lack it. Sends no request if the filter uses no field.
+pub(crate) async fn missing_counts(
+    reader: GroupReader<'_>,
+    filter: Option<&pb::Filter>,
+) -> Result<BTreeMap<String, u64>, ApiError> {
+    if fields_used_by(reader.collection.schema(), filter, []).is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    Ok(count(reader, filter, &[], 0).await?.missing_counts)
 }
 
 fn merge_values<'a>(

@@ -1,5 +1,6 @@
 //! Lists images by filter.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use omma_proto::internal::v1::{self as node, GroupImage};
 use omma_proto::v1::{self as pb, Filter};
 use prost::Message;
 
+use super::missing::{MissingCounts, fields_used_by};
 use super::unknown_attributes::Hints;
 use super::{hidden, pages, unknown_attributes};
 use crate::access::Scope;
@@ -26,11 +28,13 @@ const NAME_BYTES: usize = 96;
 
 /// A page of images.
 pub(crate) struct Page {
-    /// That of the first page.
+    /// The collection that the first page was read from.
     pub(crate) collection: Arc<Collection>,
     pub(crate) images: Vec<GroupImage>,
     pub(crate) next_page_token: String,
     pub(crate) hints: Hints,
+    /// See `ListImagesResponse.missing_counts`.
+    pub(crate) missing_counts: BTreeMap<String, u64>,
 }
 
 /// Checks a request, and reads its page. The images have the values of the `fields` of the page's collection.
@@ -101,7 +105,20 @@ pub(crate) async fn page(
         field_ids: fields(collection.schema()),
         ..Default::default()
     };
-    let (images, next) = read(reader, &wanted).await?;
+    let group_pages = reader.all_or_fail(&wanted).await?;
+
+    let mut missing = MissingCounts::default();
+    for page in &group_pages {
+        missing.add(&page.missing_counts);
+    }
+    let sort_attribute = request.order.as_ref().map(|order| &order.attribute);
+    let missing_counts = missing.by_name(&fields_used_by(
+        collection.schema(),
+        wanted.filter.as_ref(),
+        sort_attribute,
+    ));
+
+    let (images, next) = merge_pages(group_pages, count);
     let next_page_token = next
         .map(|next| token_after(request, &collection, &next))
         .unwrap_or_default();
@@ -115,6 +132,7 @@ pub(crate) async fn page(
         images,
         next_page_token,
         hints,
+        missing_counts,
     })
 }
 
@@ -158,12 +176,7 @@ pub(crate) async fn read(
     reader: GroupReader<'_>,
     request: &node::ListGroupRequest,
 ) -> Result<(Vec<GroupImage>, Option<Bytes>), ApiError> {
-    let pages = reader
-        .all(request, false)
-        .await?
-        .into_iter()
-        .map(|(_, page)| page)
-        .collect::<Result<_, _>>()?;
+    let pages = reader.all_or_fail(request).await?;
     Ok(merge_pages(pages, request.count as usize))
 }
 
@@ -248,7 +261,7 @@ mod tests {
                         image: Some(GroupImage { id: id.to_string(), ..Default::default() }),
                         sort_key: id.to_be_bytes().to_vec().into(),
                     });
-                    node::ListGroupResponse { images: images.collect(), more: taken < behind.len() }
+                    node::ListGroupResponse { images: images.collect(), more: taken < behind.len(), ..Default::default() }
                 });
                 let (images, next) = merge_pages(pages.collect(), count);
                 prop_assert!(images.len() <= count);

@@ -5,5 +5,6 @@ pub(crate) mod count;
 pub(crate) mod get;
 pub(crate) mod hidden;
 pub(crate) mod list;
+pub(crate) mod missing;
 pub(crate) mod pages;
 pub(crate) mod unknown_attributes;

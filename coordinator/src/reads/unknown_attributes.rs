@@ -83,21 +83,6 @@ pub(crate) async fn find(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<St
     }
 }
 
-/// Whether some image satisfies `filter`; `None` if that cannot be found out soon.
-pub(crate) async fn has_any(reader: GroupReader<'_>, filter: Filter) -> Option<bool> {
-    Some(
-        image_count(
-            GroupReader {
-                context: &hurried(reader.context),
-                ..reader
-            },
-            Some(filter),
-        )
-        .await?
-            > 0,
-    )
-}
-
 async fn image_count(reader: GroupReader<'_>, filter: Option<Filter>) -> Option<u64> {
     Some(count(reader, filter.as_ref(), &[], 0).await.ok()?.image_count)
 }

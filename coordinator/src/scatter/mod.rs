@@ -6,4 +6,3 @@ pub(crate) mod freshness;
 pub(crate) mod hedge;
 pub(crate) mod replica;
 pub(crate) mod retry_budget;
-pub(crate) mod vacancies;

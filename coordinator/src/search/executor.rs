@@ -1,395 +1,168 @@
-//! Runs plans. Each group gets one call with all of them, and more for those that need further rounds.
+//! Executes plans: retrieves and merges the hits of all shard groups, and then runs each plan's stages.
 
-use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
-use std::vec::IntoIter;
+use std::collections::BTreeSet;
+use std::time::Instant;
 
 use futures::{StreamExt, TryStreamExt};
-use omma_common::duplicates::stand_ins::{Vacancies, asks_for_hidden, conditions_on_hidden};
 use omma_common::error::{ApiError, Reason};
-use omma_common::file_attributes::Attributes;
-use omma_common::ids::{FieldId, GroupId};
-use omma_common::limits::MAX_ATTRIBUTES;
-use omma_common::schema::Schema;
+use omma_common::ids::FieldId;
 use omma_common::schema::image::Parts;
-use omma_proto::internal::v1::{self as node, GroupHit, GroupHits, GroupQuery};
-use omma_proto::v1 as pb;
+use omma_proto::internal::v1::{GroupHits, GroupQuery, SearchGroupRequest};
 
-use super::Plan;
 use super::merge::Merge;
-use super::page::{Found, PageHit};
-use super::plan::Ranking;
-use super::words;
+use super::page::Found;
+use super::plan::{Ranking, Retrieval, StageContext, StageOutcome};
+use super::report::Report;
+use super::{Options, Plan, response};
 use crate::context::Context;
-use crate::metrics::PARTIAL;
-use crate::reads::{hidden, unknown_attributes};
-use crate::router::{Answers, GroupReader};
-use crate::scatter::coverage::{accept, coverage, time_for_groups};
-use crate::search::relevance::relevance;
-use crate::validate::{self, filter};
+use crate::router::GroupReader;
 
-/// Most plans whose stages run at once, for which thumbnails or embeddings are in memory.
-const STAGED_AT_ONCE: usize = 4;
-/// Hits that are grouped by more bytes of fingerprints take milliseconds to merge, so that happens outside the async workers.
-const MANY_GROUPED_BYTES: usize = 64 << 10;
+/// The maximum number of plans whose stages run concurrently. Stages hold thumbnails or embeddings in memory.
+const MAX_CONCURRENT_PLANS: usize = 4;
+/// The maximum number of retrievals for one plan: the first one, and those that its stages request.
+const MAX_RETRIEVALS: usize = 3;
+/// Merging grouped hits with more bytes of fingerprints than this takes milliseconds, so it runs outside the async workers.
+const MAX_INLINE_MERGE_BYTES: usize = 64 << 10;
 
-/// What a request asks for besides its queries.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Options<'a> {
-    pub(super) begun: Instant,
-    pub(crate) allow_partial: bool,
-    include_attributes: bool,
-    /// Empty: all.
-    attribute_names: &'a [String],
-    pub(super) include_thumbnail: bool,
-}
-
-impl<'a> Options<'a> {
-    /// Checks the fields with these names of a request that begins now.
-    pub(crate) fn new(
-        include_attributes: bool,
-        attribute_names: &'a [String],
-        include_thumbnail: bool,
-    ) -> Result<Self, ApiError> {
-        validate::at_most(
-            "attribute_names",
-            ["has", "entries"],
-            attribute_names.len(),
-            "attribute names",
-            MAX_ATTRIBUTES,
-        )?;
-        for (i, name) in attribute_names.iter().enumerate() {
-            validate::attribute_name(&format!("attribute_names[{i}]"), name)?;
-        }
-        let include_attributes = include_attributes || !attribute_names.is_empty();
-        Ok(Self {
-            begun: Instant::now(),
-            allow_partial: false,
-            include_attributes,
-            attribute_names,
-            include_thumbnail,
-        })
-    }
-
-    pub(super) fn chosen(self, mut attributes: Attributes) -> Attributes {
-        attributes.retain(|name, _| self.attribute_names.is_empty() || self.attribute_names.contains(name));
-        attributes
-    }
-}
-
-/// What the groups have said besides their hits.
-#[derive(Default)]
-struct Report {
-    /// Most groups that were asked in one round.
-    asked: usize,
-    /// The groups that did not answer in some round.
-    failures: Vec<(GroupId, ApiError)>,
-    /// Of the latest round: the number of images that lack each field, and the sum of the digests of the stand-ins.
-    missing_counts: BTreeMap<FieldId, u64>,
-    stand_ins_digest: u64,
-    has_hidden: bool,
-    /// The time of all rounds, and the part of it that merging has taken.
-    searching: Duration,
-    merging: Duration,
-}
-
-/// What each plan finds.
+/// Executes `plans`, and returns their results in the same order. The first retrieval sends all plans in one request per group.
+///
+/// # Errors
+/// Fails if a stage fails, or if a shard group fails and `options` does not allow partial results.
 pub(crate) async fn execute(
     reader: GroupReader<'_>,
     plans: &[Plan],
     options: Options<'_>,
 ) -> Result<Vec<Found>, ApiError> {
-    let known = reader.context.coordinator.vacancies.get(reader.collection.entry.uid);
-    let (mut rankings, mut report) = retrieve(reader, plans, options, &known.vacancies).await?;
-    let concerns_hidden = |plan: &Plan| !plan.include_hidden || plan.query.filter.as_ref().is_some_and(asks_for_hidden);
-    if report.has_hidden && report.stand_ins_digest != known.digest && plans.iter().any(concerns_hidden) {
-        let now = Box::pin(hidden::refresh(
-            GroupReader {
-                context: &for_groups(reader, options),
-                ..reader
-            },
-            options.allow_partial,
-        ))
-        .await?;
-        if now.vacancies != known.vacancies {
-            (rankings, report) = Box::pin(retrieve(reader, plans, options, &now.vacancies)).await?;
-        }
-    }
-    for (plan, ranking) in plans
+    let mut report = Report::new(options.allow_partial);
+    let retrievals: Vec<_> = plans.iter().map(|plan| (plan, plan.first_retrieval())).collect();
+    let rankings = retrieve(reader, options, retrievals, &mut report).await?;
+
+    let pending: Vec<_> = plans
         .iter()
-        .zip(&mut rankings)
-        .filter(|(plan, _)| report.has_hidden && !plan.include_hidden)
-    {
-        let asking = GroupReader {
-            context: &for_groups(reader, options),
-            ..reader
+        .zip(rankings)
+        .map(|(plan, ranking)| finish_plan(reader, options, plan, ranking, report.clone()))
+        .collect();
+    let mut results: Vec<Found> = futures::stream::iter(pending)
+        .buffered(MAX_CONCURRENT_PLANS)
+        .try_collect()
+        .await?;
+
+    if report.is_complete() && results.iter().any(|found| found.hits.is_empty()) {
+        Box::pin(response::explain_empty(reader, plans, &mut results)).await;
+    }
+    Ok(results)
+}
+
+/// Runs the stages of a plan. If one of them requests another retrieval, all stages start again with its hits.
+async fn finish_plan(
+    reader: GroupReader<'_>,
+    options: Options<'_>,
+    plan: &Plan,
+    mut ranking: Ranking,
+    mut report: Report,
+) -> Result<Found, ApiError> {
+    for attempt in 1..=MAX_RETRIEVALS {
+        let mut context = StageContext {
+            reader,
+            options,
+            plan,
+            attempt,
+            report: &mut report,
         };
-        let within = hidden::within(
-            asking,
-            plan.query.filter.as_ref(),
-            words::of(plan),
-            options.allow_partial,
-        );
-        if let Some(within) = Box::pin(within).await? {
-            let within = within.union(
-                &reader
-                    .context
-                    .coordinator
-                    .vacancies
-                    .get(reader.collection.entry.uid)
-                    .vacancies,
-            );
-            let again = Box::pin(retrieve(reader, std::slice::from_ref(plan), options, &within))
-                .await?
-                .0;
-            again.into_iter().for_each(|found| *ranking = found);
+        let StageOutcome::Retrieve(retrieval) = run_stages(&mut context, &mut ranking).await? else {
+            ranking.hits.truncate(plan.k);
+            return Ok(response::build(
+                reader.collection.schema(),
+                plan,
+                ranking,
+                &report,
+                options,
+            ));
+        };
+
+        let mut rankings = Box::pin(retrieve(reader, options, vec![(plan, retrieval)], &mut report)).await?;
+        ranking = rankings.pop().unwrap_or_default();
+    }
+
+    let message = format!("a search stage requested more than {MAX_RETRIEVALS} retrievals");
+    Err(ApiError::new(Reason::Internal, message))
+}
+
+async fn run_stages(context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
+    let plan = context.plan;
+    for stage in &plan.stages {
+        if let StageOutcome::Retrieve(retrieval) = stage.run(context, ranking).await? {
+            return Ok(StageOutcome::Retrieve(retrieval));
         }
     }
-    let staged = Vec::from_iter(
-        plans
-            .iter()
-            .zip(&mut rankings)
-            .map(|(plan, ranking)| run_stages(reader, plan, ranking)),
-    );
-    futures::stream::iter(staged)
-        .buffer_unordered(STAGED_AT_ONCE)
-        .try_collect::<()>()
-        .await?;
-    let respond = |(plan, ranking)| response(reader.collection.schema(), plan, ranking, &report, options);
-    let mut responses = Vec::from_iter(plans.iter().zip(rankings).map(respond));
-    if report.failures.is_empty() && responses.iter().any(|response| response.hits.is_empty()) {
-        Box::pin(explain_empty(reader, plans, &mut responses)).await;
-    }
-    Ok(responses)
+    Ok(StageOutcome::Done)
 }
 
-async fn run_stages(reader: GroupReader<'_>, plan: &Plan, ranking: &mut Ranking) -> Result<(), ApiError> {
-    for stage in &plan.stages {
-        stage.run(reader, ranking).await?;
-    }
-    ranking.hits.truncate(plan.k);
-    Ok(())
-}
-
-/// Asks the groups until the hits of all plans are known.
+/// Queries all shard groups until the hits of every retrieval are known. Only grouped queries can need more than one round.
 async fn retrieve(
     reader: GroupReader<'_>,
-    plans: &[Plan],
     options: Options<'_>,
-    vacancies: &Vacancies,
-) -> Result<(Vec<Ranking>, Report), ApiError> {
-    let uses =
-        |plan: &Plan| usize::from(!plan.include_hidden) + plan.query.filter.as_ref().map_or(0, conditions_on_hidden);
-    reader
-        .context
-        .memory
-        .reserve(vacancies.bytes() * plans.iter().map(uses).sum::<usize>())?;
-    let query = |plan: &Plan| GroupQuery {
-        limit: plan.depth() as u32,
-        filter: plan.query.filter.clone().map(|filter| vacancies.resolve(filter)),
-        excluded: (!plan.include_hidden).then(|| vacancies.hidden()),
-        ..plan.query.clone()
-    };
-    let (begun, mut report, mut merges) = (
-        Instant::now(),
-        Report::default(),
-        Vec::from_iter(plans.iter().map(query).map(Merge::new)),
-    );
-    let field_ids = if options.include_attributes {
-        Parts::default().field_ids(reader.collection.schema())
-    } else {
-        Vec::new()
-    };
-    loop {
-        let queries = Vec::from_iter(
-            merges
-                .iter()
-                .filter(|merge| !merge.is_complete())
-                .map(Merge::next_query),
-        );
-        if queries.is_empty() {
-            report.searching = begun.elapsed();
-            return Ok((merges.into_iter().map(Merge::into_ranking).collect(), report));
-        }
-        let request = node::SearchGroupRequest {
-            queries,
-            field_ids: field_ids.clone(),
+    retrievals: Vec<(&Plan, Retrieval)>,
+    report: &mut Report,
+) -> Result<Vec<Ranking>, ApiError> {
+    let mut field_ids = BTreeSet::<FieldId>::new();
+    if options.include_attributes {
+        field_ids.extend(Parts::default().field_ids(reader.collection.schema()));
+    }
+    let mut merges = Vec::new();
+    for (plan, retrieval) in retrievals {
+        field_ids.extend(plan.stages.iter().flat_map(|stage| stage.field_ids()));
+        merges.push(Merge::new(GroupQuery {
+            limit: retrieval.limit as u32,
+            excluded: retrieval.excluded,
+            ..plan.query.clone()
+        }));
+    }
+
+    while !merges.iter().all(Merge::is_complete) {
+        let open_merges = merges.iter().filter(|merge| !merge.is_complete());
+        let request = SearchGroupRequest {
+            queries: open_merges.map(Merge::next_query).collect(),
+            field_ids: field_ids.iter().copied().collect(),
             ..Default::default()
         };
-        let answers = GroupReader {
-            context: &for_groups(reader, options),
+
+        let started = Instant::now();
+        let context = options.fan_out_context(reader.context);
+        let groups = GroupReader {
+            context: &context,
             ..reader
-        }
-        .all(&request, options.allow_partial)
-        .await?;
-        let answered = Instant::now();
-        let mut groups = report.add(answers, request.queries.len(), options.allow_partial)?;
-        let hits = groups.iter().flat_map(IntoIter::as_slice).flat_map(|found| &found.hits);
-        let is_quick = hits.map(|hit| hit.collapsed_by.len()).sum::<usize>() <= MANY_GROUPED_BYTES;
-        let add = move || {
-            let open = merges.iter_mut().filter(|merge| !merge.is_complete());
-            open.for_each(|merge| merge.add(groups.iter_mut().filter_map(Iterator::next).collect()));
-            merges
         };
-        merges = if is_quick {
-            add()
-        } else {
-            reader.context.compute(add).await?
-        };
-        report.merging += answered.elapsed();
+        let results = groups.all(&request, options.allow_partial).await?;
+        report.fan_out_time += started.elapsed();
+
+        let started = Instant::now();
+        let hits_by_group = report.record_hits(results, request.queries.len())?;
+        merges = merge_round(reader.context, merges, hits_by_group).await?;
+        report.merge_time += started.elapsed();
     }
+    Ok(merges.into_iter().map(Merge::into_ranking).collect())
 }
 
-/// The request with the deadline of the groups' answers.
-fn for_groups(reader: GroupReader<'_>, options: Options) -> Context {
-    let deadline = reader.context.deadline;
-    reader
-        .context
-        .with_deadline(deadline.within(time_for_groups(deadline.left(), options.allow_partial)))
-}
+/// Adds the hits of one round to the incomplete merges. Each group has one entry for each of these, in order.
+async fn merge_round(
+    context: &Context,
+    mut merges: Vec<Merge>,
+    hits_by_group: Vec<Vec<GroupHits>>,
+) -> Result<Vec<Merge>, ApiError> {
+    let all_hits = hits_by_group.iter().flatten().flat_map(|found| &found.hits);
+    let fingerprint_bytes: usize = all_hits.map(|hit| hit.collapsed_by.len()).sum();
 
-impl Report {
-    /// Notes the answers of one round to so many `queries`. Returns the hits of each group, if there are enough answers.
-    fn add(
-        &mut self,
-        answers: Answers<node::SearchGroupResponse>,
-        queries: usize,
-        allow_partial: bool,
-    ) -> Result<Vec<IntoIter<GroupHits>>, ApiError> {
-        let (asked, mut failures, mut groups) = (answers.len(), Vec::new(), Vec::new());
-        (self.missing_counts, self.stand_ins_digest) = Default::default();
-        for (group, answer) in answers {
-            match answer {
-                Ok(answer) if answer.hits.len() == queries => {
-                    answer
-                        .missing_counts
-                        .into_iter()
-                        .for_each(|(id, count)| *self.missing_counts.entry(id).or_default() += count);
-                    self.stand_ins_digest = self.stand_ins_digest.wrapping_add(answer.stand_ins_digest);
-                    self.has_hidden |= answer.has_hidden;
-                    groups.push(answer.hits.into_iter());
-                }
-                Ok(answer) => {
-                    let text = format!(
-                        "shard group {group} gave {} answers to {queries} queries",
-                        answer.hits.len()
-                    );
-                    failures.push((group, ApiError::new(Reason::Internal, text)));
-                }
-                Err(error) => failures.push((group, error)),
-            }
+    let add_hits = move || {
+        let mut groups: Vec<_> = hits_by_group.into_iter().map(Vec::into_iter).collect();
+        for merge in merges.iter_mut().filter(|merge| !merge.is_complete()) {
+            merge.add(groups.iter_mut().filter_map(Iterator::next).collect());
         }
-        if self.failures.is_empty() && !failures.is_empty() {
-            PARTIAL.inc();
-        }
-        accept(asked, &failures, allow_partial)?;
-        failures.retain(|(group, _)| self.failures.iter().all(|(known, _)| known != group));
-        self.failures.extend(failures);
-        self.asked = self.asked.max(asked).max(self.failures.len());
-        Ok(groups)
-    }
-}
-
-fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, options: Options) -> Found {
-    let field = |at: u32| schema.get(plan.knn(at)?.field_id);
-    let used = Vec::from_iter((0..plan.query.retrievers.len() as u32).filter_map(field));
-    let hit = |GroupHit {
-                   id,
-                   score,
-                   r#box,
-                   scores,
-                   values,
-                   collapsed_by,
-                   matches,
-               }| {
-        let verified = ranking.verified.contains(&id);
-        let relevance = plan
-            .scale
-            .map(|scale| if verified { 1.0 } else { relevance(scale, score) });
-        let scores = scores
-            .into_iter()
-            .filter(|_| used.len() > 1)
-            .filter_map(|(at, score)| Some((field(at)?.name.clone(), score)));
-        let hit = pb::Hit {
-            id,
-            score,
-            relevance,
-            scores: scores.collect(),
-            verified,
-            r#box,
-            matches,
-            ..Default::default()
-        };
-        PageHit {
-            hit,
-            collapsed_by,
-            values,
-        }
+        merges
     };
-    let timings = pb::SearchTimings {
-        total: options.begun.elapsed().try_into().ok(),
-        encode: Some(plan.timings.encode.unwrap_or_default()),
-        fan_out: report.searching.saturating_sub(report.merging).try_into().ok(),
-        merge: report.merging.try_into().ok(),
-        rerank: ranking.rerank_time.and_then(|took| took.try_into().ok()),
-        ..plan.timings
-    };
-    let response = pb::SearchResponse {
-        coverage: Some(coverage(report.asked, &report.failures)),
-        timings: Some(timings),
-        unknown_words: words::unknown(plan, &ranking.hits),
-        reading: plan.reading.clone(),
-        fields: plan
-            .compared()
-            .filter_map(|(_, knn)| Some(schema.get(knn.field_id)?.name.clone()))
-            .collect(),
-        missing_counts: used
-            .iter()
-            .copied()
-            .chain(
-                schema
-                    .added()
-                    .filter(|field| field.is_text() && words::of(plan).is_some()),
-            )
-            .filter_map(|field| Some((field.name.clone(), *report.missing_counts.get(&field.id)?)))
-            .collect(),
-        ..Default::default()
-    };
-    let is_full = plan.k > 0 && ranking.hits.len() == plan.k;
-    let refusal = plan
-        .refusal
-        .clone()
-        .filter(|_| ranking.hits.is_empty() && plan.query.shown.is_none());
-    Found {
-        hits: ranking.hits.into_iter().map(hit).collect(),
-        is_full,
-        refusal,
-        response,
-    }
-}
-
-/// Names the unknown attributes in the filters of those plans that have found nothing.
-async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], found: &mut [Found]) {
-    let empty = plans
-        .iter()
-        .zip(found)
-        .filter(|(plan, found)| found.hits.is_empty() && plan.query.shown.is_none());
-    let unmet =
-        Vec::from_iter(empty.filter_map(|(plan, found)| Some((plan.query.filter.as_ref()?, &mut found.response))));
-    let hints = unknown_attributes::hints(reader, &Vec::from_iter(unmet.iter().map(|(filter, _)| *filter))).await;
-    for (filter, response) in unmet {
-        let mut needed = filter::attributes(filter, false);
-        // A date is looked for in all texts, and nobody has asked for those.
-        if response
-            .reading
-            .as_ref()
-            .is_some_and(|reading| !reading.filter.is_empty())
-        {
-            words::searched(reader.collection)
-                .iter()
-                .for_each(|name| _ = needed.remove(name));
-        }
-        let own = |names: &[String]| names.iter().filter(|name| needed.contains(*name)).cloned().collect();
-        (response.unknown_attributes, response.mistyped_attributes) = (own(&hints.unknown), own(&hints.mistyped));
+    if fingerprint_bytes <= MAX_INLINE_MERGE_BYTES {
+        Ok(add_hits())
+    } else {
+        context.compute(add_hits).await
     }
 }

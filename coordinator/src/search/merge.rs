@@ -91,6 +91,7 @@ impl Merge {
     pub(super) fn into_ranking(mut self) -> Ranking {
         // A later round may have found an image that was stored after an earlier one.
         self.ranking.hits.sort_by(by_rank);
+        self.ranking.reached_limit = self.ranking.hits.len() >= self.query.limit as usize;
         self.ranking
     }
 }

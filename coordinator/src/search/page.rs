@@ -30,7 +30,7 @@ pub(crate) struct Found {
     /// There are as many hits as were wanted, so more may follow.
     pub(super) is_full: bool,
     /// See [`super::Plan::refusal`].
-    pub(super) refusal: Option<ApiError>,
+    pub(crate) refusal: Option<ApiError>,
     /// All else.
     pub(super) response: pb::SearchResponse,
 }
@@ -67,7 +67,7 @@ impl Found {
                 bytes += pages::reserve_overhead(reader.context, values)?;
                 let (own, file) = own_and_file(values);
                 [hit.attributes, hit.file_attributes, hit.fields] =
-                    [own, file, scalars(reader.collection.schema(), values)].map(|all| options.chosen(all));
+                    [own, file, scalars(reader.collection.schema(), values)].map(|all| options.select_attributes(all));
                 bytes += pages::bytes_of(hit);
                 fitting += usize::from(bytes <= *room);
             }

@@ -1,37 +1,41 @@
-//! What a search does, and the hits on their way through it.
+//! The plan of a search, and the interface of its stages.
 
 use std::collections::HashSet;
 use std::time::Duration;
 
 use omma_common::error::ApiError;
+use omma_common::ids::FieldId;
 use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{GroupHit, GroupQuery, Knn, ScoreScale, Signal};
 use omma_proto::v1::{Filter, Reading, SearchTimings};
 
-use crate::router::GroupReader;
+use super::Options;
+use super::report::Report;
+use crate::router::{GroupReader, ScatterRequest};
 
-/// All that is to be done for one query.
+/// Everything that is needed to execute one query.
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
-    /// What each group evaluates. The executor sets its limit, and what it excludes.
+    /// The part that each shard group evaluates. The executor sets `limit` and `excluded` from a [`Retrieval`].
     pub(crate) query: GroupQuery,
-    /// They get the merged hits, one after the other.
+    /// The stages that process the merged hits, in order.
     pub(super) stages: Vec<Box<dyn Stage>>,
-    /// Most hits in the end. With 0, no group is asked.
+    /// The maximum number of hits in the response. With 0, no group is queried.
     pub(super) k: usize,
-    pub(super) include_hidden: bool,
-    /// What its scores mean, if that is known.
+    /// Converts scores to relevance. `None` if the model is not calibrated for the query.
     pub(crate) scale: Option<ScoreScale>,
+    /// The words of the query that the model does not know.
     pub(crate) unknown_words: Vec<String>,
+    /// The date and the negation that were parsed from the query text.
     pub(super) reading: Option<Reading>,
-    /// Why no model has taken its words. That is the answer unless the texts of some image match them.
+    /// Why no model could encode the query text. The search fails with this error unless keyword search finds something.
     pub(super) refusal: Option<ApiError>,
-    /// Those of the term that took longest to encode.
+    /// The timings of the term that took longest to encode.
     pub(super) timings: SearchTimings,
 }
 
 impl Plan {
-    /// How many hits the first stage needs.
+    /// The number of hits that the first stage needs.
     pub(super) fn depth(&self) -> usize {
         self.stages
             .iter()
@@ -39,61 +43,115 @@ impl Plan {
             .fold(self.k, |wanted, stage| stage.depth(wanted))
     }
 
-    /// The retriever at a position, if it is one of nearest images.
-    pub(super) fn knn(&self, at: u32) -> Option<&Knn> {
-        match &self.query.retrievers.get(at as usize)?.kind {
+    pub(super) fn first_retrieval(&self) -> Retrieval {
+        Retrieval {
+            limit: self.depth(),
+            excluded: None,
+        }
+    }
+
+    /// Returns the retriever at `position`, if it is a k-NN retriever.
+    pub(super) fn knn(&self, position: u32) -> Option<&Knn> {
+        match &self.query.retrievers.get(position as usize)?.kind {
             Some(Kind::Knn(knn)) => Some(knn),
             _ => None,
         }
     }
 
-    /// The fields that the query compares: the first input of each signal.
+    /// Returns each signal of the fusion with its first input, which names the vector field that the query is compared with.
     pub(crate) fn compared(&self) -> impl Iterator<Item = (&Signal, &Knn)> {
         let signals = self.query.fusion.iter().flat_map(|fusion| &fusion.signals);
         signals.filter_map(|signal| Some((signal, self.knn(signal.inputs.first()?.retriever)?)))
     }
 
-    /// The condition of the images that rank higher than others.
+    /// Returns the condition that ranks matching images above others, if the plan has one.
     pub(crate) fn boost(&self) -> Option<&Filter> {
-        match &self
-            .query
-            .retrievers
-            .get(self.query.fusion.as_ref()?.boost? as usize)?
-            .kind
-        {
+        let position = self.query.fusion.as_ref()?.boost?;
+        match &self.query.retrievers.get(position as usize)?.kind {
             Some(Kind::Condition(filter)) => Some(filter),
             _ => None,
         }
     }
 }
 
-/// Reorders or drops hits. It leaves their scores alone.
+/// One evaluation of a plan's query by all shard groups.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct Retrieval {
+    /// The maximum number of merged hits.
+    pub(super) limit: usize,
+    /// Images that satisfy this filter are left out.
+    pub(super) excluded: Option<Filter>,
+}
+
+/// A step after the merge that reorders or drops hits. Stages never change scores.
 #[tonic::async_trait]
 pub(super) trait Stage: std::fmt::Debug + Send + Sync {
-    /// How many hits it needs in order to pass on `wanted`.
+    /// The number of hits that the stage needs in order to pass on `wanted` hits.
     fn depth(&self, wanted: usize) -> usize {
         wanted
     }
 
-    async fn run(&self, reader: GroupReader<'_>, ranking: &mut Ranking) -> Result<(), ApiError>;
+    /// The fields whose values the stage reads from [`GroupHit::values`].
+    fn field_ids(&self) -> &[FieldId] {
+        &[]
+    }
+
+    async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError>;
 }
 
-/// The hits of one query, on their way through the stages.
+/// What the executor does after a stage.
+#[derive(Debug)]
+pub(super) enum StageOutcome {
+    /// Continue with the next stage.
+    Done,
+    /// The hits do not suffice. Replace them with those of this retrieval, and start again with the first stage.
+    Retrieve(Retrieval),
+}
+
+/// The search in which a stage runs.
+pub(super) struct StageContext<'a> {
+    pub(super) reader: GroupReader<'a>,
+    pub(super) options: Options<'a>,
+    pub(super) plan: &'a Plan,
+    /// The number of retrievals so far, starting at 1.
+    pub(super) attempt: usize,
+    pub(super) report: &'a mut Report,
+}
+
+impl StageContext<'_> {
+    /// Sends `request` to all shard groups, and returns their responses. A group that fails appears in the search's coverage.
+    ///
+    /// # Errors
+    /// Fails if a group fails and the search does not allow partial results.
+    pub(super) async fn fan_out<R: ScatterRequest>(&mut self, request: &R) -> Result<Vec<R::Response>, ApiError> {
+        let context = self.options.fan_out_context(self.reader.context);
+        let groups = GroupReader {
+            context: &context,
+            ..self.reader
+        };
+        let results = groups.all(request, self.options.allow_partial).await?;
+        self.report.record(results)
+    }
+}
+
+/// The hits of one query, as they pass through the stages.
 #[derive(Debug, Default)]
 pub(super) struct Ranking {
-    /// The best first.
+    /// The hits, best first.
     pub(super) hits: Vec<GroupHit>,
-    /// Images that are no hits, unless a stage makes them so: see `Retriever.own_hits`.
+    /// Whether the retrieval reached its limit, so that more images may match.
+    pub(super) reached_limit: bool,
+    /// Extra candidates that a stage may promote to hits. See `Retriever.own_hits`.
     pub(super) reserves: Vec<GroupHit>,
-    /// The ids of the hits that are certain: see `Hit.verified`.
+    /// The ids of the hits that passed geometric verification.
     pub(super) verified: HashSet<String>,
     /// See `SearchTimings.rerank`.
     pub(super) rerank_time: Option<Duration>,
 }
 
 impl Ranking {
-    /// The ids of its first `most` hits.
-    pub(super) fn ids(&self, most: usize) -> Vec<String> {
-        self.hits.iter().take(most).map(|hit| hit.id.clone()).collect()
+    /// Returns the ids of the first `limit` hits.
+    pub(super) fn ids(&self, limit: usize) -> Vec<String> {
+        self.hits.iter().take(limit).map(|hit| hit.id.clone()).collect()
     }
 }

@@ -13,9 +13,10 @@ use prost::Message;
 use super::choose::choose;
 use super::encode::{Encoded, TermEncoder};
 use super::plan::Stage;
-use super::stages::{Diversify, Verify};
+use super::stages::{Diversify, DropHidden, Verify};
 use super::words::{self, TextQuery};
 use super::{Plan, Threshold, reading, retrievers};
+use crate::reads::hidden;
 use crate::router::GroupReader;
 use crate::validate::{self, QueryTerm, filter};
 
@@ -28,7 +29,7 @@ const ALL_MATCH: ScoreScale = ScoreScale {
 /// Checks a query and encodes its terms. `path` is its place in the request.
 pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
     let mut terms = validate::terms(path, query, &reader.context.coordinator.limits)?;
-    let (reading, period) = Box::pin(reading::read(reader, &mut terms)).await;
+    let (reading, period) = reading::parse_terms(&mut terms, query.parse_dates);
     let text_weight = validate::text_weight(&format!("{path}.text_weight"), query.text_weight)?;
     // Scans and screenshots have no time of taking, and IMG_2019 may have another.
     let written = reading
@@ -75,6 +76,8 @@ async fn of_terms(
     let accuracy = validate::accuracy(&at("accuracy"), query.accuracy)?;
     let diversity = validate::diversity(&at("diversity"), query.diversity)?;
     let collapse = collapse(reader, path, query)?;
+    let drop_hidden = DropHidden::new(query.include_hidden, filter.as_ref()).map(boxed);
+    let filter = Box::pin(hidden::resolve(reader, filter)).await?;
     let filter = [filter, period.clone()]
         .into_iter()
         .flatten()
@@ -89,7 +92,7 @@ async fn of_terms(
             query: all,
             k,
             scale: Some(ALL_MATCH),
-            include_hidden: query.include_hidden,
+            stages: drop_hidden.into_iter().collect(),
             ..Plan::default()
         });
     }
@@ -146,11 +149,15 @@ async fn of_terms(
         )
     })?;
     let diversify = Diversify::new(encoded.first().map_or(fields[0].0, |first| first.field), k, diversity);
-    let stages = [verify.map(boxed), Some(boxed(threshold)), diversify.map(boxed)];
+    let stages = [
+        drop_hidden,
+        verify.map(boxed),
+        Some(boxed(threshold)),
+        diversify.map(boxed),
+    ];
     Ok(Plan {
         k,
         stages: stages.into_iter().flatten().collect(),
-        include_hidden: query.include_hidden,
         ..plan
     })
 }

@@ -1,4 +1,4 @@
-//! Reads what the words of a query say beside what pictures show: a `period`, and a negation. Models ignore both.
+//! Finds a date and a negation in the text of a query. Embedding models ignore both. The result depends only on the text.
 
 mod period;
 
@@ -7,8 +7,6 @@ use omma_proto::v1::term::Target;
 use omma_proto::v1::{Filter, Reading};
 
 use self::period::{Period, WITHIN};
-use crate::reads::unknown_attributes::has_any;
-use crate::router::GroupReader;
 use crate::validate::QueryTerm;
 
 const NEGATIONS: [&str; 4] = ["without", "no", "not", "except"];
@@ -38,34 +36,32 @@ impl Word<'_> {
     }
 }
 
-/// Takes a date out of the first of the `terms` that says anything, and returns its filter. A term without further words goes.
-pub(super) async fn read(reader: GroupReader<'_>, terms: &mut Vec<QueryTerm>) -> (Option<Reading>, Option<Filter>) {
-    let of = |(at, term): (usize, &QueryTerm)| match &term.target {
-        Target::Text(text) if term.weight > 0.0 => {
-            Some((at, of_text(text))).filter(|(_, found)| *found != Reading::default())
-        }
-        _ => None,
+/// Parses the first text term that has a negation or, with `parse_dates`, a date.
+///
+/// Returns what was found, and the filter for the date. The date is removed from its term, and so is a term without other words.
+pub(super) fn parse_terms(terms: &mut Vec<QueryTerm>, parse_dates: bool) -> (Option<Reading>, Option<Filter>) {
+    let parse_term = |(position, term): (usize, &QueryTerm)| {
+        let Target::Text(text) = &term.target else {
+            return None;
+        };
+        let reading = if parse_dates {
+            parse_text(text)
+        } else {
+            parse_negation(text)
+        };
+        (term.weight > 0.0 && reading != Reading::default()).then_some((position, reading))
     };
-    let Some((at, reading)) = terms.iter().enumerate().find_map(of) else {
+    let Some((position, reading)) = terms.iter().enumerate().find_map(parse_term) else {
         return (None, None);
     };
     let Some(filter) = parse(&reading.filter).ok().filter(|_| !reading.filter.is_empty()) else {
         return (Some(reading), None);
     };
-    // A year may also be that of a car or a wine.
-    if has_any(reader, filter.clone()).await == Some(false) {
-        return (
-            Some(Reading {
-                filter: String::new(),
-                text: String::new(),
-                ..reading
-            }),
-            None,
-        );
-    }
-    match reading.text.as_str() {
-        "" => drop(terms.remove(at)),
-        rest => terms[at].target = Target::Text(rest.to_owned()),
+
+    if reading.text.is_empty() {
+        terms.remove(position);
+    } else {
+        terms[position].target = Target::Text(reading.text.clone());
     }
     (Some(reading), Some(filter))
 }
@@ -86,15 +82,19 @@ pub(super) fn quoted_parts(text: &str) -> impl Iterator<Item = (&str, bool)> {
     text.split(QUOTES).zip([false, true].into_iter().cycle())
 }
 
-/// Pure.
-fn of_text(text: &str) -> Reading {
+fn parse_negation(text: &str) -> Reading {
+    Reading {
+        negated: negated(&words(text)),
+        ..Reading::default()
+    }
+}
+
+/// Finds the first date in `text`, and a negation in the remaining words.
+fn parse_text(text: &str) -> Reading {
     let mut words = words(text);
     let period = Period::among(&Vec::from_iter(words.iter().map(|word| word.plain())));
     let Some(Period { place, filter }) = period else {
-        return Reading {
-            negated: negated(&words),
-            ..Reading::default()
-        };
+        return parse_negation(text);
     };
     let date = joined(&Vec::from_iter(words.drain(place)));
     if words.iter().all(|word| FILLERS.contains(&word.plain().as_str())) {
@@ -163,7 +163,7 @@ mod tests {
                 text: rest,
                 negated,
                 ..
-            } = of_text(text);
+            } = parse_text(text);
             assert_eq!([date, rest, negated], expected, "{text}");
         }
     }
@@ -175,14 +175,14 @@ mod tests {
             ("Rome 2019-07", Some("2019-07")),
             ("2019-07", None),
         ] {
-            assert_eq!(as_written(&of_text(text)), expected);
+            assert_eq!(as_written(&parse_text(text)), expected);
         }
     }
 
     proptest! {
         #[test]
         fn every_filter_can_be_parsed(text in "((in|before|to|may|no|-|é|\"|[0-9]{1,2}|(19|20)[0-9]{2}(-[0-9]{2}){0,2})[ ,]? ?){0,6}") {
-            let Reading { date, filter, .. } = of_text(&text);
+            let Reading { date, filter, .. } = parse_text(&text);
             prop_assert!(date.is_empty() == filter.is_empty() && (filter.is_empty() || parse(&filter).is_ok()), "{filter}");
         }
     }

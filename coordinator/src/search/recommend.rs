@@ -14,10 +14,10 @@ use omma_proto::v1 as pb;
 
 use super::page::{Found, PageHit};
 use super::planner::boxed;
-use super::stages::{Diversify, HubsLast};
+use super::stages::{Diversify, DropHidden, HubsLast};
 use super::terms::{self, Term};
 use super::{Options, PageToken, Plan, execute};
-use crate::reads::get;
+use crate::reads::{get, hidden};
 use crate::router::GroupReader;
 use crate::search::planner::one_of_each_group;
 use crate::validate::{self, filter};
@@ -63,6 +63,7 @@ pub(crate) async fn recommend(
     let token = PageToken::first(&request.collection, reader.collection, &same)
         .at(&request.page_token, &reader.context.coordinator.limits)?;
 
+    let filter = hidden::resolve(reader, filter).await?;
     let (likes, dislikes, unknown_ids) = read_history(reader, field, request).await?;
     let (likes, calibration) = (Arc::new(likes), reader.context.cluster().calibration(field));
     let clustered = Arc::clone(&likes);
@@ -88,11 +89,12 @@ pub(crate) async fn recommend(
                 }),
             ),
         };
+        let drop_hidden = DropHidden::new(false, filter.as_ref()).map(boxed);
         Plan {
             query,
             k,
             scale,
-            stages: vec![stage],
+            stages: drop_hidden.into_iter().chain([stage]).collect(),
             ..Plan::default()
         }
     };

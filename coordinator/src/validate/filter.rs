@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use omma_common::duplicates::stand_ins::conditions_on_hidden;
+use omma_common::duplicates::hidden::count_hidden_conditions;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, any_of, not, parse_with};
 use omma_common::limits::{
@@ -20,7 +20,7 @@ use crate::validate;
 
 /// Most parameters of one text.
 const MAX_PARAMETERS: usize = 1000;
-/// Each condition on being hidden grows by the list of the images that have lost their stand-ins.
+/// The maximum number of conditions on the hidden mark. Each needs a lookup, and grows by the keys that lack a kept copy.
 const MAX_ON_HIDDEN: usize = 2;
 
 /// Checks a filter, if there is one, and parses its texts. `field` is its path in the request.
@@ -110,7 +110,7 @@ impl Reader<'_> {
         let Some(filter) = filter else { return Ok(None) };
         self.check_bytes(filter.encoded_len())?;
         let read = self.part(self.root, filter, 1)?;
-        let on_hidden = read.as_ref().map_or(0, conditions_on_hidden);
+        let on_hidden = read.as_ref().map_or(0, count_hidden_conditions);
         validate::at_most(
             self.root,
             ["has", "conditions on being hidden"],

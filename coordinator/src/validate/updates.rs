@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use omma_common::duplicates::stand_ins::asks_for_hidden;
+use omma_common::duplicates::hidden::mentions_hidden;
 use omma_common::duplicates::state::HIDDEN;
 use omma_common::error::ApiError;
 use omma_common::file_attributes::BOXES;
@@ -106,7 +106,7 @@ fn condition(given: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
             "is empty, so it would hold for every image: leave it out",
         ));
     }
-    if parsed.as_ref().is_some_and(asks_for_hidden) {
+    if parsed.as_ref().is_some_and(mentions_hidden) {
         return Err(ApiError::field(
             "condition",
             format!("has {HIDDEN}, which depends on other images: leave it out"),

@@ -246,10 +246,10 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
-    async fn get_stand_ins(
+    async fn get_kept_copies(
         &self,
-        _: Request<node::GetStandInsRequest>,
-    ) -> Result<Response<node::GetStandInsResponse>, Status> {
+        _: Request<node::GetKeptCopiesRequest>,
+    ) -> Result<Response<node::GetKeptCopiesResponse>, Status> {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 

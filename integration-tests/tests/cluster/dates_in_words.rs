@@ -1,82 +1,84 @@
-//! A date among the words of a search is a filter, and the answer says so.
+//! With `parse_dates`, a date in the query text is a filter. Without it, the date is text. Neither depends on the stored images.
 
 use anyhow::{Result, ensure};
 use omma_client::proto::Query;
-use omma_client::proto::query::Target;
-use omma_client::{SearchOptions, filter};
+use omma_client::{Omma, SearchOptions, filter, query};
 use omma_integration_tests::pictures::{draw, jpeg};
 
 use crate::home::Home;
 
+const FILE_STEMS: [&str; 5] = [
+    "20190301_000000",
+    "20190331_235959",
+    "20190401_000000",
+    "20210301_120000",
+    "undated",
+];
+/// What [`found_days`] returns for a search that finds every file.
+const ALL_DAYS: &str = "19030 19033 19040 21030 dated";
+
+/// Reads all pages of a search, and returns a short part of each id, sorted.
+async fn found_days(omma: &Omma, query: Query) -> Result<String> {
+    let mut days = Vec::new();
+    let mut token = String::new();
+    loop {
+        let page = omma
+            .search_page("photos", query.clone(), &SearchOptions::default(), &token)
+            .await?;
+        days.extend(page.hits.iter().map(|hit| hit.id[2..7].to_owned()));
+        token = page.next_page_token;
+        if token.is_empty() {
+            days.sort();
+            return Ok(days.join(" "));
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn a_date_narrows_a_search_or_is_all_of_it() -> Result<()> {
+async fn a_date_is_a_filter_only_on_request() -> Result<()> {
     let home = Home::start("dates").await?;
     std::fs::create_dir(home.folder.join("dated"))?;
-    for (seed, name) in (0..).zip([
-        "20190301_000000",
-        "20190331_235959",
-        "20190401_000000",
-        "20210301_120000",
-        "undated",
-    ]) {
-        std::fs::write(
-            home.folder.join(format!("dated/{name}.jpg")),
-            jpeg(&draw(seed, 120, 90), 90)?,
-        )?;
+    for (seed, stem) in (0..).zip(FILE_STEMS) {
+        let path = home.folder.join(format!("dated/{stem}.jpg"));
+        std::fs::write(path, jpeg(&draw(seed, 120, 90), 90)?)?;
     }
     home.says("index dated", "")?;
     let omma = home.client().await?;
-    // The days of all hits, in pages of one.
-    let days = async |text: &str, query: Query| {
-        let (query, mut token, mut days) = (
-            Query {
-                target: Some(Target::Text(text.into())),
-                k: 1,
-                ..query
-            },
-            String::new(),
-            Vec::new(),
-        );
-        loop {
-            let page = omma
-                .search_page("photos", query.clone(), &SearchOptions::default(), &token)
-                .await?;
-            days.extend(page.hits.iter().map(|hit| hit.id[2..7].to_owned()));
-            token = page.next_page_token;
-            if token.is_empty() {
-                days.sort();
-                return anyhow::Ok(days.join(" "));
-            }
-        }
+
+    let parsed = |text: &str| Query {
+        parse_dates: true,
+        ..query::text(text, 1)
     };
-    let (any, alike) = (
-        Query::default,
-        Query {
-            min_relevance: Some(0.5),
-            ..Query::default()
-        },
-    );
-    let second = Query {
-        filter: Some(filter::ids(["20190331_235959.jpg", "undated.jpg"])),
-        ..Query::default()
+    let relevant_only = Query {
+        min_relevance: Some(0.5),
+        ..parsed("March 2019")
     };
-    for (text, query, expected) in [
-        ("dog in March 2019", any(), "19030 19033"),
-        ("March 2019", alike, "19030 19033"),
-        ("dog 2019", second.clone(), "19033"),
-        ("2019", second, "19033"),
-        ("dog after 2019", any(), "21030"),
-        ("dog \"2019\"", any(), "19030 19033 19040 21030 dated"),
-        ("dog 1967", any(), "19030 19033 19040 21030 dated"),
+    let two_files = filter::ids(["20190331_235959.jpg", "undated.jpg"]);
+    for (query, expected) in [
+        (parsed("dog in March 2019"), "19030 19033"),
+        (relevant_only, "19030 19033"),
+        (query::filtered(parsed("dog 2019"), two_files.clone()), "19033"),
+        (query::filtered(parsed("2019"), two_files), "19033"),
+        (parsed("dog after 2019"), "21030"),
+        (parsed("dog \"2019\""), ALL_DAYS),
+        (parsed("dog 1967"), ""),
+        (query::text("dog 2019", 1), ALL_DAYS),
+        (query::text("dog 1967", 1), ALL_DAYS),
     ] {
-        let found = days(text, query).await?;
-        ensure!(found == expected, "{text}: {found}");
+        let found = found_days(&omma, query.clone()).await?;
+        ensure!(found == expected, "{query:?}: {found}");
     }
-    let said = home.says(
+    let literal = omma
+        .search("photos", query::text("dog 2019", 1), &SearchOptions::default())
+        .await?;
+    ensure!(literal.reading.is_none(), "{literal:?}");
+
+    let output = home.says(
         "search dated/undated.jpg --text 2021",
         "`taken >= 2021-01-01 and taken <= 2021-12-31`",
     )?;
-    ensure!(said.contains("20210301") && !said.contains("201903"), "{said}");
-    home.says("search --text 1967", "No picture was taken at the time")?;
+    ensure!(output.contains("20210301") && !output.contains("201903"), "{output}");
+    home.says("search --text 1967", "add --no-parse-dates")?;
+    home.says("search dated/undated.jpg --text 2021 --no-parse-dates", "201903")?;
     Ok(())
 }

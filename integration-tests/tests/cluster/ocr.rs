@@ -57,7 +57,7 @@ async fn old_pictures_are_sent_again_and_their_words_are_found_also_after_a_rest
         &format!("collection add-model photos {} --gated", model.display()),
         "2 images need their pictures",
     )?;
-    home.says("search --text bakery", "ocr has not seen 2 images")?;
+    home.says("search --text bakery", "ocr has no value for 2 images")?;
 
     save(
         "c.jpg",

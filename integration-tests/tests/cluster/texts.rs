@@ -307,6 +307,10 @@ async fn no_other_meaning_of_a_word_hides_the_image_that_has_it() -> Result<()> 
         .attributes
         .insert("title".into(), string("Black Friday SUMMERSALE"));
     cluster.client()?.store("meanings", all.clone(), PATIENCE).await?;
+    let with_dates = |text: &str, k| Query {
+        parse_dates: true,
+        ..query::text(text, k)
+    };
     for (text, at) in [
         ("vlorp 2019", 1),
         ("vlorp in 2019", 1),
@@ -314,18 +318,18 @@ async fn no_other_meaning_of_a_word_hides_the_image_that_has_it() -> Result<()> 
         ("black", 3),
         ("summer sale", 3),
     ] {
-        let found = hits(&omma, "meanings", query::text(text, 1)).await?;
+        let found = hits(&omma, "meanings", with_dates(text, 1)).await?;
         ensure!(
             found.first().is_some_and(|hit| hit.id == all[at].id),
             "{text}: {found:?}"
         );
     }
     assert_eq!(
-        hits(&omma, "meanings", query::text("photos from 2019", 9)).await?.len(),
+        hits(&omma, "meanings", with_dates("photos from 2019", 9)).await?.len(),
         2
     );
     let nothing = omma
-        .search("meanings", query::text("quuxel 2019", 9), &SearchOptions::default())
+        .search("meanings", with_dates("quuxel 2019", 9), &SearchOptions::default())
         .await?;
     ensure!(
         nothing.hits.is_empty() && nothing.unknown_attributes.is_empty(),
@@ -363,5 +367,29 @@ async fn has_words_searches_a_long_attribute_to_its_end() -> Result<()> {
     let counted = omma.count_images(NAME, Some(has_word.clone()), Vec::new(), 0).await?;
     ensure!(counted.image_count == 6, "{counted:?}");
     ensure!(omma.delete_matching(NAME, filter::not(has_word), |_| {}).await? == 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_text_query_that_fails_does_not_fail_its_batch() -> Result<()> {
+    let cluster = Cluster::shared().await?;
+    let name = "batch_without_a_text_model";
+    cluster.client()?.create(name, Some(4)).await?;
+    let omma = Omma::connect(cluster.address()?).await?;
+    let image = omma_client::image_from_embedding("zorbix", vec![1.0; 4]);
+    omma.put_images(name, vec![image]).await?;
+
+    let queries = vec![
+        query::text("zorbix", 1),
+        query::text("quux", 1),
+        query::embedding(vec![1.0; 4], 1),
+    ];
+    let results = omma.batch_search(name, queries, &SearchOptions::default()).await?;
+
+    let hit_counts: Vec<_> = results
+        .iter()
+        .map(|result| Some(result.as_ref().ok()?.hits.len()))
+        .collect();
+    ensure!(hit_counts == [Some(1), None, Some(1)], "{results:?}");
     Ok(())
 }

@@ -7647,12 +7647,6 @@ pub struct SearchGroupResponse {
     /// Number of images that lack a field, by its id. Without the fields that all images have.
     #[prost(btree_map = "uint32, uint64", tag = "3")]
     pub missing_counts: ::prost::alloc::collections::BTreeMap<u32, u64>,
-    /// See GetStandInsResponse.digest. It is from after the searches.
-    #[prost(fixed64, tag = "4")]
-    pub stand_ins_digest: u64,
-    /// Some image is marked as hidden.
-    #[prost(bool, tag = "5")]
-    pub has_hidden: bool,
 }
 impl ::prost::Name for SearchGroupResponse {
     const NAME: &'static str = "SearchGroupResponse";
@@ -7764,7 +7758,7 @@ impl ::prost::Name for ChangeDuplicatesResponse {
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetStandInsRequest {
+pub struct GetKeptCopiesRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(enumeration = "super::super::v1::Consistency", tag = "2")]
@@ -7776,44 +7770,60 @@ pub struct GetStandInsRequest {
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
     #[prost(fixed64, tag = "5")]
     pub client: u64,
-    /// Only the images that satisfy it count.
+    /// Only images that satisfy this filter and have not expired count.
     #[prost(message, optional, tag = "6")]
     pub filter: ::core::option::Option<super::super::v1::Filter>,
-    /// If present: of these, only those whose texts match.
+    /// The words of a keyword search. Each adds a selection to the response.
     #[prost(message, optional, tag = "7")]
     pub words: ::core::option::Option<Words>,
+    /// If not empty, a kept copy counts only if it has a value in at least one of these fields.
+    #[prost(uint32, repeated, tag = "8")]
+    pub field_ids: ::prost::alloc::vec::Vec<u32>,
 }
-impl ::prost::Name for GetStandInsRequest {
-    const NAME: &'static str = "GetStandInsRequest";
+impl ::prost::Name for GetKeptCopiesRequest {
+    const NAME: &'static str = "GetKeptCopiesRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.GetStandInsRequest".into()
+        "omma.internal.v1.GetKeptCopiesRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.GetStandInsRequest".into()
+        "/omma.internal.v1.GetKeptCopiesRequest".into()
     }
 }
-/// Without images that have expired.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetKeptCopiesResponse {
+    /// First the images that satisfy the filter. Then, for each word of the request, those among them that match it.
+    #[prost(message, repeated, tag = "1")]
+    pub selections: ::prost::alloc::vec::Vec<ContentKeys>,
+}
+impl ::prost::Name for GetKeptCopiesResponse {
+    const NAME: &'static str = "GetKeptCopiesResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GetKeptCopiesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GetKeptCopiesResponse".into()
+    }
+}
+/// The content keys (Membership.picture) that occur in a selection of images. Both lists are sorted and have no repetitions.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetStandInsResponse {
-    /// The DuplicateState.stand_in of the hidden images, ascending.
+pub struct ContentKeys {
+    /// The keys that the images which are marked as hidden refer to.
     #[prost(sfixed64, repeated, tag = "1")]
-    pub wanted: ::prost::alloc::vec::Vec<i64>,
-    /// The Membership.picture of the others, ascending.
+    pub referenced: ::prost::alloc::vec::Vec<i64>,
+    /// The keys of the images that are not marked, and whose files are not missing.
     #[prost(sfixed64, repeated, tag = "2")]
-    pub present: ::prost::alloc::vec::Vec<i64>,
-    /// While it stays the same, so do these.
-    #[prost(fixed64, tag = "3")]
-    pub digest: u64,
+    pub kept: ::prost::alloc::vec::Vec<i64>,
 }
-impl ::prost::Name for GetStandInsResponse {
-    const NAME: &'static str = "GetStandInsResponse";
+impl ::prost::Name for ContentKeys {
+    const NAME: &'static str = "ContentKeys";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.GetStandInsResponse".into()
+        "omma.internal.v1.ContentKeys".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.GetStandInsResponse".into()
+        "/omma.internal.v1.ContentKeys".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8090,6 +8100,9 @@ pub struct ListGroupResponse {
     /// There are more images.
     #[prost(bool, tag = "2")]
     pub more: bool,
+    /// See SearchGroupResponse.missing_counts.
+    #[prost(btree_map = "uint32, uint64", tag = "3")]
+    pub missing_counts: ::prost::alloc::collections::BTreeMap<u32, u64>,
 }
 impl ::prost::Name for ListGroupResponse {
     const NAME: &'static str = "ListGroupResponse";
@@ -8157,6 +8170,9 @@ pub struct CountGroupResponse {
     /// One for each attribute, with up to 1000 values.
     #[prost(message, repeated, tag = "2")]
     pub attributes: ::prost::alloc::vec::Vec<super::super::v1::AttributeCounts>,
+    /// See SearchGroupResponse.missing_counts.
+    #[prost(btree_map = "uint32, uint64", tag = "3")]
+    pub missing_counts: ::prost::alloc::collections::BTreeMap<u32, u64>,
 }
 impl ::prost::Name for CountGroupResponse {
     const NAME: &'static str = "CountGroupResponse";
@@ -8833,12 +8849,12 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Returns which pictures the hidden images of one group refer to, and which ones its images can stand in for.
-        pub async fn get_stand_ins(
+        /// Returns the kept copies that the hidden images of one group refer to, and the kept copies that the group has.
+        pub async fn get_kept_copies(
             &mut self,
-            request: impl tonic::IntoRequest<super::GetStandInsRequest>,
+            request: impl tonic::IntoRequest<super::GetKeptCopiesRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::GetStandInsResponse>,
+            tonic::Response<super::GetKeptCopiesResponse>,
             tonic::Status,
         > {
             self.inner
@@ -8851,11 +8867,13 @@ pub mod shard_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/GetStandIns",
+                "/omma.internal.v1.ShardService/GetKeptCopies",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "GetStandIns"));
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.ShardService", "GetKeptCopies"),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Looks for a picture in thumbnails. Any node can answer.
@@ -9437,12 +9455,12 @@ pub mod shard_service_server {
             tonic::Response<super::ChangeDuplicatesResponse>,
             tonic::Status,
         >;
-        /// Returns which pictures the hidden images of one group refer to, and which ones its images can stand in for.
-        async fn get_stand_ins(
+        /// Returns the kept copies that the hidden images of one group refer to, and the kept copies that the group has.
+        async fn get_kept_copies(
             &self,
-            request: tonic::Request<super::GetStandInsRequest>,
+            request: tonic::Request<super::GetKeptCopiesRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::GetStandInsResponse>,
+            tonic::Response<super::GetKeptCopiesResponse>,
             tonic::Status,
         >;
         /// Looks for a picture in thumbnails. Any node can answer.
@@ -10036,25 +10054,25 @@ pub mod shard_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.internal.v1.ShardService/GetStandIns" => {
+                "/omma.internal.v1.ShardService/GetKeptCopies" => {
                     #[allow(non_camel_case_types)]
-                    struct GetStandInsSvc<T: ShardService>(pub Arc<T>);
+                    struct GetKeptCopiesSvc<T: ShardService>(pub Arc<T>);
                     impl<
                         T: ShardService,
-                    > tonic::server::UnaryService<super::GetStandInsRequest>
-                    for GetStandInsSvc<T> {
-                        type Response = super::GetStandInsResponse;
+                    > tonic::server::UnaryService<super::GetKeptCopiesRequest>
+                    for GetKeptCopiesSvc<T> {
+                        type Response = super::GetKeptCopiesResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::GetStandInsRequest>,
+                            request: tonic::Request<super::GetKeptCopiesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as ShardService>::get_stand_ins(&inner, request).await
+                                <T as ShardService>::get_kept_copies(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -10065,7 +10083,7 @@ pub mod shard_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = GetStandInsSvc(inner);
+                        let method = GetKeptCopiesSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

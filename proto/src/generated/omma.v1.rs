@@ -600,7 +600,8 @@ pub struct Query {
     /// Only the best hit of each group of duplicates: see FindDuplicates. Cannot be combined with group_by.
     #[prost(bool, tag = "13")]
     pub collapse_duplicates: bool,
-    /// Also find duplicates that were hidden: see DecideDuplicatesRequest.hide.
+    /// Also returns hidden duplicates: see DecideDuplicatesRequest.hide. Otherwise a hidden image is left out if this query can find
+    /// its kept copy: that copy satisfies the filter, and matches the same words of the query.
     #[prost(bool, tag = "14")]
     pub include_hidden: bool,
     /// Only this part of the picture or of the stored image is the query. A stored image needs its thumbnail for that. The best
@@ -622,6 +623,10 @@ pub struct Query {
     /// links lead to its neighbours, which makes it an easier query than a new picture.
     #[prost(bool, tag = "19")]
     pub leave_one_out: bool,
+    /// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the attribute taken. The result depends only
+    /// on the text. A date in quotation marks stays text. SearchResponse.reading reports what was parsed.
+    #[prost(bool, tag = "20")]
+    pub parse_dates: bool,
     /// Absent if there are terms.
     #[prost(oneof = "query::Target", tags = "1, 2, 3, 7")]
     pub target: ::core::option::Option<query::Target>,
@@ -642,7 +647,7 @@ pub mod query {
         ImageId(::prost::alloc::string::String),
         /// What the images show, what is written in them or what they are called, such as "a red bicycle" or "IMG_0417": up to 1000
         /// bytes. Fields whose models take no words are left out; FAILED_PRECONDITION if none is left, and no text of an image matches.
-        /// In a search, a date among the words becomes a filter: see Reading.
+        /// A date among the words is ordinary text, unless parse_dates is set.
         #[prost(string, tag = "7")]
         Text(::prost::alloc::string::String),
     }
@@ -801,8 +806,9 @@ pub struct SearchResponse {
     /// Names of the fields that were compared.
     #[prost(string, repeated, tag = "6")]
     pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For each field that the search has used, also regions, the number of images that lack it, if any do. The search could
-    /// not find them by that field. May be too high while slots move.
+    /// For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
+    /// for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
+    /// incomplete if this is not empty. The counts may be too high while slots move.
     #[prost(btree_map = "string, uint64", tag = "7")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub missing_counts: ::prost::alloc::collections::BTreeMap<
@@ -821,7 +827,7 @@ pub struct SearchResponse {
     #[prost(string, repeated, tag = "10")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Absent if the words have neither a date nor a negation.
+    /// Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates.
     #[prost(message, optional, tag = "11")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reading: ::core::option::Option<Reading>,
@@ -836,22 +842,23 @@ impl ::prost::Name for SearchResponse {
         "/omma.v1.SearchResponse".into()
     }
 }
-/// What the words of a query say beside what pictures show. Words in quotation marks are neither a date nor a negation.
+/// The date and the negation that were found in the text of a query. Text in quotation marks is neither.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Reading {
-    /// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01".
+    /// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". Empty without Query.parse_dates.
     #[prost(string, tag = "1")]
     pub date: ::prost::alloc::string::String,
-    /// The filter on the attribute taken that they have become, as a text. Empty if no image is of that time: they have stayed words.
-    /// Images with these words in one of their texts pass, too.
+    /// The filter on the attribute taken that the date has become, in the filter language. Images that have the words of the date in
+    /// one of their texts also pass.
     #[prost(string, tag = "2")]
     pub filter: ::prost::alloc::string::String,
-    /// With a filter: the words that are left. If the query has nothing else, all images of that time are hits, with the score 1.
+    /// The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1.
     #[prost(string, tag = "3")]
     pub text: ::prost::alloc::string::String,
-    /// What follows "without", "no", "not" or "except". Models find just that, so give it as a term with a negative weight instead.
+    /// The words after "without", "no", "not" or "except". Models ignore negations, so pass these words as a term with a negative
+    /// weight instead. Reporting them does not change the search.
     #[prost(string, tag = "4")]
     pub negated: ::prost::alloc::string::String,
 }
@@ -8791,6 +8798,13 @@ pub struct UpdateMatchingImagesResponse {
     #[prost(string, repeated, tag = "3")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For each field in the filter, the number of images that lacked it when the request arrived. The job may pass them over.
+    #[prost(btree_map = "string, uint64", tag = "4")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub missing_counts: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
 }
 impl ::prost::Name for UpdateMatchingImagesResponse {
     const NAME: &'static str = "UpdateMatchingImagesResponse";
@@ -9052,6 +9066,13 @@ pub struct ListImagesResponse {
     #[prost(string, repeated, tag = "4")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For each field in the filter or the order, the number of images that lack it: see SearchResponse.missing_counts.
+    #[prost(btree_map = "string, uint64", tag = "5")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub missing_counts: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
 }
 impl ::prost::Name for ListImagesResponse {
     const NAME: &'static str = "ListImagesResponse";
@@ -9119,6 +9140,13 @@ pub struct CountImagesResponse {
     #[prost(string, repeated, tag = "4")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For each field in the filter or the counted attributes, the number of images that lack it: see SearchResponse.missing_counts.
+    #[prost(btree_map = "string, uint64", tag = "5")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub missing_counts: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
 }
 impl ::prost::Name for CountImagesResponse {
     const NAME: &'static str = "CountImagesResponse";
@@ -9221,6 +9249,13 @@ pub struct DeleteMatchingImagesResponse {
     #[prost(string, repeated, tag = "3")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For each field in the filter, the number of images that lacked it when the request arrived. The job may pass them over.
+    #[prost(btree_map = "string, uint64", tag = "4")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub missing_counts: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
 }
 impl ::prost::Name for DeleteMatchingImagesResponse {
     const NAME: &'static str = "DeleteMatchingImagesResponse";

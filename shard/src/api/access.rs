@@ -81,7 +81,7 @@ const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
     (
         "omma.internal.v1.ShardService",
         ALL,
-        &["GetStandIns", "ChangeDuplicates"],
+        &["GetKeptCopies", "ChangeDuplicates"],
     ),
     (
         "omma.internal.v1.ShardService",

@@ -1,5 +1,5 @@
 //! Finds the copies of a query's picture, of images of any collection, and of the pictures of a put. Stores what is known of them,
-//! and says which ones stand in for others. Also locates a query's picture in its hits.
+//! and looks up the kept copies of hidden images. Also locates a query's picture in its hits.
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
@@ -7,17 +7,16 @@ use omma_common::schema::built_in::{FILE, THUMBNAIL};
 use omma_common::schema::values::{self, Values};
 use omma_encoder::Flow;
 use omma_proto::internal::v1::{
-    ChangeDuplicatesRequest, ChangeDuplicatesResponse, GetStandInsRequest, GetStandInsResponse, LocatePictureRequest,
-    LocatePictureResponse, MatchPicturesRequest, MatchPicturesResponse, PutRecord,
+    ChangeDuplicatesRequest, ChangeDuplicatesResponse, GetKeptCopiesRequest, GetKeptCopiesResponse,
+    LocatePictureRequest, LocatePictureResponse, MatchPicturesRequest, MatchPicturesResponse, PutRecord,
 };
 use omma_proto::v1::DuplicatesOfImage;
 
-use super::read::{ResponseBudget, barrier};
+use super::read::barrier;
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
-use crate::features::duplicates::{Finder, Subject, changes, stand_ins};
+use crate::features::duplicates::{Finder, Subject, changes, kept_copies};
 use crate::features::on_write::RecordBuilder;
 use crate::group::GroupError;
-use crate::images::slots::slot_set;
 use crate::node::blocking;
 use crate::node::encode::count_refusal;
 use crate::node::remote::Purpose;
@@ -103,29 +102,18 @@ impl ShardApi {
         Ok(ChangeDuplicatesResponse { applied_index })
     }
 
-    pub(super) async fn stand_ins(
+    pub(super) async fn kept_copies(
         &self,
-        request: GetStandInsRequest,
+        mut request: GetKeptCopiesRequest,
         deadline: Deadline,
-    ) -> BudgetedResult<GetStandInsResponse> {
-        let GetStandInsRequest {
-            header,
-            consistency,
-            min_applied_index,
-            slots,
-            client,
-            filter,
-            words,
-        } = request;
+    ) -> BudgetedResult<GetKeptCopiesResponse> {
+        let barrier = barrier(request.consistency, request.min_applied_index);
         let read = self
-            .begin_read(header, Some(barrier(consistency, min_applied_index)), client, deadline)
+            .begin_read(request.header.take(), Some(barrier), request.client, deadline)
             .await?;
         blocking(move || {
-            let found = stand_ins::of_group(&read.state, &read.header, Some(&slot_set(&slots)), filter, words)
-                .map_err(|e| read.error(e))?;
-            let mut budget = ResponseBudget::new(&read.node, client);
-            budget.take(&found)?;
-            Ok(budget.attach_to(found))
+            let response = kept_copies::find(&read.state, &read.header, &request).map_err(|e| read.error(e))?;
+            read.answer(request.client, response)
         })
         .await
     }

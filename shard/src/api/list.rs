@@ -91,6 +91,7 @@ impl GroupRead {
             fields: &request.field_ids,
             slots: Some(&slots),
         };
+        let missing_counts = self.missing_counts();
         let page = match &request.skipped_by {
             Some(job) => {
                 let cursor = job.cursors.get(&self.header.group_id).copied().unwrap_or(0);
@@ -99,7 +100,11 @@ impl GroupRead {
             }
             None => self.state.list(self.header.collection_uid, &options),
         };
-        self.answer(request.client, page.map_err(|e| self.error(e))?)
+        let page = ListGroupResponse {
+            missing_counts,
+            ..page.map_err(|e| self.error(e))?
+        };
+        self.answer(request.client, page)
     }
 
     fn count(&self, request: CountGroupRequest) -> BudgetedResult<CountGroupResponse> {
@@ -108,6 +113,7 @@ impl GroupRead {
             self.without_expired(request.filter),
             slot_set(&request.slots),
         );
+        let missing_counts = self.missing_counts();
         let counts = self.state.count_by(
             self.header.collection_uid,
             filter.as_ref(),
@@ -115,6 +121,10 @@ impl GroupRead {
             period,
             Some(&slots),
         );
-        self.answer(request.client, counts.map_err(|e| self.error(e))?)
+        let counts = CountGroupResponse {
+            missing_counts,
+            ..counts.map_err(|e| self.error(e))?
+        };
+        self.answer(request.client, counts)
     }
 }

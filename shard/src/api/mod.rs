@@ -40,7 +40,7 @@ use omma_proto::internal::v1::{
     ChangeDuplicatesResponse, CountGroupRequest, CountGroupResponse, DeleteImagesRequest, DeleteImagesResponse,
     DropCollectionRequest, DropCollectionResponse, EncodePictureRequest, EncodePictureResponse, EncodeTextRequest,
     EncodeTextResponse, GetDigestsRequest, GetDigestsResponse, GetImagesRequest, GetImagesResponse,
-    GetNodeStatusRequest, GetNodeStatusResponse, GetStandInsRequest, GetStandInsResponse, ImportRecordsRequest,
+    GetKeptCopiesRequest, GetKeptCopiesResponse, GetNodeStatusRequest, GetNodeStatusResponse, ImportRecordsRequest,
     ImportRecordsResponse, ListGroupEventsRequest, ListGroupEventsResponse, ListGroupRequest, ListGroupResponse,
     LocatePictureRequest, LocatePictureResponse, MatchPicturesRequest, MatchPicturesResponse, PollEventsRequest,
     PollEventsResponse, PrepareModelRequest, PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse,
@@ -159,7 +159,7 @@ shard_service! {
     search_groups(SearchGroupsRequest) -> SearchGroupsResponse = search_together;
     match_pictures(MatchPicturesRequest) -> MatchPicturesResponse = match_pictures;
     change_duplicates(ChangeDuplicatesRequest) -> ChangeDuplicatesResponse = change_duplicates;
-    get_stand_ins(GetStandInsRequest) -> GetStandInsResponse = stand_ins;
+    get_kept_copies(GetKeptCopiesRequest) -> GetKeptCopiesResponse = kept_copies;
     locate_picture(LocatePictureRequest) -> LocatePictureResponse = locate;
     encode_picture(EncodePictureRequest) -> EncodePictureResponse = encode_one_picture;
     encode_text(EncodeTextRequest) -> EncodeTextResponse = encode_text;

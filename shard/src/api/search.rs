@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::state::HIDDEN;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
 use omma_common::schema::Schema;
@@ -18,7 +17,6 @@ use omma_proto::v1::Field;
 
 use super::read::{GroupRead, ResponseBudget, barrier};
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
-use crate::features::duplicates::stand_ins;
 use crate::group::state_machine::StateError;
 use crate::images::recall::AnsweredQuery;
 use crate::images::slots::slot_set;
@@ -62,6 +60,7 @@ impl GroupRead {
             Expiry::of(&self.header),
         );
         let (uid, fields, mut hits) = (self.header.collection_uid, &request.field_ids, Vec::new());
+        let missing_counts = self.missing_counts();
         for (at, query) in request.queries.iter().enumerate() {
             self.check_deadline()?;
             let (begun, floor) = (Instant::now(), floors.get(at).copied().flatten());
@@ -78,14 +77,10 @@ impl GroupRead {
             reserve(&found)?;
             hits.push(found);
         }
-        let (stand_ins_digest, has_hidden) = stand_ins::summary(&self.state, &self.header, slots.as_ref())?;
-        let (applied_index, missing_counts) = (self.applied_index, self.missing_counts());
         Ok(SearchGroupResponse {
             hits,
-            applied_index,
+            applied_index: self.applied_index,
             missing_counts,
-            stand_ins_digest,
-            has_hidden,
         })
     }
 
@@ -111,8 +106,9 @@ impl GroupRead {
         Ok(())
     }
 
-    /// How many images lack each added field, where any do.
-    fn missing_counts(&self) -> BTreeMap<FieldId, u64> {
+    /// Counts the images that lack each added field, omitting zeros. Call this before the read itself, so that a job that finishes
+    /// in between cannot make an incomplete result look complete.
+    pub(super) fn missing_counts(&self) -> BTreeMap<FieldId, u64> {
         let stored = self.state.collection(self.header.collection_uid).unwrap_or_default();
         let missing = |field: &Field| {
             (
@@ -146,8 +142,8 @@ impl GroupRead {
         }
         let uid = self.header.collection_uid;
         self.node.recall.offer(&self.state, || {
-            let has_excluded = self.state.has_attribute(uid, HIDDEN)
-                || reading.expiry.is_some_and(|expiry| self.state.has_expired(uid, expiry));
+            let has_excluded =
+                query.excluded.is_some() || reading.expiry.is_some_and(|expiry| self.state.has_expired(uid, expiry));
             let is_plain = query.filter.is_none()
                 && query.collapse.is_none()
                 && query.excluded_ids.is_empty()

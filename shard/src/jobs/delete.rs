@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::stand_ins::asks_for_hidden;
+use omma_common::duplicates::hidden::hidden_conditions;
 use omma_common::error::ApiError;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::v1::Filter;
@@ -13,7 +13,7 @@ use crate::images::MAX_DELETES;
 use crate::node::blocking;
 use crate::node::remote::{Purpose, RemoteCollection};
 
-const STAND_INS_TIMEOUT: Duration = Duration::from_secs(60);
+const KEPT_COPIES_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Step<'_> {
     pub(super) async fn delete(&mut self, filter: &Filter) -> Result<(), ApiError> {
@@ -44,15 +44,27 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// `filter` as it is meant now. An image that is only marked as hidden may be the last one with its picture.
+    /// Narrows `filter` by the kept copies that exist now. An image that is marked as hidden may have become the last copy since the
+    /// job started.
+    ///
+    /// Negated conditions stay as they were when the job started. Otherwise a deletion by `not hidden` would remove the kept
+    /// copies in one step, and their formerly hidden duplicates in the next.
     pub(super) async fn resolved(&self, filter: &Filter) -> Result<Filter, ApiError> {
-        if !asks_for_hidden(filter) {
-            return Ok(filter.clone());
+        let mut filter = filter.clone();
+        let mut conditions = hidden_conditions(&mut filter);
+        conditions.retain(|found| !found.is_negated);
+        if conditions.is_empty() {
+            return Ok(filter);
         }
-        let (header, deadline) = (self.node.header_of(self.uid)?, Deadline::after(STAND_INS_TIMEOUT));
-        Ok(RemoteCollection::new(self.node, header, Purpose::Job, deadline)
-            .vacancies()
-            .await?
-            .resolve(filter.clone()))
+
+        let header = self.node.header_of(self.uid)?;
+        let deadline = Deadline::after(KEPT_COPIES_TIMEOUT);
+        let orphans = RemoteCollection::new(self.node, header, Purpose::Job, deadline)
+            .orphans()
+            .await?;
+        for found in conditions {
+            orphans.restrict(found.condition);
+        }
+        Ok(filter)
     }
 }

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::stand_ins::Vacancies;
+use omma_common::duplicates::hidden::Orphans;
 use omma_common::error::{ApiError, Reason, reason_of};
 use omma_common::ids::FieldId;
 use omma_common::plan;
@@ -17,7 +17,7 @@ use omma_common::schema::built_in::THUMBNAIL;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto::internal::v1::{
-    ChangeDuplicatesRequest, DuplicateChange, GetImagesRequest, GetStandInsRequest, Group, GroupHit, GroupImage,
+    ChangeDuplicatesRequest, DuplicateChange, GetImagesRequest, GetKeptCopiesRequest, Group, GroupHit, GroupImage,
     GroupQuery, GroupRequestHeader, ListGroupRequest, ListGroupResponse, Metadata, SearchGroupRequest,
 };
 use omma_proto::v1::Filter;
@@ -212,13 +212,13 @@ impl<'a> RemoteCollection<'a> {
         .map(drop)
     }
 
-    /// The pictures that hidden images refer to in vain.
-    pub(crate) async fn vacancies(&self) -> Result<Vacancies, ApiError> {
+    /// Returns the content keys that hidden images refer to, and that have no kept copy in any shard group.
+    pub(crate) async fn orphans(&self) -> Result<Orphans, ApiError> {
         let calls = self.groups().into_iter().map(|group| {
             let (header, slots, client) = (self.header_for(group), group.slots.clone(), self.purpose.client());
             (
                 group,
-                GetStandInsRequest {
+                GetKeptCopiesRequest {
                     header,
                     slots,
                     client,
@@ -228,10 +228,10 @@ impl<'a> RemoteCollection<'a> {
         });
         let answers = self
             .call_all(calls.collect(), |mut to, request| async move {
-                to.get_stand_ins(request).await
+                to.get_kept_copies(request).await
             })
             .await?;
-        Ok(blocking(move || Vacancies::of(answers.iter())).await)
+        Ok(blocking(move || Orphans::from_responses(&answers)).await)
     }
 
     fn header_for(&self, group: &Group) -> Option<GroupRequestHeader> {

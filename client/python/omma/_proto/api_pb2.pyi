@@ -1230,14 +1230,23 @@ class UpdateMatchingImagesRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., set: _Optional[_Mapping[str, AttributeValue]] = ..., remove: _Optional[_Iterable[str]] = ..., all_images: bool = ..., allow_unknown_attributes: bool = ..., collection_uid: _Optional[int] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class UpdateMatchingImagesResponse(_message.Message):
-    __slots__ = ("job", "collection_uid", "unknown_attributes")
+    __slots__ = ("job", "collection_uid", "unknown_attributes", "missing_counts")
+    class MissingCountsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     JOB_FIELD_NUMBER: _ClassVar[int]
     COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    MISSING_COUNTS_FIELD_NUMBER: _ClassVar[int]
     job: Job
     collection_uid: int
     unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
+    missing_counts: _containers.ScalarMap[str, int]
+    def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class GetImageRequest(_message.Message):
     __slots__ = ("collection", "id", "include_embeddings", "consistency", "session_tokens", "include_thumbnail")
@@ -1355,16 +1364,25 @@ class ImageOrder(_message.Message):
     def __init__(self, attribute: _Optional[str] = ..., descending: bool = ..., by_create_time: bool = ..., shuffled: bool = ...) -> None: ...
 
 class ListImagesResponse(_message.Message):
-    __slots__ = ("images", "next_page_token", "unknown_attributes", "mistyped_attributes")
+    __slots__ = ("images", "next_page_token", "unknown_attributes", "mistyped_attributes", "missing_counts")
+    class MissingCountsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     IMAGES_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     MISTYPED_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    MISSING_COUNTS_FIELD_NUMBER: _ClassVar[int]
     images: _containers.RepeatedCompositeFieldContainer[Image]
     next_page_token: str
     unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
     mistyped_attributes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., mistyped_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
+    missing_counts: _containers.ScalarMap[str, int]
+    def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class CountImagesRequest(_message.Message):
     __slots__ = ("collection", "filter", "attributes", "max_values", "consistency", "session_tokens", "period")
@@ -1385,16 +1403,25 @@ class CountImagesRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., attributes: _Optional[_Iterable[str]] = ..., max_values: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., period: _Optional[_Union[Period, str]] = ...) -> None: ...
 
 class CountImagesResponse(_message.Message):
-    __slots__ = ("image_count", "attributes", "unknown_attributes", "mistyped_attributes")
+    __slots__ = ("image_count", "attributes", "unknown_attributes", "mistyped_attributes", "missing_counts")
+    class MissingCountsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     MISTYPED_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    MISSING_COUNTS_FIELD_NUMBER: _ClassVar[int]
     image_count: int
     attributes: _containers.RepeatedCompositeFieldContainer[AttributeCounts]
     unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
     mistyped_attributes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, image_count: _Optional[int] = ..., attributes: _Optional[_Iterable[_Union[AttributeCounts, _Mapping]]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., mistyped_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
+    missing_counts: _containers.ScalarMap[str, int]
+    def __init__(self, image_count: _Optional[int] = ..., attributes: _Optional[_Iterable[_Union[AttributeCounts, _Mapping]]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class AttributeCounts(_message.Message):
     __slots__ = ("attribute", "values", "truncated")
@@ -1429,17 +1456,26 @@ class DeleteMatchingImagesRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., allow_unknown_attributes: bool = ..., collection_uid: _Optional[int] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class DeleteMatchingImagesResponse(_message.Message):
-    __slots__ = ("job", "collection_uid", "unknown_attributes")
+    __slots__ = ("job", "collection_uid", "unknown_attributes", "missing_counts")
+    class MissingCountsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     JOB_FIELD_NUMBER: _ClassVar[int]
     COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    MISSING_COUNTS_FIELD_NUMBER: _ClassVar[int]
     job: Job
     collection_uid: int
     unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
+    missing_counts: _containers.ScalarMap[str, int]
+    def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("picture", "embedding", "image_id", "text", "terms", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity", "text_weight", "leave_one_out")
+    __slots__ = ("picture", "embedding", "image_id", "text", "terms", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity", "text_weight", "leave_one_out", "parse_dates")
     PICTURE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1459,6 +1495,7 @@ class Query(_message.Message):
     DIVERSITY_FIELD_NUMBER: _ClassVar[int]
     TEXT_WEIGHT_FIELD_NUMBER: _ClassVar[int]
     LEAVE_ONE_OUT_FIELD_NUMBER: _ClassVar[int]
+    PARSE_DATES_FIELD_NUMBER: _ClassVar[int]
     picture: bytes
     embedding: Embedding
     image_id: str
@@ -1478,7 +1515,8 @@ class Query(_message.Message):
     diversity: float
     text_weight: float
     leave_one_out: bool
-    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., terms: _Optional[_Iterable[_Union[Term, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ..., text_weight: _Optional[float] = ..., leave_one_out: bool = ...) -> None: ...
+    parse_dates: bool
+    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., terms: _Optional[_Iterable[_Union[Term, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ..., text_weight: _Optional[float] = ..., leave_one_out: bool = ..., parse_dates: bool = ...) -> None: ...
 
 class WeightedField(_message.Message):
     __slots__ = ("name", "weight")

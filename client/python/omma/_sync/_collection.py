@@ -125,6 +125,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
         include_hidden: bool = False,
         without_regions: bool = False,
         text_weight: float | None = None,
+        parse_dates: bool = False,
         accuracy: float | None = None,
         allow_partial: bool = False,
         attributes: bool | Iterable[str] = True,
@@ -159,6 +160,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
         - `include_hidden`: also find images that `duplicates.hide` has hidden.
         - `without_regions`: compare only whole images, even if the collection has regions.
         - `text_weight`: how much it counts that an image's texts have the words, 0 to 100. Default: 1. See `Hit.matches`.
+        - `parse_dates`: turn a date in `text`, such as `in March 2022`, into a filter on `taken`. See `Hits.date_filter`.
         - `accuracy`: how thoroughly to search, 0.1 to 100 times as much as usual. 2 finds more of the most similar images,
           and takes up to twice the time. 100 compares all images.
         - `allow_partial`: accept an answer without some shard groups. `Hits.complete` tells whether all answered.
@@ -170,7 +172,8 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
         """
         target = {"picture": picture, "image_id": image_id, "text": text, "embedding": embedding, "more": more, "less": less}
         options = {"terms": terms, "fields": fields, "k": k, "filter": filter, "accuracy": accuracy, "diversity": diversity}
-        least = {"min_score": min_score, "min_relevance": min_relevance, "text_weight": text_weight}
+        least = {"min_score": min_score, "min_relevance": min_relevance}
+        words = {"text_weight": text_weight, "parse_dates": parse_dates}
         grouping = {
             "group_by": group_by,
             "group_size": group_size,
@@ -179,7 +182,7 @@ class Collection(CollectionWrites, CollectionAttributes, CollectionExploring, Co
         }
         regions = {"box": box, "without_regions": without_regions}
         # Reading and encoding a picture would hold up other tasks.
-        query = _queries.create_query(target | options | least | grouping | regions)
+        query = _queries.create_query(target | options | least | words | grouping | regions)
         contents = _queries.hit_contents(attributes, thumbnail) | self._read_options()
         request = pb.SearchRequest(
             collection=self.name, query=query, allow_partial=allow_partial, page_token=after, **contents

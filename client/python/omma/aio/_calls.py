@@ -29,6 +29,12 @@ def warn_about_filter(*answers: Any, stacklevel: int = 3) -> None:
         warnings.warn(f"no image has an attribute {name!r}", stacklevel=stacklevel)
     for name in sorted({name for answer in answers for name in getattr(answer, "mistyped_attributes", ())}):
         warnings.warn(f"the filter compares {name!r} with a value of another type: '8' is not 8", stacklevel=stacklevel)
+    # The hits of a search have `missing_counts` as an attribute. Lists, counts and jobs have no place for it.
+    for response in answers:
+        if not isinstance(response, pb.SearchResponse | pb.RecommendResponse):
+            for name, count in sorted(response.missing_counts.items()):
+                message = f"the result may be incomplete: {name!r} has no value for {count:,} of the images"
+                warnings.warn(message, stacklevel=stacklevel)
 
 
 class CollectionCalls:

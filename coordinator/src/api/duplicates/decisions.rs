@@ -7,7 +7,7 @@ use futures::future::try_join_all;
 use omma_common::error::ApiError;
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::limits::{MAX_IDS, MAX_SEPARATIONS};
-use omma_common::schema::built_in::DUPLICATES;
+use omma_common::schema::built_in::{DUPLICATES, FILE};
 use omma_common::session::Session;
 use omma_proto::internal::v1::{ChangeDuplicatesRequest, DuplicateChange, GroupImage};
 use omma_proto::v1::{self as pb, Decision};
@@ -55,7 +55,7 @@ pub(crate) async fn decide(
             )
         })
         .collect();
-    for group in member::of_groups(reader, &hiding_in, &[]).await?.into_values() {
+    for group in member::of_groups(reader, &hiding_in, &[FILE]).await?.into_values() {
         let nobody = |id| {
             ApiError::field(
                 "hide",

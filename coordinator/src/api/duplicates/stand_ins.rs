@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use omma_common::duplicates::state;
+use omma_common::file_attributes::MISSING;
 use omma_proto::internal::v1::DuplicateChange;
 use omma_proto::v1::Decision;
 
@@ -54,7 +55,7 @@ fn own_picture(member: &Member) -> Option<i64> {
     Some(member.state.membership.as_ref()?.picture)
 }
 
-/// Lower for a better stand-in of the `hidden` image: one with its bytes, one that is kept, the representative, the closest copy.
+/// Lower for a better kept copy of the `hidden` image: one whose file exists, one with its bytes, one that is kept, the representative, the closest copy.
 fn rank(shown: &Member, hidden: &Member) -> impl Ord + use<> {
     let kind = shown
         .state
@@ -63,6 +64,7 @@ fn rank(shown: &Member, hidden: &Member) -> impl Ord + use<> {
         .and_then(|own| own.relation.as_ref())
         .map(|relation| relation.kind);
     (
+        shown.file_attributes.contains_key(MISSING),
         own_picture(shown) != own_picture(hidden),
         shown.state.decision() != Decision::Kept,
         kind,

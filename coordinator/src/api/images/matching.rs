@@ -20,7 +20,7 @@ use crate::api::call::request_id::identity;
 use crate::api::jobs;
 use crate::cluster_map::Collection;
 use crate::context::Context;
-use crate::reads::count::count;
+use crate::reads::count::{count, missing_counts};
 use crate::reads::{hidden, unknown_attributes};
 use crate::router::{GroupReader, outcome_unknown};
 use crate::scatter::freshness::Freshness;
@@ -47,6 +47,7 @@ pub(crate) async fn delete_matching_images(
     if !request.allow_unknown_attributes {
         check_negated(reader, wanted, |_| false).await?;
     }
+    let missing_counts = missing_counts(reader, Some(wanted)).await?;
     let (filter, time) = (
         hidden::resolve_for_job(reader, Some(wanted.clone())).await?,
         Some(SystemTime::now().into()),
@@ -67,6 +68,7 @@ pub(crate) async fn delete_matching_images(
         job: Some(job),
         collection_uid: started.collection.uid,
         unknown_attributes,
+        missing_counts,
     })
 }
 
@@ -98,14 +100,12 @@ pub(crate) async fn update_matching_images(
         freshness: &Freshness::linearizable(),
     };
     if let Some(wanted) = &wanted {
-        // To let images expire is to delete them.
-        if request.set.contains_key(&collection.entry.expiry_attribute) {
-            check_safe(collection.schema(), wanted)?;
-        }
+        check_safe(collection.schema(), wanted)?;
         if !request.allow_unknown_attributes {
             check_negated(reader, wanted, |name| request.set.contains_key(name)).await?;
         }
     }
+    let missing_counts = missing_counts(reader, wanted.as_ref()).await?;
     update.condition = hidden::resolve_for_job(reader, wanted.clone()).await?;
     let update = MatchingUpdate {
         update: Some(update),
@@ -129,6 +129,7 @@ pub(crate) async fn update_matching_images(
         job: Some(job),
         collection_uid: started.collection.uid,
         unknown_attributes,
+        missing_counts,
     })
 }
 
@@ -147,7 +148,7 @@ async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiErro
 /// Refuses a filter that may hold for other images than its words say.
 fn check_safe(schema: Schema, wanted: &pb::Filter) -> Result<(), ApiError> {
     if let Some(name) = filter::find_attribute(wanted, is_finding) {
-        let problem = "which holds even for the last image of a group: hide the copies, and delete by";
+        let problem = "which holds even for the last image of a group: hide the copies, and filter by";
         return Err(ApiError::field(
             "filter",
             format!("has {name}, {problem} `{HIDDEN} = true`"),

@@ -121,6 +121,7 @@ pub(crate) async fn list_images(
         images,
         next_page_token,
         hints,
+        missing_counts,
     } = list::page(&context, collection, &request, |schema| parts.field_ids(schema)).await?;
     let images = images
         .into_iter()
@@ -131,6 +132,7 @@ pub(crate) async fn list_images(
         next_page_token,
         unknown_attributes: hints.unknown,
         mistyped_attributes: hints.mistyped,
+        missing_counts,
     })
 }
 

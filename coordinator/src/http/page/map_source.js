@@ -72,8 +72,9 @@ export class Source {
   #within({ left, top, right, bottom } = WHOLE) {
     /** @param {string} axis @param {number} from @param {number} to */
     const range = (axis, from, to) => `\`${this.field}.${axis}\` between ${from.toFixed(9)} and ${to.toFixed(9)}`;
-    const parts = [range('x', left, right), range('y', top, bottom), !this.filter.includes(HIDDEN) && `not ${HIDDEN} = true`, this.filter && `(${this.filter})`];
-    return present(parts).join(' and ');
+    // The parentheses keep a duplicate hidden even if its kept copy is outside of the view.
+    const visible = present([!this.filter.includes(HIDDEN) && `not ${HIDDEN} = true`, this.filter && `(${this.filter})`]).join(' and ');
+    return `${range('x', left, right)} and ${range('y', top, bottom)} and (${visible} and exists(\`${this.field}.x\`))`;
   }
 
   /** @param {Rest.Image[]} images @returns {Point[]} */

@@ -73,10 +73,12 @@ export function showBrowsing(panel, state, info, refine) {
   if (sampled && (answer.dates || state.order)) {
     showLine(panel, order);
     if (refusal) tellError(`This picture cannot be read. ${refusal}`);
-    return;
+  } else {
+    showInvitation(panel, { collection, total: passed ?? info?.image_count, sampled, filter, refusal });
+    if (order) $('.waiting', panel).append(el('div', { className: 'acts' }, order));
   }
-  showInvitation(panel, { collection, total: passed ?? info?.image_count, sampled, filter, refusal });
-  if (order) $('.waiting', panel).append(el('div', { className: 'acts' }, order));
+  const missing = leftOut(state);
+  if (missing && !refusal) tellError(missing);
 }
 
 /** For an empty collection: explains how to add pictures.
@@ -200,8 +202,8 @@ export function showSum(state, shown, end, info = {}) {
   $('#among').textContent = about.join('');
   const missing = leftOut(state);
   Object.assign($('#left-out'), { textContent: missing, hidden: !missing });
-  const { date, filter: period, negated } = answer.reading ?? {};
-  if (date && !period) tellError(`No picture is dated “${date}”.`);
+  const { date, negated } = answer.reading ?? {};
+  if (date && !shown) tellError(`Nothing was found for the date ${date}. To search for it as text, put it in quotes: "${date}".`);
   else if (negated) tellError(`To avoid “${negated}”, choose − on such a picture.`);
   else if (unknown?.length) {
     const words = inWords(unknown.map((word) => `“${word}”`));

@@ -61,6 +61,7 @@ async function all(collection, lists, signal) {
       const page = await list(collection, lists[0], stop);
       images = page.images;
       answer.hits.push(...images);
+      answer.missing_counts = page.missing_counts;
       lists[0].page_token = page.next_page_token;
       if (!page.next_page_token) lists.shift();
       if (!lists.length) answer.more = null;
@@ -70,7 +71,8 @@ async function all(collection, lists, signal) {
   return answer;
 }
 
-/** The filter for all pictures but the hidden duplicates, which lists and counts would have, unless the user asks for them.
+/** Adds to a filter that hidden duplicates are left out, unless it already mentions them. The server then hides only those
+ * whose kept copy passes the filter, so conditions for paging must be added outside of the result.
  * @param {string} filter */
 const shownOf = (filter) => (filter.includes(HIDDEN) ? filter : `not ${HIDDEN} = true${filter && ` and (${filter})`}`);
 
@@ -100,7 +102,7 @@ async function allShown(state, signal) {
   });
   // Both are asked at once, so that a collection without dates is no slower for it.
   const [answer, counted] = await Promise.all([listing, ['', '-taken'].includes(order) ? datesOf(collection, shown, signal).catch(() => null) : null]);
-  return counted?.dates ? { hits: [], ...counted } : Object.assign(answer, counted);
+  return counted?.dates ? { hits: [], missing_counts: answer.missing_counts, ...counted } : Object.assign(answer, counted);
 }
 
 /** Whether each collection has pictures with dates. @type {Map<string, boolean>} */
@@ -158,5 +160,5 @@ async function hitsOf(state, signal) {
     text && { text },
     ...marks.map(({ id, way }) => ({ image_id: id, weight: WEIGHTS[way] })),
   ];
-  return search(collection, present(parts), { k: 1000, models, ...narrowed, ...(by && { attribute_names: by }), ...(alike && { min_relevance: ALIKE }), ...(distinct && { collapse_duplicates: true }), signal });
+  return search(collection, present(parts), { k: 1000, models, ...narrowed, ...(text && { parse_dates: true }), ...(by && { attribute_names: by }), ...(alike && { min_relevance: ALIKE }), ...(distinct && { collapse_duplicates: true }), signal });
 }

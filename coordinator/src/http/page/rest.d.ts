@@ -21,7 +21,7 @@ declare namespace Rest {
   /** `thumbnail`: a JPEG in base64. */
   interface Image { id: string; attributes: Attributes; file_attributes: Attributes; fields?: Attributes; thumbnail?: string; lines?: Line[] }
   interface Line { text: string; box: Box }
-  interface Images { images: Image[] }
+  interface Images { images: Image[]; missing_counts?: Record<string, number> }
   interface ValueCount { value: Value; image_count: number }
   interface Counts { image_count: number; attributes: Record<string, { values: ValueCount[]; truncated: boolean }> }
   type Filter = string | { all_of: Filter[] };

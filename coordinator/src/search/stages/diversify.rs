@@ -6,8 +6,7 @@ use omma_common::schema::FieldView;
 use omma_proto::internal::v1::GroupHit;
 
 use crate::reads::get;
-use crate::router::GroupReader;
-use crate::search::plan::{Ranking, Stage};
+use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
 
 /// Candidates for each hit, and the fewest of all.
 const CANDIDATES_PER_HIT: usize = 4;
@@ -41,7 +40,8 @@ impl Stage for Diversify {
             .max(wanted)
     }
 
-    async fn run(&self, reader: GroupReader<'_>, ranking: &mut Ranking) -> Result<(), ApiError> {
+    async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
+        let reader = context.reader;
         let (field, ids) = (
             reader.collection.vector("fields", &self.field)?,
             ranking.ids(self.depth(self.k)),
@@ -72,6 +72,6 @@ impl Stage for Diversify {
             .into_iter()
             .map(|at| std::mem::take(&mut ranking.hits[at]))
             .collect();
-        Ok(())
+        Ok(StageOutcome::Done)
     }
 }

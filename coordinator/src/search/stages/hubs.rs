@@ -3,8 +3,7 @@
 use omma_common::error::ApiError;
 
 use crate::reads::get;
-use crate::router::GroupReader;
-use crate::search::plan::{Ranking, Stage};
+use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
 
 #[derive(Debug)]
 pub(in crate::search) struct HubsLast {
@@ -23,7 +22,8 @@ impl Stage for HubsLast {
         wanted.max(Self::NEIGHBOURHOOD)
     }
 
-    async fn run(&self, reader: GroupReader<'_>, ranking: &mut Ranking) -> Result<(), ApiError> {
+    async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
+        let reader = context.reader;
         let (field, ids) = (
             reader.collection.vector("field", &self.field)?,
             ranking.ids(Self::NEIGHBOURHOOD),
@@ -46,6 +46,6 @@ impl Stage for HubsLast {
             )
         });
         ranking.hits.splice(..0, reordered.await?);
-        Ok(())
+        Ok(StageOutcome::Done)
     }
 }

@@ -3,8 +3,7 @@
 use omma_common::error::ApiError;
 use omma_proto::internal::v1::ScoreScale;
 
-use crate::router::GroupReader;
-use crate::search::plan::{Ranking, Stage};
+use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
 use crate::search::relevance::lowest_score;
 
 /// The lowest scores of hits.
@@ -34,15 +33,16 @@ impl Threshold {
 
 #[tonic::async_trait]
 impl Stage for Threshold {
-    async fn run(&self, _: GroupReader<'_>, Ranking { hits, verified, .. }: &mut Ranking) -> Result<(), ApiError> {
+    async fn run(&self, _: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
+        let Ranking { hits, verified, .. } = ranking;
         hits.retain(|hit| {
-            hit.score
-                >= if verified.contains(&hit.id) {
-                    self.of_all
-                } else {
-                    self.of_unverified
-                }
+            let min_score = if verified.contains(&hit.id) {
+                self.of_all
+            } else {
+                self.of_unverified
+            };
+            hit.score >= min_score
         });
-        Ok(())
+        Ok(StageOutcome::Done)
     }
 }

@@ -17,7 +17,7 @@ use omma_proto::v1 as pb;
 use crate::reads::{any_node, get};
 use crate::router::GroupReader;
 use crate::search::encode::Encoded;
-use crate::search::plan::{Ranking, Stage};
+use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
 use crate::search::retrievers::add_knn;
 
 /// Most images that are looked at.
@@ -143,10 +143,11 @@ impl Stage for Verify {
         wanted.max(CANDIDATES)
     }
 
-    async fn run(&self, reader: GroupReader<'_>, ranking: &mut Ranking) -> Result<(), ApiError> {
+    async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
+        let reader = context.reader;
         let (begun, ids) = (Instant::now(), self.candidates(ranking));
         if ids.is_empty() {
-            return Ok(());
+            return Ok(StageOutcome::Done);
         }
         let (
             places,
@@ -155,6 +156,7 @@ impl Stage for Verify {
                 reserves,
                 verified,
                 rerank_time,
+                ..
             },
         ) = (self.locate(reader, &ids).await?, ranking);
         hits.extend(reserves.extract_if(.., |hit| self.takes_reserves && places.contains_key(&hit.id)));
@@ -170,7 +172,7 @@ impl Stage for Verify {
                 .then_with(|| by_rank(a, b))
         });
         (*verified, *rerank_time) = (places.into_keys().collect(), Some(begun.elapsed()));
-        Ok(())
+        Ok(StageOutcome::Done)
     }
 }
 

@@ -82,7 +82,10 @@ async fn index_sends_just_the_pictures_that_have_no_thumbnail() -> Result<()> {
     let added = home.says("collection add-model photos tiny/dinov2", "6 images have no thumbnail")?;
     ensure!(home.says("jobs skipped 1", "REASON")?.matches("no thumbnail").count() == 6);
     ensure!(added.contains("efficientnet-lite0 stays the default"), "{added}");
-    home.says("search pictures/1.jpg --model dinov2", "dinov2 has not seen 6 images")?;
+    home.says(
+        "search pictures/1.jpg --model dinov2",
+        "dinov2 has no value for 6 images",
+    )?;
     home.says("index pictures/1.jpg", "1 with new embeddings")?;
     home.says("index pictures", "5 with new embeddings, 1 unchanged")?;
     home.says(

@@ -1,4 +1,4 @@
-//! Hiding an image writes a few bytes, and makes no search dearer.
+//! Hiding an image writes a few bytes, and costs nothing in a search that does not find it.
 
 use anyhow::{Context, Result, ensure};
 use omma_client::{Omma, filter, image_from_embedding, query};
@@ -12,7 +12,6 @@ use super::{about, found_ids, group_duplicates, start, store};
 
 const NAME: &str = "hiding";
 const PAIRS: usize = 20;
-const SEARCHES: usize = 20;
 
 /// Stores pairs of identical embeddings, and forms their groups. Returns the ids of the second ones.
 async fn pairs(cluster: &Cluster, omma: &Omma, dimension: usize) -> Result<Vec<String>> {
@@ -75,39 +74,31 @@ async fn hiding_rewrites_no_image() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hidden_images_repeat_no_search_beside_writes() -> Result<()> {
+async fn a_search_without_hidden_hits_takes_one_round() -> Result<()> {
     let (cluster, omma) = start("hiding_searches", 1).await?;
     let hide = pairs(&cluster, &omma, 64).await?;
     omma.decide_duplicates(DecideDuplicatesRequest { hide, ..about(NAME) })
         .await?;
-    let search = async || {
-        let found = found_ids(&omma, NAME, query::embedding(vec![1.0; 64], 100)).await?;
-        ensure!(
-            found.len() >= PAIRS && found.iter().all(|id| !id.ends_with("-copy")),
-            "{found:?}"
-        );
-        Ok(())
-    };
-    let counts = async || {
+    store(&omma, NAME, vec![image_from_embedding("unique", vec![1.0; 64])]).await?;
+
+    // Returns the numbers of lookups of kept copies and of searches so far.
+    let request_counts = async || {
         let samples = admin::metrics(cluster.admin_ports()[0]).await?;
-        let rpc = ("rpc", "omma.internal.v1.ShardService/GetStandIns");
-        let asked = admin::sum(&samples, "omma_rpc_requests_total", &[rpc]);
-        asked
-            .zip(admin::sum(&samples, "omma_search_seconds_count", &[]))
-            .context("nothing is counted")
+        let rpc = ("rpc", "omma.internal.v1.ShardService/GetKeptCopies");
+        let lookups = admin::sum(&samples, "omma_rpc_requests_total", &[rpc]).unwrap_or(0.0);
+        let searches = admin::sum(&samples, "omma_search_seconds_count", &[]).unwrap_or(0.0);
+        anyhow::Ok((lookups, searches))
     };
-    // The first search finds out what stands in for the hidden images.
-    search().await?;
-    let (asked, searched) = counts().await?;
-    for n in 0..SEARCHES {
-        let values = Vec::from_iter((0..64).map(|at| f32::from(at == n)));
-        tokio::try_join!(store(&omma, NAME, vec![image_from_embedding("busy", values)]), search())?;
-    }
-    let now = counts().await?;
-    ensure!(
-        now == (asked, searched + SEARCHES as f64),
-        "{now:?} after {asked} and {searched}"
-    );
+    let (lookups, searches) = request_counts().await?;
+
+    let found = found_ids(&omma, NAME, query::embedding(vec![1.0; 64], 1)).await?;
+    ensure!(found.iter().eq(["unique"]), "{found:?}");
+    ensure!(request_counts().await? == (lookups, searches + 1.0));
+
+    // If enough hits remain, hidden ones cost one lookup and no second search.
+    let found = found_ids(&omma, NAME, query::embedding(vec![1.0; 64], 100)).await?;
+    ensure!(found.len() == PAIRS + 1, "{found:?}");
+    ensure!(request_counts().await? == (lookups + 1.0, searches + 2.0));
     Ok(())
 }
 

@@ -4,6 +4,7 @@
 mod backups;
 mod content;
 mod every_sort;
+mod hidden_copies;
 mod hiding;
 mod sample;
 mod succession;

@@ -205,13 +205,6 @@ impl AttributeIndex {
             .is_some_and(|f| f.times.any_until((until.seconds, until.nanos), lives))
     }
 
-    /// Whether a record has an attribute. Takes microseconds.
-    pub fn has_any(&self, attribute: &str) -> bool {
-        self.columns
-            .get(attribute)
-            .is_some_and(|column| column.present.among(&self.living).0 > 0)
-    }
-
     /// Number of records with keys above `after`, up to `last`. Takes microseconds.
     pub fn count_between(&self, after: u64, last: u64) -> u64 {
         self.living

@@ -2,7 +2,7 @@
 //!
 //! `finder` asks the index for the candidates of a `subject`, and verifies them. A job does that for each image, and stores the
 //! matches in the field `omma.matches`. Then `regroup` divides the images into `components`, and for one `batch` of these at a time
-//! `changes` the field `omma.duplicates` to the `memberships` of the groups that `grouping` forms. `stand_ins` tells readers which
+//! `changes` the field `omma.duplicates` to the `memberships` of the groups that `grouping` forms. `kept_copies` tells readers which
 //! images are really hidden.
 
 mod batch;
@@ -10,10 +10,10 @@ pub(crate) mod changes;
 mod components;
 mod finder;
 mod grouping;
+pub(crate) mod kept_copies;
 mod marks;
 mod memberships;
 mod regroup;
-pub(crate) mod stand_ins;
 mod subject;
 
 pub(crate) use finder::Finder;

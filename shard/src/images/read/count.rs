@@ -57,7 +57,7 @@ impl ImageState {
         })?;
         let mut counts = CountGroupResponse {
             image_count,
-            attributes: Vec::new(),
+            ..CountGroupResponse::default()
         };
         for (name, (found, truncated)) in attributes.iter().zip(counted) {
             let (mut values, mut bytes, mut found) = (Vec::new(), 0, found.into_iter());
@@ -148,11 +148,6 @@ impl ImageState {
     /// Whether a collection has expired images that are not deleted yet. Fast.
     pub fn has_expired(&self, uid: u64, expiry: &Expiry) -> bool {
         self.ask_index(uid, |index| index.has_time_until(&expiry.attribute, &expiry.until))
-    }
-
-    /// Whether some image of a collection has an attribute. Fast.
-    pub fn has_attribute(&self, uid: u64, attribute: &str) -> bool {
-        self.ask_index(uid, |index| index.has_any(attribute))
     }
 
     /// A failure counts as a yes, so that the caller reads on and meets it.

@@ -1,0 +1,235 @@
+//! Decides whether an image that is marked as hidden is actually hidden.
+//!
+//! A marked image stores the content key of its *kept copy*, the duplicate that is shown in its place. It is hidden from a read only
+//! if that read can return the kept copy. The two images are usually in different shard groups, so the reader collects the
+//! referenced keys and the kept keys of all groups, and computes the difference: the [`Orphans`].
+
+use std::collections::BTreeSet;
+
+use omma_proto::attributes::integer;
+use omma_proto::internal::v1::GetKeptCopiesResponse;
+use omma_proto::v1::filter::Condition;
+use omma_proto::v1::{AttributeValue, EqualsCondition, ExistsCondition, Filter, InCondition};
+
+use super::state::{HIDDEN, STAND_IN};
+use crate::filter::{all_of, exists, is_in, not};
+
+/// The content keys that marked images refer to, and for which a read finds no kept copy. Images that refer to one of these keys
+/// are not hidden from that read.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Orphans(BTreeSet<i64>);
+
+impl Orphans {
+    /// Joins the responses of the shard groups to one request. A key is an orphan if, in any selection, some group refers to it
+    /// and no group has a kept copy with it. A group without a response therefore hides nothing.
+    pub fn from_responses(responses: &[GetKeptCopiesResponse]) -> Self {
+        let is_kept = |selection: usize, key: i64| {
+            responses
+                .iter()
+                .filter_map(|response| response.selections.get(selection))
+                .any(|keys| keys.kept.binary_search(&key).is_ok())
+        };
+
+        let mut orphans = BTreeSet::new();
+        for response in responses {
+            for (selection, keys) in response.selections.iter().enumerate() {
+                orphans.extend(keys.referenced.iter().filter(|key| !is_kept(selection, **key)));
+            }
+        }
+        Self(orphans)
+    }
+
+    /// Whether the images that refer to `key` lack a kept copy.
+    pub fn contains(&self, key: i64) -> bool {
+        self.0.contains(&key)
+    }
+
+    /// The memory, in bytes, that [`Orphans::restrict`] adds to a filter, including its copies on the way to a shard group.
+    pub fn filter_bytes(&self) -> usize {
+        4 * size_of::<AttributeValue>() * self.0.len()
+    }
+
+    /// Returns a filter for the images that are actually hidden.
+    pub fn hidden_filter(&self) -> Filter {
+        let mut filter = exists(HIDDEN);
+        self.restrict(&mut filter);
+        filter
+    }
+
+    /// Restricts a condition on the hidden mark to the images that have a kept copy.
+    pub fn restrict(&self, condition: &mut Filter) {
+        if self.0.is_empty() {
+            return;
+        }
+        let is_orphan = is_in(STAND_IN, self.0.iter().copied().map(integer));
+        *condition = all_of([std::mem::take(condition), not(is_orphan)]);
+    }
+}
+
+/// A condition on the hidden mark within a filter.
+#[derive(Debug)]
+pub struct HiddenCondition<'a> {
+    /// The condition itself, without any enclosing `not`. Pass it to [`Orphans::restrict`].
+    pub condition: &'a mut Filter,
+    /// Whether the condition is inside an odd number of negations, so that it excludes hidden images.
+    pub is_negated: bool,
+    /// For `not hidden and x and y`, the filter `x and y`: a list that leaves out hidden images must contain their kept copies.
+    /// `None` if any kept copy counts.
+    pub scope: Option<Filter>,
+}
+
+/// Returns all conditions on the hidden mark in a parsed filter.
+pub fn hidden_conditions(filter: &mut Filter) -> Vec<HiddenCondition<'_>> {
+    let mut found = Vec::new();
+    collect_conditions(filter, false, None, &mut found);
+    found
+}
+
+fn collect_conditions<'a>(
+    filter: &'a mut Filter,
+    is_negated: bool,
+    scope: Option<Filter>,
+    found: &mut Vec<HiddenCondition<'a>>,
+) {
+    if is_hidden_condition(filter) {
+        found.push(HiddenCondition {
+            condition: filter,
+            is_negated,
+            scope,
+        });
+        return;
+    }
+
+    match &mut filter.condition {
+        Some(Condition::Not(inner)) => collect_conditions(inner, !is_negated, scope, found),
+        Some(Condition::AllOf(list)) => {
+            let mut scope = None;
+            if !is_negated && list.filters.iter().any(excludes_hidden) {
+                scope = conjunction_without_hidden(&list.filters);
+            }
+            for part in &mut list.filters {
+                let scope = if excludes_hidden(part) { scope.clone() } else { None };
+                collect_conditions(part, is_negated, scope, found);
+            }
+        }
+        Some(Condition::AnyOf(list)) => {
+            for part in &mut list.filters {
+                collect_conditions(part, is_negated, None, found);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Joins the `parts` that do not mention the hidden mark by `and`. Returns `None` if there are none.
+fn conjunction_without_hidden(parts: &[Filter]) -> Option<Filter> {
+    let others: Vec<Filter> = parts.iter().filter(|part| !mentions_hidden(part)).cloned().collect();
+    (!others.is_empty()).then(|| all_of(others))
+}
+
+/// Whether a parsed filter has a condition on the hidden mark.
+pub fn mentions_hidden(filter: &Filter) -> bool {
+    count_hidden_conditions(filter) > 0
+}
+
+/// Counts the conditions on the hidden mark in a parsed filter.
+pub fn count_hidden_conditions(filter: &Filter) -> usize {
+    match &filter.condition {
+        Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().map(count_hidden_conditions).sum(),
+        Some(Condition::Not(inner)) => count_hidden_conditions(inner),
+        _ => usize::from(is_hidden_condition(filter)),
+    }
+}
+
+fn excludes_hidden(filter: &Filter) -> bool {
+    matches!(&filter.condition, Some(Condition::Not(inner)) if is_hidden_condition(inner))
+}
+
+/// The mark is a boolean, so only these three kinds of condition can match it.
+fn is_hidden_condition(filter: &Filter) -> bool {
+    match &filter.condition {
+        Some(
+            Condition::Equals(EqualsCondition { attribute, .. })
+            | Condition::In(InCondition { attribute, .. })
+            | Condition::Exists(ExistsCondition { attribute }),
+        ) => attribute == HIDDEN,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_proto::internal::v1::ContentKeys;
+
+    use super::*;
+    use crate::filter::parse;
+
+    /// A response with one pair of referenced and kept keys for each selection.
+    fn response(selections: &[(&[i64], &[i64])]) -> GetKeptCopiesResponse {
+        let keys = |(referenced, kept): &(&[i64], &[i64])| ContentKeys {
+            referenced: referenced.to_vec(),
+            kept: kept.to_vec(),
+        };
+        GetKeptCopiesResponse {
+            selections: selections.iter().map(keys).collect(),
+        }
+    }
+
+    fn filter(text: &str) -> Filter {
+        parse(&text.replace("HIDDEN", "omma.duplicates.hidden = true")).unwrap()
+    }
+
+    #[test]
+    fn a_key_is_an_orphan_unless_some_group_has_a_kept_copy() {
+        let groups = [response(&[(&[1, 2, 3], &[3, 9])]), response(&[(&[2, 4], &[1])])];
+
+        assert_eq!(Orphans::from_responses(&groups), Orphans([2, 4].into()));
+        assert_eq!(Orphans::from_responses(&groups[..1]), Orphans([1, 2].into()));
+    }
+
+    #[test]
+    fn a_kept_copy_must_be_in_every_selection_that_refers_to_it() {
+        let groups = [
+            response(&[(&[1, 2], &[]), (&[1, 2], &[])]),
+            response(&[(&[], &[1, 2]), (&[], &[2])]),
+        ];
+
+        assert_eq!(Orphans::from_responses(&groups), Orphans([1].into()));
+    }
+
+    #[test]
+    fn a_restricted_condition_leaves_out_the_orphans() {
+        let mut restricted = filter("a = 1 or not (HIDDEN)");
+        for found in hidden_conditions(&mut restricted) {
+            Orphans::default().restrict(found.condition);
+            Orphans([2, 4].into()).restrict(found.condition);
+        }
+
+        let expected = "a = 1 or not (HIDDEN and not (omma.duplicates.stand_in in (2, 4)))";
+        assert_eq!(restricted, filter(expected));
+    }
+
+    #[test]
+    fn only_the_conditions_next_to_not_hidden_are_its_scope() {
+        for (text, is_negated, scope) in [
+            ("not HIDDEN", true, None),
+            ("a = 1 and not HIDDEN and b = 2", true, Some("a = 1 and b = 2")),
+            (
+                "(not HIDDEN and a = 1 and b = 2) and c = 3",
+                true,
+                Some("a = 1 and b = 2"),
+            ),
+            ("not HIDDEN or a = 1", true, None),
+            ("HIDDEN and a = 1", false, None),
+            ("not (not HIDDEN and a = 1)", false, None),
+        ] {
+            let mut parsed = filter(text);
+            assert_eq!(count_hidden_conditions(&parsed), 1, "{text}");
+
+            let found = hidden_conditions(&mut parsed);
+            assert_eq!(found.len(), 1, "{text}");
+            assert_eq!(found[0].is_negated, is_negated, "{text}");
+            assert_eq!(found[0].scope, scope.map(filter), "{text}");
+        }
+    }
+}

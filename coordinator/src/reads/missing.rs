@@ -1,0 +1,45 @@
+//! Reports how many images lack the fields that a read depends on. A filter treats a value that is not computed yet as absent, so
+//! without these counts a response would omit images silently.
+
+use std::collections::BTreeMap;
+
+use omma_common::ids::FieldId;
+use omma_common::schema::{FieldView, Schema};
+use omma_proto::v1::Filter;
+
+use crate::validate::filter::attributes;
+
+/// The number of images that lack each field, summed over shard groups.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct MissingCounts(BTreeMap<FieldId, u64>);
+
+impl MissingCounts {
+    /// Adds the counts of one shard group.
+    pub(crate) fn add(&mut self, counts: &BTreeMap<FieldId, u64>) {
+        for (field, count) in counts {
+            *self.0.entry(*field).or_default() += count;
+        }
+    }
+
+    /// Returns the counts of `fields` by name, without the fields that all images have.
+    pub(crate) fn by_name(&self, fields: &[FieldView<'_>]) -> BTreeMap<String, u64> {
+        fields
+            .iter()
+            .filter_map(|field| Some((field.name.clone(), *self.0.get(&field.id)?)))
+            .collect()
+    }
+}
+
+/// Returns the fields that compute an attribute of `filter`, or one of the `other_attributes`, such as a sort key.
+pub(crate) fn fields_used_by<'a, 'b>(
+    schema: Schema<'a>,
+    filter: Option<&Filter>,
+    other_attributes: impl IntoIterator<Item = &'b String>,
+) -> Vec<FieldView<'a>> {
+    let mut names: Vec<String> = other_attributes.into_iter().cloned().collect();
+    if let Some(filter) = filter {
+        names.extend(attributes(filter, false));
+        names.extend(attributes(filter, true));
+    }
+    names.iter().filter_map(|name| schema.with_attribute(name)).collect()
+}

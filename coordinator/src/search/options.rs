@@ -1,0 +1,67 @@
+//! The options of a search request that apply to all of its queries.
+
+use std::time::Instant;
+
+use omma_common::error::ApiError;
+use omma_common::file_attributes::Attributes;
+use omma_common::limits::MAX_ATTRIBUTES;
+
+use crate::context::Context;
+use crate::scatter::coverage::time_for_groups;
+use crate::validate;
+
+/// The validated options of a search, batch search or recommendation.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Options<'a> {
+    /// When the coordinator started to handle the request.
+    pub(super) started: Instant,
+    /// Whether the response may lack some shard groups.
+    pub(crate) allow_partial: bool,
+    pub(super) include_attributes: bool,
+    /// The attributes to return. Empty means all.
+    attribute_names: &'a [String],
+    pub(super) include_thumbnail: bool,
+}
+
+impl<'a> Options<'a> {
+    /// Validates the request fields with the same names.
+    ///
+    /// # Errors
+    /// Fails if there are too many attribute names, or if one is invalid.
+    pub(crate) fn new(
+        include_attributes: bool,
+        attribute_names: &'a [String],
+        include_thumbnail: bool,
+    ) -> Result<Self, ApiError> {
+        validate::at_most(
+            "attribute_names",
+            ["has", "entries"],
+            attribute_names.len(),
+            "attribute names",
+            MAX_ATTRIBUTES,
+        )?;
+        for (i, name) in attribute_names.iter().enumerate() {
+            validate::attribute_name(&format!("attribute_names[{i}]"), name)?;
+        }
+
+        Ok(Self {
+            started: Instant::now(),
+            allow_partial: false,
+            include_attributes: include_attributes || !attribute_names.is_empty(),
+            attribute_names,
+            include_thumbnail,
+        })
+    }
+
+    /// Removes the attributes that the request did not ask for.
+    pub(super) fn select_attributes(self, mut attributes: Attributes) -> Attributes {
+        attributes.retain(|name, _| self.attribute_names.is_empty() || self.attribute_names.contains(name));
+        attributes
+    }
+
+    /// Returns the context for one round of requests to the shard groups. Its deadline leaves time to merge and respond.
+    pub(super) fn fan_out_context(self, context: &Context) -> Context {
+        let timeout = time_for_groups(context.deadline.left(), self.allow_partial);
+        context.with_deadline(context.deadline.within(timeout))
+    }
+}

@@ -1,0 +1,100 @@
+//! Tracks what a search has learned about the shard groups: which ones failed, what they lack, and how long they took.
+
+use std::time::Duration;
+
+use omma_common::error::{ApiError, Reason};
+use omma_common::ids::GroupId;
+use omma_proto::internal::v1::{GroupHits, SearchGroupResponse};
+use omma_proto::v1::Coverage;
+
+use crate::metrics::PARTIAL;
+use crate::reads::missing::MissingCounts;
+use crate::router::Answers;
+use crate::scatter::coverage::{accept, coverage};
+
+/// Every fan-out of a search passes its results through one report, so a group that fails in any round appears in the coverage.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Report {
+    allow_partial: bool,
+    /// The largest number of groups that one round has queried.
+    group_count: usize,
+    /// The first failure of each group that has failed in any round.
+    failures: Vec<(GroupId, ApiError)>,
+    /// The counts from the latest round of retrieval.
+    pub(super) missing_counts: MissingCounts,
+    /// The total time spent waiting for the groups' hits.
+    pub(super) fan_out_time: Duration,
+    /// The total time spent merging them.
+    pub(super) merge_time: Duration,
+}
+
+impl Report {
+    pub(super) fn new(allow_partial: bool) -> Self {
+        Self {
+            allow_partial,
+            ..Self::default()
+        }
+    }
+
+    /// Records the failures of one round, and returns the responses of the other groups.
+    ///
+    /// # Errors
+    /// Fails if any group has failed, unless the request allows partial results and some group has responded.
+    pub(super) fn record<T>(&mut self, results: Answers<T>) -> Result<Vec<T>, ApiError> {
+        let group_count = results.len();
+        let mut responses = Vec::new();
+        let mut failures = Vec::new();
+        for (group, result) in results {
+            match result {
+                Ok(response) => responses.push(response),
+                Err(error) => failures.push((group, error)),
+            }
+        }
+
+        if self.failures.is_empty() && !failures.is_empty() {
+            PARTIAL.inc();
+        }
+        accept(group_count, &failures, self.allow_partial)?;
+
+        failures.retain(|(group, _)| self.failures.iter().all(|(known, _)| known != group));
+        self.failures.extend(failures);
+        self.group_count = self.group_count.max(group_count).max(self.failures.len());
+        Ok(responses)
+    }
+
+    /// Records one round of retrieval with `query_count` queries. Returns the hits of each group, in the order of the queries.
+    ///
+    /// # Errors
+    /// Fails like [`Report::record`]. A response with the wrong number of results counts as a failure.
+    pub(super) fn record_hits(
+        &mut self,
+        mut results: Answers<SearchGroupResponse>,
+        query_count: usize,
+    ) -> Result<Vec<Vec<GroupHits>>, ApiError> {
+        for (group, result) in &mut results {
+            if let Ok(response) = result
+                && response.hits.len() != query_count
+            {
+                let result_count = response.hits.len();
+                let message = format!("shard group {group} returned {result_count} results for {query_count} queries");
+                *result = Err(ApiError::new(Reason::Internal, message));
+            }
+        }
+        let responses = self.record(results)?;
+
+        self.missing_counts = MissingCounts::default();
+        for response in &responses {
+            self.missing_counts.add(&response.missing_counts);
+        }
+        Ok(responses.into_iter().map(|response| response.hits).collect())
+    }
+
+    /// Whether every group has responded in every round.
+    pub(super) fn is_complete(&self) -> bool {
+        self.failures.is_empty()
+    }
+
+    pub(super) fn coverage(&self) -> Coverage {
+        coverage(self.group_count, &self.failures)
+    }
+}

@@ -1,0 +1,139 @@
+//! Turns the final ranking of a plan into a search response.
+
+use std::collections::BTreeMap;
+
+use omma_common::schema::{FieldView, Schema};
+use omma_proto::internal::v1::GroupHit;
+use omma_proto::v1 as pb;
+
+use super::page::{Found, PageHit};
+use super::plan::Ranking;
+use super::report::Report;
+use super::{Options, Plan, relevance, words};
+use crate::reads::{missing, unknown_attributes};
+use crate::router::GroupReader;
+use crate::validate::filter;
+
+/// Builds the result of `plan`. [`Found::page`] later adds attributes, thumbnails and the page token.
+pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, options: Options) -> Found {
+    let vector_fields: BTreeMap<u32, FieldView> = (0..plan.query.retrievers.len() as u32)
+        .filter_map(|position| Some((position, schema.get(plan.knn(position)?.field_id)?)))
+        .collect();
+    let compared_fields = plan.compared().filter_map(|(_, knn)| schema.get(knn.field_id));
+
+    let response = pb::SearchResponse {
+        coverage: Some(report.coverage()),
+        timings: Some(timings(plan, &ranking, report, options)),
+        unknown_words: words::unknown(plan, &ranking.hits),
+        reading: plan.reading.clone(),
+        fields: compared_fields.map(|field| field.name.clone()).collect(),
+        missing_counts: report
+            .missing_counts
+            .by_name(&fields_used(schema, plan, &vector_fields)),
+        ..Default::default()
+    };
+
+    let is_full = plan.k > 0 && ranking.hits.len() == plan.k;
+    let found_nothing = ranking.hits.is_empty() && plan.query.shown.is_none();
+    let refusal = plan.refusal.clone().filter(|_| found_nothing);
+    let to_page_hit = |hit: GroupHit| {
+        let is_verified = ranking.verified.contains(&hit.id);
+        page_hit(plan, &vector_fields, hit, is_verified)
+    };
+    Found {
+        hits: ranking.hits.into_iter().map(to_page_hit).collect(),
+        is_full,
+        refusal,
+        response,
+    }
+}
+
+/// Returns every field on which the hits depend: through a retriever, the filter or the grouping.
+fn fields_used<'a>(
+    schema: Schema<'a>,
+    plan: &Plan,
+    vector_fields: &BTreeMap<u32, FieldView<'a>>,
+) -> Vec<FieldView<'a>> {
+    let grouped_by = plan.query.collapse.as_ref().map(|collapse| &collapse.attribute);
+    let mut fields = missing::fields_used_by(schema, plan.query.filter.as_ref(), grouped_by);
+    fields.extend(vector_fields.values());
+    if words::of(plan).is_some() {
+        fields.extend(schema.added().filter(|field| field.is_text()));
+    }
+    fields
+}
+
+/// `vector_fields` has the field of each k-NN retriever, by its position in the plan.
+fn page_hit(plan: &Plan, vector_fields: &BTreeMap<u32, FieldView>, hit: GroupHit, is_verified: bool) -> PageHit {
+    let relevance = plan
+        .scale
+        .map(|scale| if is_verified { 1.0 } else { relevance(scale, hit.score) });
+
+    let mut scores = BTreeMap::new();
+    if vector_fields.len() > 1 {
+        for (position, score) in hit.scores {
+            if let Some(field) = vector_fields.get(&position) {
+                scores.insert(field.name.clone(), score);
+            }
+        }
+    }
+
+    PageHit {
+        hit: pb::Hit {
+            id: hit.id,
+            score: hit.score,
+            relevance,
+            scores,
+            verified: is_verified,
+            r#box: hit.r#box,
+            matches: hit.matches,
+            ..Default::default()
+        },
+        collapsed_by: hit.collapsed_by,
+        values: hit.values,
+    }
+}
+
+fn timings(plan: &Plan, ranking: &Ranking, report: &Report, options: Options) -> pb::SearchTimings {
+    pb::SearchTimings {
+        total: options.started.elapsed().try_into().ok(),
+        encode: Some(plan.timings.encode.unwrap_or_default()),
+        fan_out: report.fan_out_time.try_into().ok(),
+        merge: report.merge_time.try_into().ok(),
+        rerank: ranking.rerank_time.and_then(|duration| duration.try_into().ok()),
+        ..plan.timings
+    }
+}
+
+/// For each filtered plan whose first page is empty, adds hints about misspelled or mistyped attributes to its response.
+pub(super) async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], results: &mut [Found]) {
+    let mut empty = Vec::new();
+    for (plan, found) in plans.iter().zip(results) {
+        if let Some(filter) = &plan.query.filter
+            && found.hits.is_empty()
+            && plan.query.shown.is_none()
+        {
+            empty.push((filter, &mut found.response));
+        }
+    }
+    let filters: Vec<&pb::Filter> = empty.iter().map(|(filter, _)| *filter).collect();
+    let hints = unknown_attributes::hints(reader, &filters).await;
+
+    for (filter, response) in empty {
+        let mut required = filter::attributes(filter, false);
+        // A parsed date adds conditions on all text attributes, which the caller did not name.
+        if response
+            .reading
+            .as_ref()
+            .is_some_and(|reading| !reading.filter.is_empty())
+        {
+            for name in words::searched(reader.collection) {
+                required.remove(&name);
+            }
+        }
+
+        let required_among = |names: &[String]| names.iter().filter(|name| required.contains(*name)).cloned().collect();
+        response.unknown_attributes = required_among(&hints.unknown);
+        response.mistyped_attributes = required_among(&hints.mistyped);
+    }
+}

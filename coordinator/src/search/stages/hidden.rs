@@ -1,0 +1,168 @@
+//! Drops the hits that are hidden duplicates.
+//!
+//! A hit that is marked as hidden is dropped only if the same search can find its kept copy. That copy must pass the filter, have an
+//! embedding to compare, and match every query word that a marked copy matches. See [`omma_common::duplicates::hidden`].
+//!
+//! | retrieval | what happens to marked hits |
+//! |---|---|
+//! | first | Their kept copies are looked up. A search without marked hits ends here, after one round. |
+//! | second | If too few hits remain, more are retrieved, and checked in the same way. |
+//! | third | If that is still not enough, all kept copies are looked up, and the shard groups exclude every hidden image. |
+
+use std::collections::{BTreeSet, HashMap};
+
+use omma_common::duplicates::hidden::{Orphans, mentions_hidden};
+use omma_common::duplicates::state::{self, PICTURE, STAND_IN};
+use omma_common::error::ApiError;
+use omma_common::filter::{all_of, any_of, is_in};
+use omma_common::ids::FieldId;
+use omma_common::schema::built_in::DUPLICATES;
+use omma_proto::attributes::integer;
+use omma_proto::internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesResponse};
+use omma_proto::v1::{Decision, Filter};
+
+use crate::search::plan::{Ranking, Retrieval, Stage, StageContext, StageOutcome};
+use crate::search::words;
+
+/// The retrieval in which the shard groups exclude all hidden images themselves.
+const EXACT_ATTEMPT: usize = 3;
+/// The second retrieval fetches this many extra hits for each dropped one, plus [`MIN_EXTRA_HITS`]. That usually suffices if up to
+/// half of a collection is hidden.
+const EXTRA_HITS_PER_DROPPED: usize = 2;
+const MIN_EXTRA_HITS: usize = 8;
+
+/// The stage that drops hidden duplicates. It must be the first stage of its plan.
+#[derive(Debug)]
+pub(in crate::search) struct DropHidden;
+
+impl DropHidden {
+    /// Returns `None` if the query includes hidden images, or if its filter already says which ones it wants.
+    pub(in crate::search) fn new(include_hidden: bool, filter: Option<&Filter>) -> Option<Self> {
+        (!include_hidden && !filter.is_some_and(mentions_hidden)).then_some(Self)
+    }
+}
+
+#[tonic::async_trait]
+impl Stage for DropHidden {
+    fn field_ids(&self) -> &[FieldId] {
+        &[DUPLICATES]
+    }
+
+    async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
+        let mut references = take_references(ranking);
+        if references.is_empty() || context.attempt == EXACT_ATTEMPT {
+            return Ok(StageOutcome::Done);
+        }
+
+        let orphans = find_orphans(context, Some(references.values().copied().collect())).await?;
+        references.retain(|_, key| !orphans.contains(*key));
+
+        let wanted = context.plan.depth();
+        let is_grouped = context.plan.query.collapse.is_some();
+        let is_hidden: Vec<bool> = ranking
+            .hits
+            .iter()
+            .map(|hit| references.contains_key(&hit.id))
+            .collect();
+        if !needs_more_hits(&is_hidden, wanted, ranking.reached_limit, is_grouped) {
+            ranking.hits.retain(|hit| !references.contains_key(&hit.id));
+            ranking.reserves.retain(|hit| !references.contains_key(&hit.id));
+            return Ok(StageOutcome::Done);
+        }
+
+        let retrieval = if context.attempt + 1 < EXACT_ATTEMPT {
+            let dropped_count = is_hidden.iter().filter(|is_hidden| **is_hidden).count();
+            let keys: BTreeSet<i64> = references.into_values().collect();
+            Retrieval {
+                limit: wanted + EXTRA_HITS_PER_DROPPED * dropped_count + MIN_EXTRA_HITS,
+                excluded: Some(has_key(STAND_IN, &keys)),
+            }
+        } else {
+            let orphans = find_orphans(context, None).await?;
+            context.reader.context.memory.reserve(orphans.filter_bytes())?;
+            Retrieval {
+                limit: wanted,
+                excluded: Some(orphans.hidden_filter()),
+            }
+        };
+        Ok(StageOutcome::Retrieve(retrieval))
+    }
+}
+
+/// Removes the duplicate state from all hits. Returns the content key that each marked hit refers to, by its id.
+fn take_references(ranking: &mut Ranking) -> HashMap<String, i64> {
+    let mut references = HashMap::new();
+    for hit in ranking.hits.iter_mut().chain(&mut ranking.reserves) {
+        let duplicate_state = state::read(&hit.values);
+        if duplicate_state.decision() == Decision::Hidden {
+            references.insert(hit.id.clone(), duplicate_state.stand_in);
+        }
+        hit.values.remove(&DUPLICATES);
+    }
+    references
+}
+
+/// Finds the content keys whose kept copy this search cannot return, among `keys` or else in the whole collection.
+async fn find_orphans(context: &mut StageContext<'_>, keys: Option<BTreeSet<i64>>) -> Result<Orphans, ApiError> {
+    let plan = context.plan;
+    let mut conditions: Vec<Filter> = plan.query.filter.iter().cloned().collect();
+    if let Some(keys) = &keys {
+        conditions.push(any_of([has_key(STAND_IN, keys), has_key(PICTURE, keys)]));
+    }
+    let request = GetKeptCopiesRequest {
+        filter: (!conditions.is_empty()).then(|| all_of(conditions)),
+        words: words::of(plan).cloned(),
+        field_ids: plan.compared().map(|(_, knn)| knn.field_id).collect(),
+        ..Default::default()
+    };
+    let mut responses = context.fan_out(&request).await?;
+
+    let Some(keys) = keys else {
+        return context
+            .reader
+            .context
+            .compute(move || Orphans::from_responses(&responses))
+            .await;
+    };
+    // The hits refer to these keys even if their own group has failed or changed since the retrieval.
+    responses.push(GetKeptCopiesResponse {
+        selections: vec![ContentKeys {
+            referenced: keys.into_iter().collect(),
+            kept: Vec::new(),
+        }],
+    });
+    Ok(Orphans::from_responses(&responses))
+}
+
+fn has_key(attribute: &str, keys: &BTreeSet<i64>) -> Filter {
+    is_in(attribute, keys.iter().copied().map(integer))
+}
+
+/// Whether the best `wanted` visible images may differ from the visible hits. `is_hidden` has one entry per hit, best first.
+fn needs_more_hits(is_hidden: &[bool], wanted: usize, reached_limit: bool, is_grouped: bool) -> bool {
+    if is_grouped {
+        // A hidden hit occupies a place in its group, and may have displaced a visible image, such as its own kept copy.
+        return is_hidden.iter().take(wanted).any(|is_hidden| *is_hidden);
+    }
+    let visible_count = is_hidden.iter().filter(|is_hidden| !**is_hidden).count();
+    reached_limit && visible_count < wanted
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ungrouped_hits_suffice_if_enough_remain_or_no_more_exist() {
+        assert!(!needs_more_hits(&[false, true, false], 2, true, false));
+        assert!(!needs_more_hits(&[false, true], 2, false, false));
+        assert!(needs_more_hits(&[false, true], 2, true, false));
+    }
+
+    #[test]
+    fn grouped_hits_suffice_only_if_no_hidden_hit_took_a_place() {
+        assert!(!needs_more_hits(&[false, false, true], 2, true, true));
+        assert!(needs_more_hits(&[false, true, false], 2, true, true));
+        assert!(needs_more_hits(&[true], 2, false, true));
+    }
+}

@@ -1,0 +1,125 @@
+//! One shard group's part of the lookup in [`omma_common::duplicates::hidden`].
+
+use std::collections::BTreeSet;
+
+use omma_common::duplicates::state::{self, GROUP, PICTURE, STAND_IN};
+use omma_common::file_attributes::MISSING;
+use omma_common::filter::{all_of, equals, exists};
+use omma_common::ids::FieldId;
+use omma_common::schema::built_in::DUPLICATES;
+use omma_index::attributes::{AttributeIndex, Selection};
+use omma_proto::attributes::boolean;
+use omma_proto::internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesResponse, GroupRequestHeader, Words};
+
+use crate::group::state_machine::StateError;
+use crate::images::slots::slot_set;
+use crate::images::{Expiry, ImageState, Selecting, Snapshot, image_count_of};
+
+/// The lowest keyword score that counts as a match. Weaker matches, such as "backup" for "back", happen by chance and are no
+/// reason to show a hidden image.
+const MIN_KEYWORD_SCORE: f32 = 0.3;
+
+/// The members of duplicate groups that satisfy a request.
+struct Members {
+    /// The images that are marked as hidden.
+    marked: Selection,
+    /// The images that can be shown in place of marked ones.
+    kept: Selection,
+}
+
+/// Returns the content keys that the marked images of this group refer to, and the keys of its kept copies.
+///
+/// # Errors
+/// Fails if the group does not serve all requested slots, if the collection is dropped, or if the store cannot be read.
+pub(crate) fn find(
+    state: &ImageState,
+    header: &GroupRequestHeader,
+    request: &GetKeptCopiesRequest,
+) -> Result<GetKeptCopiesResponse, StateError> {
+    let expiry = Expiry::of(header);
+    let slots = slot_set(&request.slots);
+    let (snapshot, (members, mut selections)) = state.snapshot_with(header.collection_uid, Some(&slots), |now| {
+        let members = Members::select(now, request, expiry.as_ref());
+        let mut selections = vec![members.keys(now.index)];
+        if let Some(words) = &request.words {
+            selections.extend(members.keys_by_word(now.index, words));
+        }
+        (members, selections)
+    })?;
+
+    if !all_images_have_one_of(&snapshot, &request.field_ids) {
+        selections[0].kept = keys_with_a_value(&snapshot, &members.kept, &request.field_ids)?;
+    }
+    Ok(GetKeptCopiesResponse { selections })
+}
+
+impl Members {
+    fn select(now: Selecting, request: &GetKeptCopiesRequest, expiry: Option<&Expiry>) -> Self {
+        let filter = all_of(request.filter.iter().cloned().chain([exists(GROUP)]));
+        let members = now.select(&filter, expiry);
+        let marked = members.intersection(&now.index.select(&exists(STAND_IN)));
+
+        let mut kept = members;
+        kept.remove_all(&marked);
+        if let Some(without_file) = now.index.select_any(&equals(MISSING, boolean(true))) {
+            kept.remove_all(&without_file);
+        }
+        Self { marked, kept }
+    }
+
+    fn keys(&self, index: &AttributeIndex) -> ContentKeys {
+        let integers = |attribute, selection: &Selection| {
+            if selection.is_empty() {
+                Vec::new()
+            } else {
+                index.integers(attribute, selection)
+            }
+        };
+        ContentKeys {
+            referenced: integers(STAND_IN, &self.marked),
+            kept: integers(PICTURE, &self.kept),
+        }
+    }
+
+    /// For each word of a query, returns the keys of the members that match it. A marked image counts only if it also matches
+    /// the query as a whole.
+    fn keys_by_word(&self, index: &AttributeIndex, query: &Words) -> Vec<ContentKeys> {
+        let marked = self.marked.intersection(&index.matching(query, MIN_KEYWORD_SCORE));
+
+        let mut selections = Vec::new();
+        for word in &query.words {
+            let single_word = Words {
+                words: vec![word.clone()],
+                attributes: query.attributes.clone(),
+            };
+            let matching = index.matching(&single_word, MIN_KEYWORD_SCORE);
+            let members = Self {
+                marked: marked.intersection(&matching),
+                kept: self.kept.intersection(&matching),
+            };
+            selections.push(members.keys(index));
+        }
+        selections
+    }
+}
+
+/// Whether `fields` is empty, or one of them has a value for every image.
+fn all_images_have_one_of(snapshot: &Snapshot, fields: &[FieldId]) -> bool {
+    let collection = snapshot.collection();
+    let is_complete = |field: &FieldId| image_count_of(collection, *field) >= collection.image_count;
+    fields.is_empty() || fields.iter().any(is_complete)
+}
+
+/// Returns the sorted content keys of the `images` that have a value in at least one of the `fields`.
+fn keys_with_a_value(snapshot: &Snapshot, images: &Selection, fields: &[FieldId]) -> Result<Vec<i64>, StateError> {
+    let mut keys = BTreeSet::new();
+    for doc in images.keys() {
+        if snapshot.values(doc, fields)?.is_empty() {
+            continue;
+        }
+        if let Some(membership) = state::read(&snapshot.values(doc, &[DUPLICATES])?).membership {
+            keys.insert(membership.picture);
+        }
+    }
+    Ok(keys.into_iter().collect())
+}
