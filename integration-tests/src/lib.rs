@@ -5,7 +5,8 @@
 //! writes during faults. [`pictures`] and [`vectors`] make the data. [`admin`] reads metrics and probes, [`kubelet`] calls
 //! the probes like Kubernetes, [`collector`] is a trace collector, and [`object_store`] an object store.
 //!
-//! [`storm`] injects random faults from a seed while clients work. [`network`] cuts and slows links. [`history`] checks what
+//! [`storm`] injects random faults from a seed while clients work. [`network`] cuts and slows links, and [`rpc_faults`] fails single requests.
+//! [`history`] checks what
 //! the clients saw.
 
 #![forbid(unsafe_code)]
@@ -33,6 +34,7 @@ pub mod power;
 pub mod process;
 pub mod refusal;
 pub mod replicas;
+pub mod rpc_faults;
 pub mod runtime;
 pub mod secured;
 pub mod storm;

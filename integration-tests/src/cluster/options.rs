@@ -1,5 +1,7 @@
 //! Settings of a test cluster.
 
+use crate::rpc_faults::RpcFaults;
+
 /// Settings of a test cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterOptions {
@@ -17,6 +19,8 @@ pub struct ClusterOptions {
     pub shard_flags: Vec<String>,
     /// Whether all calls to shard nodes go through proxies that can inject network faults: see [`Network`].
     pub proxied: bool,
+    /// If set, requests to shard nodes go through gRPC proxies that fail them as this plan says. Needs plaintext, and not `proxied`.
+    pub rpc_faults: Option<RpcFaults>,
     /// Program of the shard nodes: `omma-shard`, or a build of it with a deliberate bug.
     pub shard_binary: String,
     /// More environment variables for shard nodes.
@@ -39,6 +43,7 @@ impl ClusterOptions {
             replication: 3,
             shard_flags: Vec::new(),
             proxied: false,
+            rpc_faults: None,
             shard_binary: "omma-shard".to_owned(),
             environment: Vec::new(),
             coordinator_flags: Vec::new(),

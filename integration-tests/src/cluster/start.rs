@@ -195,14 +195,14 @@ fn shard(
     address: &str,
 ) -> Result<Shard> {
     let (admin, data) = (new_address()?, paths.run.join(format!("shard-{i}")));
-    let listen = match network {
-        None => address.to_owned(),
-        Some(network) => {
-            let upstream = new_address()?;
-            network.proxy(Party::Shard(i), address, &upstream)?;
-            upstream
-        }
-    };
+    let mut listen = address.to_owned();
+    if let Some(network) = network {
+        listen = new_address()?;
+        network.proxy(Party::Shard(i), address, &listen)?;
+    } else if let Some(faults) = &options.rpc_faults {
+        listen = new_address()?;
+        faults.start_proxy(i, address, &listen)?;
+    }
     let mut arguments = flags(&[
         ("--listen", &listen),
         ("--advertise", address),
