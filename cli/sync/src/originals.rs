@@ -89,7 +89,7 @@ pub fn paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<Pat
             collection.name
         ))
     };
-    let folders = Folders::of(collection, &[]).map_err(unknown)?;
+    let folders = Folders::load(collection, &[]).map_err(unknown)?;
     let hash = |path: &Path| {
         Some(
             blake3::Hasher::new()

@@ -1,16 +1,19 @@
-//! `omma duplicates free`: shows what would go, asks, and lets `omma-sync` do it.
+//! `omma duplicates free`: shows which files would be moved, asks for confirmation, and has `omma-sync` move them.
 
-use std::path::PathBuf;
+use std::collections::{BTreeMap, HashSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Args;
 use omma_client::Omma;
-use omma_client::proto::{Collection, Decision, DuplicateImage, DuplicateKind, KeepReason, Verdict};
+use omma_client::proto::{Collection, Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, Verdict};
 use omma_common::duplicates::File;
 use omma_sync::Observer;
-use omma_sync::free::{self, Going, Left, Options, Pair, Plan};
+use omma_sync::free::{self, Options, Outcome, Pair, Plan, PlannedFile, Skipped, Strictness};
 use serde_json::{Value, json};
 
 use super::groups::each_group;
+use super::words;
 use crate::args::InCollection;
 use crate::commands::Context;
 use crate::exit::CliError;
@@ -20,244 +23,300 @@ use crate::progress;
 use crate::table::Table;
 use crate::text::{count, size};
 
-/// Most files that are listed before the question.
-const SHOWN: usize = 20;
+/// The most files that are listed before the confirmation prompt.
+const MAX_LISTED: usize = 20;
 
 #[derive(Debug, Args)]
 pub(super) struct FreeArgs {
-    /// Only move files that are in these folders. If left out: in all that this machine has indexed.
+    /// Only move files in these folders. By default, all folders that this machine has indexed are included.
     #[arg(value_name = "FOLDER", conflicts_with = "undo")]
     folders: Vec<PathBuf>,
-    /// Move the files into this folder, and not to the trash.
+    /// Move the files into this folder instead of the trash.
     #[arg(long, value_name = "FOLDER", conflicts_with = "undo")]
     to: Option<PathBuf>,
-    /// Instead of the spare copies, take those that you have hidden, here or on the web page.
+    /// Only move the images that you have hidden, with `omma duplicates hide` or in the web UI.
     #[arg(long, conflicts_with = "undo")]
     hidden: bool,
-    /// Also move hidden files that show or know something that the kept one does not, such as edits and other shots.
+    /// Also move hidden files that have something that the kept file lacks, such as edits, attributes or labels.
+    /// Links and files in the library of another application still stay.
     #[arg(long, requires = "hidden")]
     even_if_different: bool,
-    /// List all files that would go, and move none.
+    /// List all files that would be moved, and move none.
     #[arg(long, conflicts_with_all = ["undo", "yes"])]
     dry_run: bool,
-    /// Do not ask.
+    /// Do not ask for confirmation.
     #[arg(short, long)]
     yes: bool,
-    /// Bring back the files of the latest run, also of one that was killed, and store their images again.
+    /// Move the files of the latest run back, even if it was interrupted, and store their images again.
     #[arg(long)]
     undo: bool,
     #[command(flatten)]
     within: InCollection,
 }
 
-pub(super) async fn run(context: &Context, omma: &Omma, args: FreeArgs) -> Result<(), CliError> {
-    let collection = &omma.get_collection(&args.within.collection).await?;
-    if args.undo {
-        return undo(context, omma, collection).await;
-    }
-    if !args.dry_run {
-        free::finish(omma, collection).await?;
-    }
-    let pairs = pairs(omma, &collection.name, args.hidden).await?;
-    if pairs.is_empty() {
-        let none = if args.hidden {
-            "No image is hidden."
+impl FreeArgs {
+    fn options(&self) -> Options {
+        let strictness = if self.even_if_different {
+            Strictness::EvenIfDifferent
         } else {
-            "No copy is spare. `omma duplicates` looks for them."
+            Strictness::Lossless
         };
-        return context
-            .output
-            .result(|| for_programs([].iter(), &[], false), || none.to_owned());
+        Options {
+            folders: self.folders.clone(),
+            destination: self.to.clone(),
+            strictness,
+        }
     }
-    let options = Options {
-        folders: args.folders,
-        to: args.to.clone(),
-        is_chosen_by_hand: args.even_if_different,
-    };
-    let bar = progress::bar(pairs.len() as u64, "Checking");
-    let mut plan = Plan::make(omma, collection, &pairs, options, bar.clone()).await?;
-    bar.finish_and_clear();
-    let place = args
-        .to
-        .as_ref()
-        .map_or("the trash".to_owned(), |folder| folder.display().to_string());
-    if args.dry_run || plan.going().next().is_none() {
-        return context.output.result(
-            || for_programs(plan.going(), &plan.left, false),
-            || described(&plan, &place, usize::MAX),
-        );
-    }
-    context.output.say(described(&plan, &place, SHOWN))?;
-    if !args.yes && !context.output.confirm("Move them?") {
-        return Err(CliError::Failed(
-            "nothing was moved; --yes moves them without a question".to_owned(),
-        ));
-    }
-    let (bar, mut left) = (
-        progress::bar(plan.going().count() as u64, "Moving"),
-        std::mem::take(&mut plan.left),
-    );
-    let freed = plan.carry_out(omma, bar.clone()).await?;
-    bar.finish_and_clear();
-    let for_people = || {
-        let next = if args.to.is_none() {
-            "Emptying the trash frees the space. Until then"
-        } else {
-            "While they are there"
-        };
-        let moved = format!(
-            "Moved {} to {place}. {next}, `omma duplicates free --undo` brings them back.",
-            sum(freed.moved.iter())
-        );
-        why_they_stay(&freed.left, usize::MAX)
-            + if freed.moved.is_empty() {
-                "Nothing was moved."
-            } else {
-                &moved
-            }
-    };
-    left.extend(freed.left.iter().cloned());
-    context
-        .output
-        .result(|| for_programs(freed.moved.iter(), &left, true), for_people)?;
-    regroup(omma, collection).await;
-    match left.iter().filter(|one| one.why.is_failure()).count() {
-        0 => Ok(()),
-        failed => Err(CliError::Some(failed)),
-    }
-}
 
-async fn pairs(omma: &Omma, collection: &str, wants_hidden: bool) -> Result<Vec<Pair>, CliError> {
-    let pair = |image: &DuplicateImage| {
-        let kept = if image.verdict() == Verdict::Spare {
-            &image.kept_id
-        } else {
-            &image.stand_in_id
-        };
-        let is_wanted = if wants_hidden {
-            image.decision() == Decision::Hidden
-        } else {
-            image.verdict() == Verdict::Spare
-        };
-        let is_even = !wants_hidden && image.reason() == KeepReason::FirstId;
-        let pair = Pair {
-            spare: image.id.clone(),
-            kept: kept.clone(),
-            is_even,
-        };
-        (is_wanted && !File(&image.file_attributes).is_further_part()).then(|| (image.id.clone(), pair))
-    };
-    let mut pairs = std::collections::BTreeMap::new();
-    for kind in [DuplicateKind::Unspecified]
-        .into_iter()
-        .chain(wants_hidden.then_some(DuplicateKind::AnotherShot))
-    {
-        each_group(omma, collection, kind, false, |group| {
-            pairs.extend(group.images.iter().filter_map(pair))
-        })
-        .await?;
-    }
-    Ok(pairs.into_values().collect())
-}
-
-/// Such as "38 files (5.3 MB)".
-fn sum<'a>(files: impl Iterator<Item = &'a Going>) -> String {
-    let (files, bytes) = files.fold((0, 0), |(files, bytes), one| (files + 1, bytes + one.bytes));
-    format!("{} ({})", count(files, "file", "files"), size(bytes))
-}
-
-fn described(plan: &Plan, place: &str, most: usize) -> String {
-    let (mut table, all) = (Table::new(&["goes", ">size", "stays for it"]), plan.going().count());
-    let here = std::env::current_dir().unwrap_or_default();
-    let short = |path: &PathBuf| path.strip_prefix(&here).unwrap_or(path).display().to_string();
-    for one in plan.going().take(most) {
-        let beside = if one.companions.is_empty() {
-            String::new()
-        } else {
-            format!(" (+{})", one.companions.len())
-        };
-        table.row([short(&one.path) + &beside, size(one.bytes), short(&one.kept)]);
-    }
-    let more = if all.max(plan.left.len()) > most {
-        " --dry-run lists all."
-    } else {
-        ""
-    };
-    match (all, why_they_stay(&plan.left, most)) {
-        (0, left) => format!("{left}No file can go."),
-        (_, left) => {
-            format!(
-                "{}\n{left}{} would go to {place}, with their sidecars.{more}",
-                table.render(),
-                sum(plan.going())
-            )
+    fn destination_name(&self) -> String {
+        match &self.to {
+            Some(folder) => folder.display().to_string(),
+            None => "the trash".to_owned(),
         }
     }
 }
 
-fn why_they_stay(left: &[Left], most: usize) -> String {
-    let lines = String::from_iter(
-        left.iter()
-            .take(most)
-            .map(|Left { id, why }| format!("{id} stays, because {why}.\n")),
-    );
-    if left.len() > most {
-        format!("{lines}{} more stay.\n", left.len() - most)
-    } else {
-        lines
+pub(super) async fn run(context: &Context, omma: &Omma, args: FreeArgs) -> Result<(), CliError> {
+    let collection = omma.get_collection(&args.within.collection).await?;
+    if args.undo {
+        return undo(context, omma, &collection).await;
     }
+    if !args.dry_run {
+        free::finish_interrupted_runs(omma, &collection).await?;
+    }
+
+    let pairs = list_pairs(omma, &collection.name, &args).await?;
+    if pairs.is_empty() {
+        let message = if args.hidden {
+            "No image is hidden."
+        } else {
+            "No copy is redundant. Run `omma duplicates` to look for copies."
+        };
+        return context.output.result(|| plan_json(&[], &[]), || message.to_owned());
+    }
+
+    let bar = progress::bar(pairs.len() as u64, "Checking");
+    let plan = Plan::new(omma, &collection, &pairs, args.options(), bar.clone()).await?;
+    bar.finish_and_clear();
+
+    let files = plan.files();
+    if args.dry_run || files.is_empty() {
+        return context.output.result(
+            || plan_json(&files, &plan.skipped),
+            || describe_plan(&files, &plan.skipped, &args, usize::MAX),
+        );
+    }
+    context
+        .output
+        .say(describe_plan(&files, &plan.skipped, &args, MAX_LISTED))?;
+    if !args.yes && !context.output.confirm("Move them?") {
+        return Err(CliError::Failed(
+            "nothing was moved; pass --yes to move the files without confirmation".to_owned(),
+        ));
+    }
+
+    let mut skipped = plan.skipped.clone();
+    let bar = progress::bar(files.len() as u64, "Moving");
+    let outcome = plan.execute(omma, bar.clone()).await?;
+    bar.finish_and_clear();
+
+    skipped.extend_from_slice(&outcome.skipped);
+    context.output.result(
+        || outcome_json(&outcome.moved, &skipped),
+        || describe_outcome(&outcome, &args),
+    )?;
+    refresh_groups(omma, &collection).await;
+    fail_if_any(skipped.iter().filter(|file| file.reason.is_failure()).count())
 }
 
-fn for_programs<'a>(files: impl Iterator<Item = &'a Going>, left: &[Left], are_moved: bool) -> Value {
-    let text = |path: &PathBuf| path.display().to_string();
-    let file = |one: &Going| {
-        let companions = Vec::from_iter(one.companions.iter().map(text));
-        json!({ "id": one.id, "path": text(&one.path), "kept": text(&one.kept), "companions": companions, "bytes": one.bytes })
+/// Returns the images whose files are proposed for removal, in order of ID.
+async fn list_pairs(omma: &Omma, collection: &str, args: &FreeArgs) -> Result<Vec<Pair>, CliError> {
+    let mut kinds = vec![DuplicateKind::Unspecified];
+    if args.hidden {
+        kinds.push(DuplicateKind::AnotherShot);
+    }
+
+    let mut pairs = BTreeMap::new();
+    for kind in kinds {
+        let add_group = |group: DuplicateGroup| {
+            let ids: HashSet<String> = group.images.iter().map(|image| image.id.clone()).collect();
+            let ids = Arc::new(ids);
+            for image in &group.images {
+                if let Some(pair) = propose(image, &ids, args) {
+                    pairs.insert(image.id.clone(), pair);
+                }
+            }
+        };
+        each_group(omma, collection, kind, false, add_group).await?;
+    }
+    Ok(pairs.into_values().collect())
+}
+
+/// Returns the pair for `image` if the arguments select it. `group` has the IDs of all images in its group.
+fn propose(image: &DuplicateImage, group: &Arc<HashSet<String>>, args: &FreeArgs) -> Option<Pair> {
+    let is_redundant = image.verdict() == Verdict::Spare;
+    let is_selected = if args.hidden {
+        image.decision() == Decision::Hidden
+    } else {
+        is_redundant
     };
-    let left = Vec::from_iter(
-        left.iter()
-            .map(|one| json!({ "id": one.id, "reason": one.why.to_string() })),
+    if !is_selected || File(&image.file_attributes).is_further_part() {
+        return None;
+    }
+
+    let kept_id = if is_redundant {
+        &image.kept_id
+    } else {
+        &image.stand_in_id
+    };
+    Some(Pair {
+        redundant_id: image.id.clone(),
+        kept_id: kept_id.clone(),
+        is_interchangeable: !args.hidden && image.reason() == KeepReason::FirstId,
+        review_reason: (!is_redundant).then(|| words::why(image)),
+        group: Arc::clone(group),
+    })
+}
+
+/// Returns a summary such as "38 files (5.3 MB)".
+fn summarize(files: &[PlannedFile]) -> String {
+    let bytes: u64 = files.iter().map(|file| file.bytes).sum();
+    format!("{} ({})", count(files.len() as u64, "file", "files"), size(bytes))
+}
+
+/// Describes a plan, with at most `limit` files that would be moved, and as many that stay.
+fn describe_plan(files: &[PlannedFile], skipped: &[Skipped], args: &FreeArgs, limit: usize) -> String {
+    let reasons = describe_skipped(skipped, limit);
+    if files.is_empty() {
+        return format!("{reasons}No file can be moved.");
+    }
+
+    let current_folder = std::env::current_dir().unwrap_or_default();
+    let shorten = |path: &Path| path.strip_prefix(&current_folder).unwrap_or(path).display().to_string();
+    let mut table = Table::new(&["move", ">size", "keep"]);
+    for file in files.iter().take(limit) {
+        let mut name = shorten(&file.path);
+        if !file.sidecars.is_empty() {
+            name.push_str(&format!(" (+{})", file.sidecars.len()));
+        }
+        table.row([name, size(file.bytes), shorten(&file.kept)]);
+    }
+
+    let mut text = format!(
+        "{}\n{reasons}{} would be moved to {}, with their sidecars.",
+        table.render(),
+        summarize(files),
+        args.destination_name()
     );
-    json!({ "moved": are_moved, "files": Vec::from_iter(files.map(file)), "left": left })
+    if files.len() > limit || skipped.len() > limit {
+        text.push_str(" --dry-run lists all files.");
+    }
+    text
+}
+
+fn describe_outcome(outcome: &Outcome, args: &FreeArgs) -> String {
+    let reasons = describe_skipped(&outcome.skipped, usize::MAX);
+    if outcome.moved.is_empty() {
+        return format!("{reasons}Nothing was moved.");
+    }
+
+    let undo_period = match args.to {
+        Some(_) => "While they are there",
+        None => "Empty the trash to free the space. Until then",
+    };
+    format!(
+        "{reasons}Moved {} to {}. {undo_period}, `omma duplicates free --undo` brings them back.",
+        summarize(&outcome.moved),
+        args.destination_name()
+    )
+}
+
+/// Returns one line for each of the first `limit` files that stay.
+fn describe_skipped(skipped: &[Skipped], limit: usize) -> String {
+    let mut lines: String = skipped
+        .iter()
+        .take(limit)
+        .map(|file| format!("{} stays, because {}.\n", file.id, file.reason))
+        .collect();
+    if skipped.len() > limit {
+        lines.push_str(&format!("{} more stay.\n", skipped.len() - limit));
+    }
+    lines
+}
+
+fn plan_json(files: &[PlannedFile], skipped: &[Skipped]) -> Value {
+    let files: Vec<Value> = files.iter().map(file_json).collect();
+    let skipped: Vec<Value> = skipped
+        .iter()
+        .map(|file| json!({ "id": file.id, "reason": file.reason.to_string() }))
+        .collect();
+    json!({ "moved": false, "files": files, "left": skipped })
+}
+
+fn outcome_json(moved: &[PlannedFile], skipped: &[Skipped]) -> Value {
+    let mut report = plan_json(moved, skipped);
+    report["moved"] = Value::Bool(true);
+    report
+}
+
+fn file_json(file: &PlannedFile) -> Value {
+    json!({
+        "id": file.id,
+        "path": file.path.display().to_string(),
+        "kept": file.kept.display().to_string(),
+        "companions": path_strings(&file.sidecars),
+        "bytes": file.bytes,
+    })
+}
+
+fn path_strings(paths: &[PathBuf]) -> Vec<String> {
+    paths.iter().map(|path| path.display().to_string()).collect()
 }
 
 async fn undo(context: &Context, omma: &Omma, collection: &Collection) -> Result<(), CliError> {
     let bar = progress::bar(0, "Storing");
-    let undone = free::undo(omma, collection, bar.clone()).await?;
+    let outcome = free::undo(omma, collection, bar.clone()).await?;
     bar.finish_and_clear();
-    let Some(undone) = undone else {
-        return context
-            .output
-            .result(|| json!({ "restored": 0 }), || "There is nothing to undo.".into());
+    let Some(outcome) = outcome else {
+        return context.output.result(
+            || json!({ "restored": 0, "missing": [] }),
+            || "There is nothing to undo.".to_owned(),
+        );
     };
-    undone
-        .gone
-        .iter()
-        .for_each(|path| note(format!("{path} cannot come back: it has been deleted since")));
-    undone
-        .failures
-        .iter()
-        .for_each(|failure| note(format!("{}: {}", failure.id, failure.reason)));
-    if let Some(run) = &undone.unfinished {
+
+    for path in &outcome.missing {
         note(format!(
-            "Undo again once that is mended. To give this run up, delete {}",
-            run.display()
+            "{} is missing or has changed. If its folder was renamed or its disk unmounted, put it back.",
+            path.display()
         ));
     }
-    let for_people = || format!("Brought back {}.", count(undone.restored, "file", "files"));
-    context.output.result(
-        || json!({ "restored": undone.restored, "gone": undone.gone }),
-        for_people,
-    )?;
-    regroup(omma, collection).await;
-    match undone.gone.len() + undone.failures.len() {
-        0 => Ok(()),
-        failed => Err(CliError::Some(failed)),
+    for failure in &outcome.failures {
+        note(format!("{}: {}", failure.id, failure.reason));
     }
+    if let Some(journal) = &outcome.journal {
+        note(format!(
+            "Fix this and undo again. To give up on these files, delete {}",
+            journal.display()
+        ));
+    }
+
+    context.output.result(
+        || json!({ "restored": outcome.restored, "missing": path_strings(&outcome.missing) }),
+        || format!("Brought back {}.", count(outcome.restored, "file", "files")),
+    )?;
+    refresh_groups(omma, collection).await;
+    fail_if_any(outcome.missing.len() + outcome.failures.len())
 }
 
-/// The files are where they belong, whatever becomes of this.
-async fn regroup(omma: &Omma, collection: &Collection) {
+fn fail_if_any(failure_count: usize) -> Result<(), CliError> {
+    if failure_count > 0 {
+        return Err(CliError::Some(failure_count));
+    }
+    Ok(())
+}
+
+/// Recomputes the groups of duplicates. A failure is only a warning, because the files are already in place.
+async fn refresh_groups(omma: &Omma, collection: &Collection) {
     let job = async { follow(omma, omma.find_duplicates(&collection.name).await?.job_id).await };
     if let Err(error) = job.await {
         note(format!(

@@ -1,178 +1,217 @@
-//! Checks that both files of a pair are there, are two, and are as they were indexed. Blocks.
+//! Finds the two files of a pair, and runs all checks on them. All functions block.
 
-use std::collections::HashMap;
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
 use omma_client::proto::Image;
 use omma_decode::Renderer;
 
-use super::companions::Neighbourhoods;
 use super::folders::Folders;
-use super::loss::nothing_is_lost;
-use super::seen::Seen;
-use super::{Going, Why};
+use super::guard::{Clearance, Guard, Strictness};
+use super::images::{ImagePair, unique_attributes};
+use super::libraries::UserFolders;
+use super::listing::Listings;
+use super::snapshot::Snapshot;
+use super::survey::Area;
+use super::{Options, PlannedFile, SkipReason, Skipped, loss};
+use crate::error::SyncError;
 use crate::ids::{container_of, file_of};
 use crate::kind::is_archive;
 use crate::originals::digest_of_file;
 
-/// A file that may go.
-pub(super) struct Checked {
-    pub(super) going: Going,
-    /// Without an etag, it is not deleted.
+/// A file that has passed all checks.
+pub(super) struct Approved {
+    pub(super) planned: PlannedFile,
+    /// The image of the file. Its etag is empty if it must not be deleted.
     pub(super) image: Image,
-    /// The picture, and then its companions.
-    pub(super) files: Vec<Seen>,
-    kept: Vec<Seen>,
+    file: Snapshot,
+    kept: Snapshot,
+    clearance: Clearance,
 }
 
-impl Checked {
-    /// The user may have taken hours to answer.
-    pub(super) fn is_unchanged(&self) -> Result<(), Why> {
-        self.kept
-            .iter()
-            .all(Seen::is_unchanged)
-            .then_some(())
-            .ok_or(Why::KeptChanged)?;
-        self.files
-            .iter()
-            .all(Seen::is_unchanged)
-            .then_some(())
-            .ok_or(Why::Changed)
+impl Approved {
+    /// Returns the files to move: the image file, and then its sidecars.
+    pub(super) fn files(&self) -> impl Iterator<Item = &Snapshot> {
+        std::iter::once(&self.file).chain(&self.clearance.sidecars)
+    }
+
+    /// Checks that no sidecar has appeared or disappeared. The user may have taken hours to confirm the plan.
+    pub(super) fn verify_attachments(&self, listings: &mut Listings) -> Result<(), SkipReason> {
+        if listings.attachments(&self.file.path)? != self.clearance.attachments {
+            return Err(SkipReason::Changed);
+        }
+        Ok(())
+    }
+
+    /// Checks that neither the files to move nor the files that replace them have changed.
+    pub(super) fn verify_files(&self) -> Result<(), SkipReason> {
+        if !self.kept.is_unchanged() || !self.clearance.counterparts.iter().all(Snapshot::is_unchanged) {
+            return Err(SkipReason::KeptChanged);
+        }
+        if !self.files().all(Snapshot::is_unchanged) {
+            return Err(SkipReason::Changed);
+        }
+        Ok(())
     }
 }
 
+/// Checks pairs of images against the files in the indexed folders.
 pub(super) struct Checker {
     folders: Folders,
-    is_chosen_by_hand: bool,
-    around: Neighbourhoods,
-    seen: HashMap<PathBuf, Seen>,
+    guard: Guard,
+    strictness: Strictness,
     renderer: Renderer,
 }
 
-pub(super) fn unreadable(error: std::io::Error) -> Why {
-    Why::Unreadable(error.to_string())
-}
-
 impl Checker {
-    pub(super) fn new(folders: Folders, is_chosen_by_hand: bool) -> Self {
-        Self {
+    /// Surveys the indexed folders for the files of `pairs`.
+    pub(super) fn new(folders: Folders, pairs: &[ImagePair], options: &Options) -> Result<Self, SyncError> {
+        let candidates: Vec<PathBuf> = pairs
+            .iter()
+            .flat_map(|pair| folders.files(file_of(&pair.redundant.id)))
+            .filter(|path| folders.is_selected(path))
+            .collect();
+
+        // Omma's own records name every indexed file.
+        let excluded = [options.destination.clone(), omma_common::cache::folder()];
+        let user = UserFolders::from_environment();
+        let area = Area {
+            roots: folders.roots().filter_map(|root| root.canonicalize().ok()).collect(),
+            excluded: excluded
+                .iter()
+                .flatten()
+                .filter_map(|path| path.canonicalize().ok())
+                .collect(),
+            user: &user,
+        };
+        let guard =
+            Guard::new(&area, &candidates, options.strictness).map_err(SyncError::io("search the indexed folders"))?;
+
+        Ok(Self {
             folders,
-            is_chosen_by_hand,
-            around: Neighbourhoods::default(),
-            seen: HashMap::new(),
+            guard,
+            strictness: options.strictness,
             renderer: Renderer::default(),
-        }
+        })
     }
 
-    /// Whether the user has named a folder with the file of this image.
-    pub(super) fn may_free(&self, image: &Image) -> bool {
-        self.folders
-            .files(file_of(&image.id))
-            .iter()
-            .any(|path| self.folders.may_free(path))
-    }
-
-    /// `None` if its file is not in the folders that the user has named.
-    pub(super) fn check(&mut self, spare: &Image, kept: &Image) -> Result<Option<Checked>, Why> {
-        if [spare, kept]
-            .iter()
-            .any(|image| container_of(&image.id).is_some_and(|file| is_archive(Path::new(file))))
-        {
-            return Err(Why::PartOfFile);
+    /// Checks one pair. Returns `None` if the redundant file is outside the folders that the user has selected.
+    pub(super) fn check(&mut self, pair: &ImagePair) -> Result<Option<Approved>, SkipReason> {
+        if is_archive_member(&pair.redundant) || is_archive_member(&pair.kept) {
+            return Err(SkipReason::PartOfFile);
         }
-        let (mut paths, of_kept) = (
-            self.folders.files(file_of(&spare.id)),
-            self.folders.files(file_of(&kept.id)),
-        );
-        if !paths.is_empty() && !paths.iter().any(|path| self.folders.may_free(path)) {
+
+        let paths = self.folders.files(file_of(&pair.redundant.id));
+        let (selected, unselected): (Vec<_>, Vec<_>) =
+            paths.into_iter().partition(|path| self.folders.is_selected(path));
+        if selected.is_empty() && !unselected.is_empty() {
             return Ok(None);
         }
-        let elsewhere = Vec::from_iter(paths.extract_if(.., |path| !self.folders.may_free(path)));
-        let mut image = spare.clone();
-        // Another folder has a file of this image, too.
-        if self
-            .as_indexed(spare, &elsewhere, [Why::NotFound, Why::Changed])
-            .is_ok()
-        {
+        let file = self.find_redundant_file(&pair.redundant, &selected)?;
+        let kept = self.find_kept_file(&pair.kept, &file)?;
+
+        // One similar frame or page says nothing about the rest of its file.
+        let is_part = pair.redundant.file_attributes.contains_key("page") || container_of(&pair.redundant.id).is_some();
+        if is_part && file.digest != kept.digest {
+            return Err(SkipReason::PartOfFile);
+        }
+
+        let is_duplicate = |path: &Path| self.folders.ids(path).any(|id| pair.group.contains(&id));
+        let clearance = self.guard.clear(&file, &kept, &is_duplicate)?;
+        if self.strictness == Strictness::Lossless {
+            check_images(pair)?;
+            loss::check_content(&mut self.renderer, &file, &kept)?;
+        }
+
+        // If another folder has a file with the same ID and content, the image now stands for that file.
+        let mut image = pair.redundant.clone();
+        if !self.unchanged_files(&image, &unselected)?.is_empty() {
             image.etag.clear();
         }
-        let [file] = <[Seen; 1]>::try_from(self.as_indexed(spare, &paths, [Why::NotFound, Why::Changed])?)
-            .or(Err(Why::InSeveralFolders))?;
-        let stays = self.as_indexed(kept, &of_kept, [Why::KeptNotFound, Why::KeptChanged])?;
-        let stays = stays
-            .into_iter()
-            .find(|other| other.state.file != file.state.file)
-            .ok_or(Why::SameFile)?;
-        // One frame says nothing of its film.
-        if file.digest != stays.digest
-            && (spare.file_attributes.contains_key("page") || container_of(&spare.id).is_some())
-        {
-            return Err(Why::PartOfFile);
-        }
-        let real = stays.path.canonicalize().map_err(unreadable)?;
-        let [own, theirs] = [&file.path, &real].map(|path| self.around.of(path));
-        let (mut files, mut kept) = (vec![file], vec![stays]);
-        files.extend(self.see_all(&own.own)?);
-        kept.extend(self.see_all(&theirs.all)?);
-        if files
-            .iter()
-            .any(|one| one.state.names > 1 || one.path.is_symlink() || self.folders.is_linked(&one.path))
-        {
-            return Err(Why::Linked);
-        }
-        if !self.is_chosen_by_hand {
-            let unread = self.see_all(&Vec::from_iter(own.unread().cloned()))?;
-            nothing_is_lost(
-                &mut self.renderer,
-                [(&files[0], &own), (&kept[0], &theirs)],
-                &unread,
-                &kept,
-            )?;
-        }
-        let (companions, bytes) = (own.own, files.iter().map(|one| one.state.bytes).sum());
-        let going = Going {
-            id: file_of(&spare.id).to_owned(),
-            path: files[0].path.clone(),
-            kept: real,
-            companions,
-            bytes,
+
+        let sidecars = &clearance.sidecars;
+        let planned = PlannedFile {
+            id: file_of(&image.id).to_owned(),
+            path: file.path.clone(),
+            kept: kept.path.canonicalize()?,
+            sidecars: sidecars.iter().map(|sidecar| sidecar.path.clone()).collect(),
+            bytes: file.stat.bytes + sidecars.iter().map(|sidecar| sidecar.stat.bytes).sum::<u64>(),
         };
-        Ok(Some(Checked {
-            going,
+        Ok(Some(Approved {
+            planned,
             image,
-            files,
+            file,
             kept,
+            clearance,
         }))
     }
 
-    /// Those of `paths` that have the bytes of `image`; at least one. The errors are for none at all, and for other bytes.
-    fn as_indexed(
-        &mut self,
-        image: &Image,
-        paths: &[PathBuf],
-        [not_found, changed]: [Why; 2],
-    ) -> Result<Vec<Seen>, Why> {
-        let digest = digest_of_file(image);
-        let mut seen = self.see_all(paths)?;
-        seen.retain(|one| Some(one.digest) == digest);
-        if seen.is_empty() {
-            Err(if paths.is_empty() { not_found } else { changed })
-        } else {
-            Ok(seen)
+    fn find_redundant_file(&mut self, image: &Image, paths: &[PathBuf]) -> Result<Snapshot, SkipReason> {
+        if paths.is_empty() {
+            return Err(SkipReason::NotFound);
         }
+        let mut files = self.unchanged_files(image, paths)?;
+        if files.len() > 1 {
+            return Err(SkipReason::InSeveralFolders);
+        }
+        files.pop().ok_or(SkipReason::Changed)
     }
 
-    fn see_all(&mut self, paths: &[PathBuf]) -> Result<Vec<Seen>, Why> {
-        let see = |path: &PathBuf| {
-            if !self.seen.contains_key(path) {
-                self.seen.insert(path.clone(), Seen::now(path)?);
-            }
-            Ok(self.seen[path].clone())
-        };
-        paths
-            .iter()
-            .map(see)
-            .collect::<std::io::Result<_>>()
-            .map_err(unreadable)
+    fn find_kept_file(&mut self, image: &Image, redundant: &Snapshot) -> Result<Snapshot, SkipReason> {
+        let paths = self.folders.files(file_of(&image.id));
+        if paths.is_empty() {
+            return Err(SkipReason::KeptNotFound);
+        }
+        let files = self.unchanged_files(image, &paths)?;
+        if files.is_empty() {
+            return Err(SkipReason::KeptChanged);
+        }
+        files
+            .into_iter()
+            .find(|file| !file.stat.is_same_file(&redundant.stat))
+            .ok_or(SkipReason::SameFile)
     }
+
+    /// Returns the files among `paths` that still have the content that was indexed as `image`.
+    fn unchanged_files(&mut self, image: &Image, paths: &[PathBuf]) -> std::io::Result<Vec<Snapshot>> {
+        let indexed_digest = digest_of_file(image);
+        let mut files = Vec::new();
+        for path in paths {
+            let file = self.guard.snapshot(path)?;
+            if Some(file.digest) == indexed_digest {
+                files.push(file);
+            }
+        }
+        Ok(files)
+    }
+}
+
+fn is_archive_member(image: &Image) -> bool {
+    container_of(&image.id).is_some_and(|file| is_archive(Path::new(file)))
+}
+
+/// Checks that nothing in the collection is lost when the redundant image is deleted.
+fn check_images(pair: &ImagePair) -> Result<(), SkipReason> {
+    let lost: Vec<String> = unique_attributes(&pair.redundant, &pair.kept)
+        .map(|name| format!("the attribute {name}"))
+        .collect();
+    if !lost.is_empty() {
+        return Err(SkipReason::HasMore(lost));
+    }
+    match &pair.review_reason {
+        Some(reason) => Err(SkipReason::NeedsReview(reason.clone())),
+        None => Ok(()),
+    }
+}
+
+/// Removes the files that another pair keeps or already moves. One file can have several IDs.
+pub(super) fn remove_conflicts(approved: &mut Vec<Approved>) -> Vec<Skipped> {
+    let mut taken: HashSet<PathBuf> = approved.iter().map(|file| file.planned.kept.clone()).collect();
+    approved
+        .extract_if(.., |file| !taken.insert(file.planned.path.clone()))
+        .map(|file| Skipped {
+            id: file.planned.id,
+            reason: SkipReason::SameFile,
+        })
+        .collect()
 }

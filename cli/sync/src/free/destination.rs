@@ -1,133 +1,168 @@
-//! Chooses where files go: into a folder, or into the trash, as freedesktop.org specifies it and as macOS has it. Blocks.
+//! Chooses where files are moved: into a folder, or into the trash. All functions block.
+//!
+//! The trash follows the freedesktop.org Trash specification, except on macOS.
 
 use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
+use std::fmt::Display;
 use std::fs::DirBuilder;
 use std::io::{Error, Result};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use super::check::Checked;
+use super::check::Approved;
 use super::folders::stays_inside;
-use super::moves::{Move, device};
-use crate::error::SyncError;
+use super::libraries::UserFolders;
+use super::moves::{Move, exists};
+use super::snapshot::Snapshot;
 
-const IS_MAC: bool = cfg!(target_os = "macos");
-/// Most files of one name in one place.
+const IS_MACOS: bool = cfg!(target_os = "macos");
+/// The most files of one name in one destination folder.
 const MAX_NAMESAKES: usize = 100_000;
+/// The longest name that leaves room for a number and for the extension `.trashinfo`.
 const MAX_NAME_BYTES: usize = 235;
 
+/// Assigns unused paths to the files of one run.
 pub(super) struct Destination {
-    /// `None`: the trash.
+    /// The canonical path of the folder, or `None` for the trash.
     folder: Option<PathBuf>,
-    taken: HashSet<PathBuf>,
+    user: UserFolders,
+    /// The paths that were assigned, but may not exist yet.
+    assigned: HashSet<PathBuf>,
+}
+
+/// The folders that receive the files of one image.
+struct Target {
+    files: PathBuf,
+    trash_info: Option<PathBuf>,
 }
 
 impl Destination {
-    pub(super) fn new(folder: Option<&Path>) -> std::result::Result<Self, SyncError> {
-        let make = |folder: &Path| {
-            let made = std::fs::create_dir_all(folder).and_then(|()| folder.canonicalize());
-            made.map_err(SyncError::io(format!("make the folder {}", folder.display())))
-        };
+    /// Creates `folder` if it does not exist. Without a folder, files go to the trash.
+    pub(super) fn new(folder: Option<&Path>) -> Result<Self> {
+        if let Some(folder) = folder {
+            std::fs::create_dir_all(folder)?;
+        }
         Ok(Self {
-            folder: folder.map(make).transpose()?,
-            taken: HashSet::new(),
+            folder: folder.map(Path::canonicalize).transpose()?,
+            user: UserFolders::from_environment(),
+            assigned: HashSet::new(),
         })
     }
 
-    /// To names that nothing has. A folder gets the subfolders of the ids.
-    pub(super) fn moves_for(&mut self, one: &Checked) -> Result<Vec<Move>> {
-        let (folder, notes) = match &self.folder {
-            Some(folder) => {
-                let within = Path::new(&one.going.id).parent().filter(|within| stays_inside(within));
-                (folder.join(within.unwrap_or(Path::new(""))), None)
+    /// Plans the moves of an image file and its sidecars. If a name is taken, all of them get the same number, so that
+    /// they still belong together.
+    pub(super) fn plan_moves(&mut self, approved: &Approved) -> Result<Vec<Move>> {
+        let target = self.target(approved)?;
+
+        for number in 1..=MAX_NAMESAKES {
+            let moves: Vec<Move> = approved.files().map(|file| target.plan_move(file, number)).collect();
+            let paths: Vec<PathBuf> = moves.iter().flat_map(Move::created_paths).map(Path::to_owned).collect();
+            if paths.iter().all(|path| !self.assigned.contains(path) && !exists(path)) {
+                self.assigned.extend(paths);
+                return Ok(moves);
             }
-            None if IS_MAC => (trash_for(&one.going.path)?, None),
-            None => trash_for(&one.going.path).map(|trash| (trash.join("files"), Some(trash.join("info"))))?,
-        };
-        // A picture and its sidecars get the same number, so that they still belong together.
-        let numbered = |number: usize| {
-            Vec::from_iter(one.files.iter().map(|file| {
-                let mut name = OsString::from(if number == 1 {
-                    String::new()
-                } else {
-                    format!("{number}-")
-                });
-                name.push(shortened(file.path.file_name().unwrap_or_default()));
-                let note = notes
-                    .as_ref()
-                    .map(|notes| notes.join(&name).with_added_extension("trashinfo"));
-                Move::new(&file.path, folder.join(name), note, file.digest)
-            }))
-        };
-        let is_free = |path: &Path| !self.taken.contains(path) && path.symlink_metadata().is_err();
-        let moves = (1..=MAX_NAMESAKES)
-            .map(numbered)
-            .find(|moves| moves.iter().flat_map(Move::places).all(is_free));
-        let moves =
-            moves.ok_or_else(|| Error::other(format!("{} has too many files of its name", folder.display())))?;
-        self.taken
-            .extend(moves.iter().flat_map(Move::places).map(Path::to_owned));
-        Ok(moves)
+        }
+        let folder = target.files.display();
+        Err(Error::other(format!("{folder} has too many files of that name")))
     }
-}
 
-/// The end of a name that leaves no room for a number and the extension of the trash's note.
-fn shortened(name: &OsStr) -> OsString {
-    let text = name.to_string_lossy();
-    if name.len() <= MAX_NAME_BYTES {
-        name.to_owned()
-    } else {
-        text[text.ceil_char_boundary(text.len() - MAX_NAME_BYTES)..].into()
-    }
-}
+    fn target(&self, approved: &Approved) -> Result<Target> {
+        if let Some(folder) = &self.folder {
+            let subfolder = Path::new(&approved.planned.id)
+                .parent()
+                .filter(|path| stays_inside(path));
+            return Ok(Target {
+                files: folder.join(subfolder.unwrap_or(Path::new(""))),
+                trash_info: None,
+            });
+        }
 
-/// The trash on the disk of `file`: the user's own, or one at the top of that disk.
-fn trash_for(file: &Path) -> Result<PathBuf> {
-    let variable = |name| {
-        std::env::var_os(name)
-            .map(PathBuf::from)
-            .filter(|path| path.is_absolute())
-    };
-    let own = match IS_MAC {
-        true => variable("HOME").map(|home| home.join(".Trash")),
-        false => variable("XDG_DATA_HOME")
-            .or_else(|| Some(variable("HOME")?.join(".local/share")))
-            .map(|data| data.join("Trash")),
-    };
-    let (disk, user) = (device(file), rustix::process::getuid().as_raw());
-    let top = file
-        .ancestors()
-        .skip(1)
-        .take_while(|folder| device(folder) == disk)
-        .last();
-    let of_disk = top.map(|top| {
-        top.join(if IS_MAC {
-            format!(".Trashes/{user}")
-        } else {
-            format!(".Trash-{user}")
+        let trash = self.trash_for(&approved.planned.path)?;
+        if IS_MACOS {
+            return Ok(Target {
+                files: trash,
+                trash_info: None,
+            });
+        }
+        Ok(Target {
+            files: trash.join("files"),
+            trash_info: Some(trash.join("info")),
         })
-    });
-    let none = |why: &dyn std::fmt::Display| {
-        Error::other(format!("its disk has no trash ({why}); --to names a folder instead"))
-    };
-    let trash = own
-        .filter(|own| device(own) == disk)
-        .or(of_disk)
-        .ok_or_else(|| none(&"it is no folder"))?;
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(&trash)
-        .map_err(|error| none(&error))?;
-    // On a shared disk, somebody else may have put a link or a folder of theirs there. Disks without owners show one for all.
-    let owners = [user, file.metadata()?.uid()];
-    let is_own = trash
-        .symlink_metadata()
-        .is_ok_and(|found| found.is_dir() && owners.contains(&found.uid()));
-    if is_own {
-        Ok(trash)
-    } else {
-        Err(none(&format_args!("{} is not yours", trash.display())))
     }
+
+    /// Returns the trash on the file system of `file`, and creates it if necessary. That is the trash in the user's
+    /// home folder, or one at the mount point.
+    fn trash_for(&self, file: &Path) -> Result<PathBuf> {
+        let uid = rustix::process::getuid().as_raw();
+        let home_trash = if IS_MACOS {
+            self.user.home.as_ref().map(|home| home.join(".Trash"))
+        } else {
+            self.user.data.as_ref().map(|data| data.join("Trash"))
+        };
+        let mount_trash_name = if IS_MACOS {
+            format!(".Trashes/{uid}")
+        } else {
+            format!(".Trash-{uid}")
+        };
+
+        let file_device = device(file);
+        let folders = file.ancestors().skip(1);
+        let mount_point = folders.take_while(|folder| device(folder) == file_device).last();
+        let trash = home_trash
+            .filter(|trash| device(trash) == file_device)
+            .or(mount_point.map(|folder| folder.join(mount_trash_name)))
+            .ok_or_else(|| no_trash("the file is a mount point"))?;
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&trash)
+            .map_err(no_trash)?;
+
+        // On a shared disk, another user may have put a link or a folder there. A file system without owners reports
+        // the same owner for everything.
+        let trusted_owners = [uid, file.metadata()?.uid()];
+        let metadata = trash.symlink_metadata()?;
+        if !metadata.is_dir() || !trusted_owners.contains(&metadata.uid()) {
+            return Err(no_trash(format!("{} is not yours", trash.display())));
+        }
+        Ok(trash)
+    }
+}
+
+impl Target {
+    /// Plans the move of a file. From 2 on, `number` becomes a prefix of its name.
+    fn plan_move(&self, file: &Snapshot, number: usize) -> Move {
+        let mut name = OsString::new();
+        if number > 1 {
+            name.push(format!("{number}-"));
+        }
+        name.push(shorten(file.path.file_name().unwrap_or_default()));
+
+        let trash_info = self
+            .trash_info
+            .as_ref()
+            .map(|folder| folder.join(&name).with_added_extension("trashinfo"));
+        Move::new(&file.path, self.files.join(name), trash_info, file.digest)
+    }
+}
+
+fn no_trash(cause: impl Display) -> Error {
+    Error::other(format!("its disk has no trash ({cause}); name a folder with --to"))
+}
+
+/// Returns the last [`MAX_NAME_BYTES`] of a name.
+fn shorten(name: &OsStr) -> OsString {
+    if name.len() <= MAX_NAME_BYTES {
+        return name.to_owned();
+    }
+    let text = name.to_string_lossy();
+    let start = text.ceil_char_boundary(text.len() - MAX_NAME_BYTES);
+    text[start..].into()
+}
+
+/// Returns the device number of `path`, or of its nearest ancestor that exists.
+fn device(path: &Path) -> Option<u64> {
+    let metadata = path.ancestors().find_map(|ancestor| ancestor.metadata().ok())?;
+    Some(metadata.dev())
 }

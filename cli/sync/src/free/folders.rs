@@ -1,148 +1,150 @@
-//! Finds the files of images in the folders that were indexed. Blocks.
+//! Maps between the IDs of images and the files in the folders that this machine has indexed. All functions block.
 
 use std::cell::OnceCell;
-use std::collections::{HashMap, HashSet};
-use std::path::{Path, PathBuf};
+use std::collections::HashMap;
+use std::path::{Component, Path, PathBuf};
 
 use omma_client::proto::Collection;
-use walkdir::WalkDir;
 
 use crate::error::SyncError;
-use crate::ids::digest_prefix;
+use crate::ids::{digest_prefix, id_of_picture};
 use crate::record::record_folder::indexed_folders;
 use crate::sources::picture_file::{FileSelection, list_selected, real_parent};
 
+/// The folders that were indexed into one collection.
 pub(crate) struct Folders {
     roots: Vec<Root>,
-    /// Real paths of the folders in which files may go; empty: in all.
-    chosen: Vec<PathBuf>,
-    /// Real paths of the files that symbolic links lead to.
-    linked: OnceCell<HashSet<PathBuf>>,
+    /// The canonical paths of the folders from which files may be moved. If empty, all folders are selected.
+    selected: Vec<PathBuf>,
 }
 
+/// An indexed folder.
 struct Root {
+    /// The prefix of the IDs of its images.
     prefix: String,
     path: PathBuf,
-    /// Paths within it by their ids, for ids that do not spell their paths.
-    listed: OnceCell<HashMap<String, PathBuf>>,
+    /// Relative paths by ID. Only needed for IDs that contain a digest instead of the whole path.
+    paths_by_id: OnceCell<HashMap<String, PathBuf>>,
 }
 
 impl Folders {
-    /// A `chosen` folder that this machine has no record of is taken for one that was indexed without a prefix.
-    pub(crate) fn of(collection: &Collection, chosen: &[PathBuf]) -> Result<Self, SyncError> {
-        let real = |folder: &PathBuf| folder.canonicalize().map_err(SyncError::reading(folder));
-        let (chosen, mut roots) = (
-            chosen.iter().map(real).collect::<Result<Vec<_>, _>>()?,
-            indexed_folders(collection),
-        );
-        let recorded = roots.clone();
-        // A backup that was first indexed without its prefix has only shared the library's images under those ids.
-        roots.retain(|(prefix, folder)| {
-            let is_shared = recorded.iter().any(|(same, other)| same == prefix && other != folder);
-            !(is_shared
-                && recorded
-                    .iter()
-                    .any(|(longer, same)| same == folder && longer.len() > prefix.len()))
-        });
-        let is_unknown = |folder: &&PathBuf| {
-            recorded
+    /// Loads the indexed folders of a collection. A `selected` folder that this machine has no record of is assumed to
+    /// have been indexed elsewhere, without a prefix.
+    ///
+    /// # Errors
+    /// Fails if a selected folder does not exist, or if there is no folder at all.
+    pub(crate) fn load(collection: &Collection, selected: &[PathBuf]) -> Result<Self, SyncError> {
+        let selected = selected
+            .iter()
+            .map(|folder| folder.canonicalize().map_err(SyncError::reading(folder)))
+            .collect::<Result<Vec<_>, _>>()?;
+        let recorded = indexed_folders(collection);
+
+        let mut roots = recorded.clone();
+        roots.retain(|(prefix, folder)| !is_superseded(prefix, folder, &recorded));
+        for folder in &selected {
+            let is_recorded = recorded
                 .iter()
-                .all(|(_, root)| !folder.starts_with(root) && !root.starts_with(folder))
-        };
-        roots.extend(
-            chosen
-                .iter()
-                .filter(is_unknown)
-                .map(|folder| (String::new(), folder.clone())),
-        );
+                .any(|(_, root)| folder.starts_with(root) || root.starts_with(folder));
+            if !is_recorded {
+                roots.push((String::new(), folder.clone()));
+            }
+        }
         roots.retain(|(_, folder)| folder.is_absolute() && folder.is_dir());
         roots.sort();
         roots.dedup();
+
         if roots.is_empty() {
-            let name = &collection.name;
             return Err(SyncError::Usage(format!(
-                "this machine has indexed no folder into {name}: name the folder that has its files"
+                "this machine has indexed no folder into {}: name the folder that has its files",
+                collection.name
             )));
         }
-        let roots = roots
-            .into_iter()
-            .map(|(prefix, path)| Root {
-                prefix,
-                path,
-                listed: OnceCell::new(),
-            })
-            .collect();
+        let roots = roots.into_iter().map(|(prefix, path)| Root {
+            prefix,
+            path,
+            paths_by_id: OnceCell::new(),
+        });
         Ok(Self {
-            roots,
-            chosen,
-            linked: OnceCell::new(),
+            roots: roots.collect(),
+            selected,
         })
     }
 
-    /// The files that may have this id. Only the last part of each path may be a link.
+    pub(super) fn roots(&self) -> impl Iterator<Item = &Path> {
+        self.roots.iter().map(|root| root.path.as_path())
+    }
+
+    /// Returns the existing files that may have this ID. Their parents are canonical, but a file may be a link.
     pub(crate) fn files(&self, id: &str) -> Vec<PathBuf> {
-        let paths = self
+        let mut paths: Vec<PathBuf> = self
             .roots
             .iter()
-            .filter_map(|root| Some(root.path.join(root.name(id)?)))
-            .filter(|path| path.is_file());
-        let mut paths = Vec::from_iter(paths.filter_map(|path| Some(real_parent(&path).join(path.file_name()?))));
+            .filter_map(|root| Some(root.path.join(root.relative_path(id)?)))
+            .filter(|path| path.is_file())
+            .filter_map(|path| Some(real_parent(&path).join(path.file_name()?)))
+            .collect();
         paths.sort();
         paths.dedup();
         paths
     }
 
-    pub(super) fn may_free(&self, path: &Path) -> bool {
-        self.chosen.is_empty() || self.chosen.iter().any(|folder| path.starts_with(folder))
+    /// Returns the IDs that an image file has: one for each indexed folder that contains it.
+    pub(super) fn ids(&self, file: &Path) -> impl Iterator<Item = String> {
+        self.roots.iter().filter_map(move |root| {
+            let relative = file.strip_prefix(&root.path).ok()?;
+            Some(id_of_picture(&root.prefix, relative))
+        })
     }
 
-    /// Whether `omma index` would find files in this folder.
+    /// Returns true if the user allows moving the file at `path`.
+    pub(super) fn is_selected(&self, path: &Path) -> bool {
+        self.selected.is_empty() || self.selected.iter().any(|folder| path.starts_with(folder))
+    }
+
+    /// Returns true if `omma index` would find the files in `folder`.
     pub(super) fn would_index(&self, folder: &Path) -> bool {
-        let real = real_parent(folder).join(folder.file_name().unwrap_or_default());
-        let is_hidden = |within: &Path| within.iter().any(|name| name.as_encoded_bytes().starts_with(b"."));
-        self.roots
-            .iter()
-            .any(|root| real.strip_prefix(&root.path).is_ok_and(|within| !is_hidden(within)))
+        let canonical = folder
+            .canonicalize()
+            .unwrap_or_else(|_| real_parent(folder).join(folder.file_name().unwrap_or_default()));
+        let is_hidden = |relative: &Path| relative.iter().any(|name| name.as_encoded_bytes().starts_with(b"."));
+        self.roots()
+            .any(|root| canonical.strip_prefix(root).is_ok_and(|relative| !is_hidden(relative)))
     }
+}
 
-    /// Whether a symbolic link in some indexed folder leads to this file.
-    pub(super) fn is_linked(&self, path: &Path) -> bool {
-        let find = || {
-            let entries = self
-                .roots
-                .iter()
-                .flat_map(|root| WalkDir::new(&root.path).follow_links(true))
-                .flatten();
-            entries
-                .filter(|entry| entry.path_is_symlink())
-                .filter_map(|link| link.path().canonicalize().ok())
-                .collect()
-        };
-        self.linked.get_or_init(find).contains(path)
-    }
+/// Returns true for the record of a backup that was first indexed under the same IDs as the library, and then again
+/// with a longer prefix. The images with the shorter prefix are the library's.
+fn is_superseded(prefix: &str, folder: &Path, recorded: &[(String, PathBuf)]) -> bool {
+    let shares_prefix = recorded
+        .iter()
+        .any(|(other_prefix, other_folder)| other_prefix == prefix && other_folder != folder);
+    let has_longer_prefix = recorded
+        .iter()
+        .any(|(other_prefix, other_folder)| other_folder == folder && other_prefix.len() > prefix.len());
+    shares_prefix && has_longer_prefix
 }
 
 impl Root {
-    fn name(&self, id: &str) -> Option<PathBuf> {
-        let list = || {
-            let listing = list_selected(
-                &self.path,
-                &FileSelection {
-                    prefix: self.prefix.clone(),
-                    ..FileSelection::default()
-                },
-            );
-            listing.all().into_iter().map(|file| (file.id, file.name)).collect()
-        };
-        match id.starts_with(&digest_prefix(&self.prefix)) {
-            true => self.listed.get_or_init(list).get(id).cloned(),
-            false => Some(PathBuf::from(id.strip_prefix(&self.prefix)?)).filter(|name| stays_inside(name)),
+    fn relative_path(&self, id: &str) -> Option<PathBuf> {
+        if id.starts_with(&digest_prefix(&self.prefix)) {
+            return self.paths_by_id.get_or_init(|| self.list()).get(id).cloned();
         }
+        let relative = Path::new(id.strip_prefix(&self.prefix)?);
+        stays_inside(relative).then(|| relative.to_owned())
+    }
+
+    fn list(&self) -> HashMap<String, PathBuf> {
+        let selection = FileSelection {
+            prefix: self.prefix.clone(),
+            ..FileSelection::default()
+        };
+        let files = list_selected(&self.path, &selection).all();
+        files.into_iter().map(|file| (file.id, file.name)).collect()
     }
 }
 
-/// Ids come from whoever may store an image, and must not lead out of a folder.
-pub(crate) fn stays_inside(name: &Path) -> bool {
-    name.components()
-        .all(|part| matches!(part, std::path::Component::Normal(_)))
+/// Returns true if joining `relative` to a folder cannot lead out of it. IDs are untrusted: any writer chooses them.
+pub(crate) fn stays_inside(relative: &Path) -> bool {
+    relative.components().all(|part| matches!(part, Component::Normal(_)))
 }

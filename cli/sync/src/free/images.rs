@@ -1,115 +1,142 @@
-//! Reads and deletes the images of files that go.
+//! Reads the images of duplicate files from the collection, and deletes those whose files were moved.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::path::Path;
+use std::sync::Arc;
 
 use omma_client::proto::Image;
 use omma_client::{ListOptions, Omma, ReadOptions};
 use omma_common::limits::MAX_IDS;
 
-use super::journal::{Entry, Journal};
-use super::{Left, Pair, Why};
+use super::journal::Run;
+use super::{Pair, SkipReason, Skipped};
 use crate::error::SyncError;
 use crate::ids::{container_of, file_of};
 use crate::kind::may_have_pages;
 use crate::lookup::{LOOKUP_IMAGES, by_id};
 use crate::sources::container::frame_attributes;
 
-/// Without the pairs of which an image has been deleted meanwhile. The second list has the files that stay for what their further
-/// frames or pages have.
-pub(super) async fn of_pairs(
+/// A [`Pair`] with the current state of its images.
+pub(super) struct ImagePair {
+    pub(super) redundant: Image,
+    pub(super) kept: Image,
+    /// Nothing in the collection is lost if the two images change roles.
+    pub(super) is_interchangeable: bool,
+    pub(super) review_reason: Option<String>,
+    pub(super) group: Arc<HashSet<String>>,
+}
+
+/// Fetches the images of `pairs`, and drops the pairs of which an image no longer exists.
+///
+/// Also returns the files that must stay because one of their other frames or pages has attributes of its own. Undo
+/// could not restore those.
+pub(super) async fn fetch_pairs(
     omma: &Omma,
     collection: &str,
     pairs: &[Pair],
-) -> Result<(Vec<(Image, Image, bool)>, Vec<Left>), SyncError> {
-    let ids = Vec::from_iter(BTreeSet::from_iter(
-        pairs.iter().flat_map(|pair| [pair.spare.clone(), pair.kept.clone()]),
-    ));
+) -> Result<(Vec<ImagePair>, Vec<Skipped>), SyncError> {
+    let ids: BTreeSet<&String> = pairs
+        .iter()
+        .flat_map(|pair| [&pair.redundant_id, &pair.kept_id])
+        .collect();
+    let ids: Vec<String> = ids.into_iter().cloned().collect();
     let mut images = HashMap::new();
-    for ids in ids.chunks(LOOKUP_IMAGES) {
-        images.extend(by_id(
-            omma.batch_get_images(collection, ids.to_vec(), &ReadOptions::default())
-                .await?,
-        ));
+    for batch in ids.chunks(LOOKUP_IMAGES) {
+        let stored = omma
+            .batch_get_images(collection, batch.to_vec(), &ReadOptions::default())
+            .await?;
+        images.extend(by_id(stored));
     }
-    let (mut found, mut left) = (Vec::new(), Vec::new());
+
+    let mut fetched = Vec::new();
+    let mut skipped = Vec::new();
     for pair in pairs {
-        let (Some(spare), Some(kept)) = (images.get(&pair.spare), images.get(&pair.kept)) else {
+        let (Some(redundant), Some(kept)) = (images.get(&pair.redundant_id), images.get(&pair.kept_id)) else {
             continue;
         };
-        // Either of the two may go if they are even.
-        let mut more = attributes_of_parts(omma, collection, spare).await?;
-        let is_even = pair.is_even && attributes_of_parts(omma, collection, kept).await?.is_empty();
-        match more.pop_first() {
-            Some(what) => left.push(Left {
-                id: spare.id.clone(),
-                why: Why::HasMore(vec![what]),
-            }),
-            None => found.push((spare.clone(), kept.clone(), is_even)),
+        if let Some(attribute) = find_attribute_of_part(omma, collection, redundant).await? {
+            skipped.push(Skipped {
+                id: redundant.id.clone(),
+                reason: SkipReason::HasMore(vec![attribute]),
+            });
+            continue;
+        }
+
+        let is_interchangeable = pair.is_interchangeable
+            && kept.attributes == redundant.attributes
+            && find_attribute_of_part(omma, collection, kept).await?.is_none();
+        fetched.push(ImagePair {
+            redundant: redundant.clone(),
+            kept: kept.clone(),
+            is_interchangeable,
+            review_reason: pair.review_reason.clone(),
+            group: Arc::clone(&pair.group),
+        });
+    }
+    Ok((fetched, skipped))
+}
+
+/// Returns the names of the attributes of `image` that `other` lacks or has with a different value. Ignores the
+/// attributes that only locate a frame in its video.
+pub(super) fn unique_attributes<'a>(image: &'a Image, other: &'a Image) -> impl Iterator<Item = &'a String> {
+    let location = frame_attributes(&image.id);
+    image
+        .attributes
+        .iter()
+        .filter(move |(name, value)| other.attributes.get(*name) != Some(*value) && !location.contains_key(*name))
+        .map(|(name, _)| name)
+}
+
+/// Describes an attribute that another frame or page of the same file has, and `image` lacks.
+async fn find_attribute_of_part(omma: &Omma, collection: &str, image: &Image) -> Result<Option<String>, SyncError> {
+    for part in other_parts(omma, collection, &image.id).await? {
+        if let Some(name) = unique_attributes(&part, image).min() {
+            return Ok(Some(format!("the attribute {name} of {}", part.id)));
         }
     }
-    Ok((found, left))
+    Ok(None)
 }
 
-/// The attributes that further frames or pages of a file have, and its `first` one lacks.
-async fn attributes_of_parts(omma: &Omma, collection: &str, first: &Image) -> Result<BTreeSet<String>, SyncError> {
-    let own = |part: Image| {
-        let is_own = |name: &String, value: &_| {
-            first.attributes.get(name) != Some(value) && !frame_attributes(&part.id).contains_key(name)
-        };
-        let names = part.attributes.iter().filter(|(name, value)| is_own(name, value));
-        Vec::from_iter(names.map(|(name, _)| format!("the attribute {name} of {}", part.id)))
-    };
-    Ok(further_parts(omma, collection, &first.id)
-        .await?
-        .into_iter()
-        .flat_map(own)
-        .collect())
-}
-
-/// The other images of the file of the image `id`.
-async fn further_parts(omma: &Omma, collection: &str, id: &str) -> Result<Vec<Image>, SyncError> {
-    let (file, mut parts) = (file_of(id), Vec::new());
-    if file != id || may_have_pages(std::path::Path::new(file)) {
-        let take = |part: Image| {
-            parts.extend(Some(part).filter(|part| part.id != id && container_of(&part.id) == Some(file)));
-            true
-        };
-        omma.each_image(
-            collection,
-            &ListOptions {
-                id_prefix: format!("{file}#"),
-                ..ListOptions::default()
-            },
-            take,
-        )
-        .await?;
+/// Returns the other frames or pages of the file that the image `id` comes from.
+async fn other_parts(omma: &Omma, collection: &str, id: &str) -> Result<Vec<Image>, SyncError> {
+    let file = file_of(id);
+    let mut parts = Vec::new();
+    if file == id && !may_have_pages(Path::new(file)) {
+        return Ok(parts);
     }
+
+    let options = ListOptions {
+        id_prefix: format!("{file}#"),
+        ..ListOptions::default()
+    };
+    let collect = |part: Image| {
+        if part.id != id && container_of(&part.id) == Some(file) {
+            parts.push(part);
+        }
+        true
+    };
+    omma.each_image(collection, &options, collect).await?;
     Ok(parts)
 }
 
-/// Deletes the images of the files that open runs have moved, with their further frames and pages, and ends these runs.
-pub(super) async fn delete_moved(omma: &Omma, collection: &str, journal: &Journal) -> Result<(), SyncError> {
-    for run in journal.runs().into_iter().filter(|run| run.is_open()) {
-        let mut etags = Vec::new();
-        let images = run
-            .entries()?
-            .into_iter()
-            .filter(Entry::has_gone)
-            .map(|entry| entry.image());
-        for Image { id, etag, .. } in Vec::from_iter(images.filter(|image| !image.etag.is_empty())) {
-            etags.extend(
-                further_parts(omma, collection, &id)
-                    .await?
-                    .into_iter()
-                    .map(|part| (part.id, part.etag)),
-            );
-            etags.push((id, etag));
+/// Deletes the images of the files that `run` has moved, including their other frames and pages.
+/// An image that was updated after it was checked is not deleted.
+pub(super) async fn delete_moved(omma: &Omma, collection: &str, run: &Run) -> Result<(), SyncError> {
+    let mut etags = Vec::new();
+    for entry in &run.entries {
+        let image = entry.image();
+        if !entry.is_moved() || image.etag.is_empty() {
+            continue;
         }
-        for etags in etags.chunks(MAX_IDS) {
-            omma.delete_unchanged(collection, BTreeMap::from_iter(etags.iter().cloned()))
-                .await?;
+        for part in other_parts(omma, collection, &image.id).await? {
+            etags.push((part.id, part.etag));
         }
-        run.end()?;
+        etags.push((image.id, image.etag));
+    }
+
+    for batch in etags.chunks(MAX_IDS) {
+        let batch: BTreeMap<_, _> = batch.iter().cloned().collect();
+        omma.delete_unchanged(collection, batch).await?;
     }
     Ok(())
 }

@@ -1,6 +1,8 @@
-//! Notes all moves of a run before the first one is made, so that it can be finished or undone. Blocks.
+//! A write-ahead log of moves, from which a run can be finished or undone. All functions block.
+//!
+//! The journal is filed under the collection's name, so it survives a restore, which creates a new collection.
 
-use std::fs::File;
+use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -9,44 +11,55 @@ use omma_client::proto::{Collection, Image};
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
-use super::moves::Move;
+use super::moves::{Move, sync_folder};
+use super::names;
 use crate::error::SyncError;
-use crate::record::record_folder::{records_folder, replace};
+use crate::record::record_folder::replace;
 use crate::sources::stamp::nanos;
 
-/// The extensions of a run whose images may still have to be deleted, and of one that has ended.
-const OPEN: &str = "open";
-const ENDED: &str = "json";
-
-/// The runs over one collection. No other process works on them while this exists.
+/// The runs for one collection name. Holds a lock that keeps other processes out.
 pub(super) struct Journal {
     folder: PathBuf,
+    /// Distinguishes the collection from others of the same name: earlier ones, and those in other clusters.
+    incarnation: String,
     _lock: File,
 }
 
-/// One run's file.
-pub(super) struct Run(PathBuf);
-
-/// A picture that goes.
+/// One execution of `omma duplicates free`, stored as a JSON file.
 #[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Run {
+    #[serde(skip)]
+    path: PathBuf,
+    incarnation: String,
+    pub(super) state: RunState,
+    pub(super) entries: Vec<Entry>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum RunState {
+    /// Sidecars may still have to be moved, and images deleted.
+    Started,
+    /// Nothing more will be moved or deleted.
+    Finished,
+    /// The run was undone, except for files that were not at their destination. They may reappear.
+    FilesMissing,
+}
+
+/// An image and the moves of its files.
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Entry {
-    /// As it was stored, in protobuf and base64.
+    /// The image's ID, attributes and etag, as a protobuf message in Base64.
     image: String,
-    /// The picture's, and then those of its companions.
+    /// The move of the image file, and then those of its sidecars.
     pub(super) moves: Vec<Move>,
 }
 
 impl Entry {
-    pub(super) fn new(
-        Image {
-            id, attributes, etag, ..
-        }: &Image,
-        moves: Vec<Move>,
-    ) -> Self {
+    pub(super) fn new(image: &Image, moves: Vec<Move>) -> Self {
         let image = Image {
-            id: id.clone(),
-            attributes: attributes.clone(),
-            etag: etag.clone(),
+            id: image.id.clone(),
+            attributes: image.attributes.clone(),
+            etag: image.etag.clone(),
             ..Image::default()
         };
         Self {
@@ -55,83 +68,178 @@ impl Entry {
         }
     }
 
-    /// With its id, attributes and etag.
+    /// Returns the image's ID, attributes and etag.
     pub(super) fn image(&self) -> Image {
-        BASE64_STANDARD
-            .decode(&self.image)
-            .ok()
-            .and_then(|bytes| Image::decode(&bytes[..]).ok())
-            .unwrap_or_default()
+        let bytes = BASE64_STANDARD.decode(&self.image).unwrap_or_default();
+        Image::decode(bytes.as_slice()).unwrap_or_default()
     }
 
-    pub(super) fn has_gone(&self) -> bool {
+    /// Returns true if the image file has left its folder and is at its destination.
+    pub(super) fn is_moved(&self) -> bool {
         self.moves.first().is_some_and(Move::is_done)
+    }
+
+    /// Returns true if any file of the entry is at its destination.
+    pub(super) fn has_file_at_destination(&self) -> bool {
+        self.moves.iter().any(Move::is_at_destination)
     }
 }
 
 impl Journal {
+    /// Opens and locks the journal of a collection in Omma's cache folder.
     pub(super) fn open(collection: &Collection) -> Result<Self, SyncError> {
-        let none = || SyncError::Usage("there is no folder to note the moves in: set OMMA_CACHE".to_owned());
-        let folder = records_folder(collection).ok_or_else(none)?.with_extension("freed");
-        let lock = std::fs::create_dir_all(&folder).and_then(|()| File::create(folder.join(".lock")));
-        let lock = lock.map_err(SyncError::io(format!("write to {}", folder.display())))?;
-        // Some network drives have no locks.
-        if let Err(std::fs::TryLockError::WouldBlock) = lock.try_lock() {
+        let cache = omma_common::cache::folder()
+            .ok_or_else(|| SyncError::Usage("there is no folder for the journal: set OMMA_CACHE".to_owned()))?;
+        Self::open_in(&cache, collection)
+    }
+
+    fn open_in(cache: &Path, collection: &Collection) -> Result<Self, SyncError> {
+        let name_digest = blake3::hash(collection.name.as_bytes()).to_hex();
+        let folder = cache.join("freed").join(&name_digest[..32]);
+        let lock = std::fs::create_dir_all(&folder)
+            .and_then(|()| File::create(folder.join(".lock")))
+            .map_err(SyncError::io(format!("write to {}", folder.display())))?;
+
+        // Other errors are ignored, because some network file systems have no locks.
+        if let Err(TryLockError::WouldBlock) = lock.try_lock() {
             return Err(SyncError::Failed(format!(
-                "another `omma duplicates free` is at work on {}",
+                "another `omma duplicates free` is running on {}",
                 collection.name
             )));
         }
-        Ok(Self { folder, _lock: lock })
+
+        let created = collection.create_time.unwrap_or_default();
+        Ok(Self {
+            folder,
+            incarnation: format!("{} {}.{}", collection.uid, created.seconds, created.nanos),
+            _lock: lock,
+        })
     }
 
-    pub(super) fn begin<'a>(&self, entries: impl Iterator<Item = &'a Entry>) -> Result<Run, SyncError> {
-        let path = self.folder.join(format!("{:020}.{OPEN}", nanos(SystemTime::now())));
-        let text = serde_json::to_string(&Vec::from_iter(entries)).map_err(std::io::Error::other);
-        let written = text.and_then(|text| replace(&path, &text));
-        written.map_err(SyncError::io(format!(
-            "note the moves in {}, so nothing was moved",
-            self.folder.display()
-        )))?;
-        drop(File::open(&self.folder).and_then(|folder| folder.sync_all()));
-        Ok(Run(path))
+    /// Durably records a new run. No file may be moved before this has succeeded.
+    pub(super) fn start_run(&self, entries: Vec<Entry>) -> Result<Run, SyncError> {
+        let run = Run {
+            path: self.folder.join(format!("{:020}.json", nanos(SystemTime::now()))),
+            incarnation: self.incarnation.clone(),
+            state: RunState::Started,
+            entries,
+        };
+        run.save()?;
+        Ok(run)
     }
 
-    /// The oldest first.
-    pub(super) fn runs(&self) -> Vec<Run> {
-        let paths = std::fs::read_dir(&self.folder)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|entry| entry.path());
-        let mut paths =
-            Vec::from_iter(paths.filter(|path| path.extension().is_some_and(|end| end == OPEN || end == ENDED)));
-        paths.sort();
-        paths.into_iter().map(Run).collect()
+    /// Returns the runs that were interrupted. Leaves out those of other incarnations, whose etags mean nothing here.
+    pub(super) fn interrupted_runs(&self) -> Result<Vec<Run>, SyncError> {
+        let mut runs = self.runs()?;
+        runs.retain(|run| run.state == RunState::Started && run.incarnation == self.incarnation);
+        Ok(runs)
+    }
+
+    /// Returns the latest run, preferring those of this incarnation.
+    ///
+    /// A run whose files are all still missing comes last, so that it does not block the runs before it.
+    pub(super) fn run_to_undo(&self) -> Result<Option<Run>, SyncError> {
+        let priority = |run: &Run| {
+            let can_progress =
+                run.state != RunState::FilesMissing || run.entries.iter().any(Entry::has_file_at_destination);
+            (can_progress, run.incarnation == self.incarnation, run.path.clone())
+        };
+        Ok(self.runs()?.into_iter().max_by_key(priority))
+    }
+
+    fn runs(&self) -> Result<Vec<Run>, SyncError> {
+        let mut runs = Vec::new();
+        for entry in std::fs::read_dir(&self.folder).map_err(SyncError::reading(&self.folder))? {
+            let path = entry.map_err(SyncError::reading(&self.folder))?.path();
+            if path.extension().is_some_and(|extension| extension == "json") {
+                runs.push(Run::load(&path).map_err(SyncError::reading(&path))?);
+            }
+        }
+        Ok(runs)
     }
 }
 
 impl Run {
-    pub(super) fn entries(&self) -> Result<Vec<Entry>, SyncError> {
-        std::fs::read(&self.0)
-            .and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))
-            .map_err(SyncError::reading(&self.0))
+    fn load(path: &Path) -> std::io::Result<Self> {
+        let mut run: Self = serde_json::from_slice(&std::fs::read(path)?)?;
+        run.path = path.to_owned();
+        Ok(run)
     }
 
     pub(super) fn path(&self) -> &Path {
-        &self.0
+        &self.path
     }
 
-    pub(super) fn is_open(&self) -> bool {
-        self.0.extension().is_some_and(|end| end == OPEN)
+    /// Replaces the run's file atomically, or removes it if the run has no entries.
+    pub(super) fn save(&self) -> Result<(), SyncError> {
+        self.write()
+            .map_err(SyncError::io(format!("write the journal {}", self.path.display())))
     }
 
-    pub(super) fn end(self) -> Result<(), SyncError> {
-        std::fs::rename(&self.0, self.0.with_extension(ENDED))
-            .map_err(SyncError::io(format!("rename {}", self.0.display())))
+    fn write(&self) -> std::io::Result<()> {
+        let json = if self.entries.is_empty() {
+            String::new()
+        } else {
+            serde_json::to_string(self)?
+        };
+        replace(&self.path, &json)?;
+        sync_folder(names::parent(&self.path));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::free::fixture::Fixture;
+
+    fn open(fixture: &Fixture, name: &str, created: i64) -> Journal {
+        let collection = Collection {
+            name: name.to_owned(),
+            create_time: Some(prost_types::Timestamp {
+                seconds: created,
+                nanos: 0,
+            }),
+            ..Collection::default()
+        };
+        Journal::open_in(&fixture.path("cache"), &collection).unwrap()
     }
 
-    pub(super) fn remove(self) -> Result<(), SyncError> {
-        std::fs::remove_file(&self.0).map_err(SyncError::io(format!("remove {}", self.0.display())))
+    /// Records a run that moves `file` into the folder `out`.
+    fn start_run(fixture: &Fixture, journal: &Journal, file: &str) -> Run {
+        let destination = fixture.path("out").join(file);
+        let moves = vec![Move::new(
+            &fixture.path(file),
+            destination,
+            None,
+            blake3::hash(b"image"),
+        )];
+        journal.start_run(vec![Entry::new(&Image::default(), moves)]).unwrap()
+    }
+
+    #[test]
+    fn a_restored_collection_can_undo_but_not_finish_the_runs_of_its_predecessor() {
+        let fixture = Fixture::new(&[]);
+        let run = start_run(&fixture, &open(&fixture, "photos", 1), "a.jpg");
+        assert_eq!(open(&fixture, "photos", 1).interrupted_runs().unwrap().len(), 1);
+
+        let restored = open(&fixture, "photos", 2);
+        assert_eq!(restored.run_to_undo().unwrap().unwrap().path, run.path);
+        assert!(restored.interrupted_runs().unwrap().is_empty());
+        assert!(open(&fixture, "other", 1).run_to_undo().unwrap().is_none());
+    }
+
+    #[test]
+    fn a_run_with_missing_files_yields_to_earlier_runs_until_a_file_reappears() {
+        let fixture = Fixture::new(&[]);
+        let journal = open(&fixture, "photos", 1);
+        let earlier = start_run(&fixture, &journal, "a.jpg");
+        let mut later = start_run(&fixture, &journal, "b.jpg");
+        later.state = RunState::FilesMissing;
+        later.save().unwrap();
+
+        assert_eq!(journal.run_to_undo().unwrap().unwrap().path, earlier.path);
+        fixture.write("out/b.jpg", "image");
+        assert_eq!(journal.run_to_undo().unwrap().unwrap().path, later.path);
     }
 }

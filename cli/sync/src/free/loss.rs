@@ -1,92 +1,120 @@
-//! Finds out from two files themselves whether anything would be lost with the first. Blocks.
+//! Compares the content of two image files: their pixels and their embedded metadata. All functions block.
+
+use std::path::{Path, PathBuf};
 
 use omma_client::attributes::strings;
 use omma_common::duplicates::{File, Merits, extras};
 use omma_common::file_attributes::{Attributes, from_json};
 use omma_decode::Renderer;
 
-use super::Why;
-use super::check::unreadable;
-use super::companions::Companions;
-use super::seen::Seen;
+use super::SkipReason;
+use super::snapshot::Snapshot;
+use crate::kind::{self, Kind};
 use crate::sources::picture::Limits;
 use crate::sources::{name_date, sidecars};
 
-/// A date in a name that is earlier than the kept file's by more than these seconds is no matter of time zones.
-const EARLIER: i64 = 2 * 24 * 3600;
+/// Two dates that are at most this far apart may differ only by their time zones.
+const TIME_ZONE_TOLERANCE_SECONDS: i64 = 2 * 24 * 3600;
 
-/// `pair`: the file that goes and the one that stays, each with its companions. `unread`: those of the first that are no sidecars,
-/// and of which the files that are `kept` must have a copy.
-pub(super) fn nothing_is_lost(
-    renderer: &mut Renderer,
-    pair: [(&Seen, &Companions); 2],
-    unread: &[Seen],
-    kept: &[Seen],
-) -> Result<(), Why> {
-    let ([goes, stays], beside) = (
-        pair.map(|(file, _)| file),
-        pair.map(|(_, companions)| companions.facts()),
-    );
-    let is_identical = goes.digest == stays.digest;
-    let named =
-        [goes, stays].map(|file| name_date::guess(&file.path.file_name().unwrap_or_default().to_string_lossy()));
-    let inside = match is_identical {
-        // Decoding takes far longer than all else.
-        true if beside[0].is_empty() && (named[0].is_empty() || named[0] == named[1]) => Default::default(),
-        true => [(); 2].map({
-            let read = goes
-                .bytes()
-                .ok()
-                .and_then(|bytes| renderer.render(&bytes, false, 0, Limits::default().into()).ok());
-            move |()| read.as_ref().map(|read| from_json(&read.facts)).unwrap_or_default()
-        }),
-        false => compare(renderer, goes, stays)?,
+/// Checks that `kept` has everything that is in `redundant`, and the date in its name.
+pub(super) fn check_content(renderer: &mut Renderer, redundant: &Snapshot, kept: &Snapshot) -> Result<(), SkipReason> {
+    let redundant_name_date = date_in_name(&redundant.path);
+    let kept_name_date = date_in_name(&kept.path);
+    let is_identical = redundant.digest == kept.digest;
+
+    // Decoding takes far longer than all other checks, so identical files are only decoded to check a date.
+    let [redundant_embedded, kept_embedded] = if !is_identical {
+        compare_pixels(renderer, redundant, kept)?
+    } else if redundant_name_date.is_none() || redundant_name_date == kept_name_date {
+        return Ok(());
+    } else {
+        let embedded = read_embedded_metadata(renderer, redundant)?;
+        [embedded.clone(), embedded]
     };
-    let [own, theirs] = [0, 1].map(|at| known(&inside[at], &beside[at]));
-    let mut more = Vec::from_iter(
-        extras(File(&own), File(&theirs), is_identical)
-            .into_iter()
-            .map(str::to_owned),
-    );
-    let seconds = |facts: &Attributes| File(facts).taken().map(|time| time.seconds);
-    let earliest = seconds(&theirs).into_iter().chain(seconds(&named[1])).min();
-    if seconds(&named[0])
-        .zip(earliest)
-        .is_some_and(|(own, theirs)| own + EARLIER < theirs)
+    let redundant_metadata = with_sidecars(redundant_embedded, &redundant.path);
+    let kept_metadata = with_sidecars(kept_embedded, &kept.path.canonicalize()?);
+
+    let mut lost: Vec<String> = extras(File(&redundant_metadata), File(&kept_metadata), is_identical)
+        .into_iter()
+        .map(str::to_owned)
+        .collect();
+    let kept_date = taken_seconds(&kept_metadata).into_iter().chain(kept_name_date).min();
+    if let (Some(name_date), Some(kept_date)) = (redundant_name_date, kept_date)
+        && name_date + TIME_ZONE_TOLERANCE_SECONDS < kept_date
     {
-        more.push("the date in its name".to_owned());
+        lost.push("the date in its name".to_owned());
     }
-    let unique = unread
-        .iter()
-        .filter(|one| kept.iter().all(|other| other.digest != one.digest));
-    more.extend(unique.map(|one| one.path.file_name().unwrap_or_default().display().to_string()));
-    if more.is_empty() {
+
+    if lost.is_empty() {
         Ok(())
     } else {
-        Err(Why::HasMore(more))
+        Err(SkipReason::HasMore(lost))
     }
 }
 
-/// All that a file and its sidecars say. Keywords add up here: those in the file go with it, whatever a sidecar has instead.
-fn known(inside: &Attributes, beside: &Attributes) -> Attributes {
-    let keywords = strings([File(inside).texts("keywords"), File(beside).texts("keywords")].concat());
-    let mut all = sidecars::merged([inside.clone(), beside.clone()]);
-    all.insert("keywords".to_owned(), keywords);
-    all
+fn taken_seconds(metadata: &Attributes) -> Option<i64> {
+    File(metadata).taken().map(|time| time.seconds)
 }
 
-/// What two files know, if their pictures agree, and the evidence of all their pixels is for the one that `stays`.
-fn compare(renderer: &mut Renderer, goes: &Seen, stays: &Seen) -> Result<[Attributes; 2], Why> {
-    let (one, other) = (goes.bytes().map_err(unreadable)?, stays.bytes().map_err(unreadable)?);
-    let comparison = renderer.compare(&one, &other).map_err(Why::Unreadable)?;
-    let facts = comparison.facts.each_ref().map(from_json);
-    let [copy, original] = facts.each_ref().map(|facts| Merits::of("", facts));
+fn date_in_name(path: &Path) -> Option<i64> {
+    let name = path.file_name()?.to_string_lossy();
+    taken_seconds(&name_date::guess(&name))
+}
+
+/// Returns the metadata in an image file. The result is empty for a file that is not an image, such as a video.
+fn read_embedded_metadata(renderer: &mut Renderer, file: &Snapshot) -> Result<Attributes, SkipReason> {
+    if kind::of_name(&file.path) == Kind::Film {
+        return Ok(Attributes::new());
+    }
+    let rendered = renderer.render(&file.read_content()?, false, 0, Limits::default().into());
+    Ok(rendered.map(|image| from_json(&image.facts)).unwrap_or_default())
+}
+
+/// Merges the embedded metadata of an image with that of its sidecars.
+///
+/// Keywords add up, because the embedded ones leave with the file even if a sidecar overrides them.
+fn with_sidecars(embedded: Attributes, image: &Path) -> Attributes {
+    let paths: Vec<PathBuf> = sidecars::candidates(image)
+        .into_iter()
+        .filter(|path| path.is_file())
+        .collect();
+    let from_sidecars = sidecars::read(&paths);
+    let keywords = [
+        File(&embedded).texts("keywords"),
+        File(&from_sidecars).texts("keywords"),
+    ]
+    .concat();
+
+    let mut merged = sidecars::merged([embedded, from_sidecars]);
+    merged.insert("keywords".to_owned(), strings(keywords));
+    merged
+}
+
+/// Checks at full resolution that two files show the same image, and that `kept` is the better one.
+/// Returns the embedded metadata of `redundant` and of `kept`.
+fn compare_pixels(
+    renderer: &mut Renderer,
+    redundant: &Snapshot,
+    kept: &Snapshot,
+) -> Result<[Attributes; 2], SkipReason> {
+    let comparison = renderer
+        .compare(&redundant.read_content()?, &kept.read_content()?)
+        .map_err(SkipReason::Unreadable)?;
+    if let Some((x, y)) = comparison.difference {
+        return Err(SkipReason::Differs { x, y });
+    }
+
+    let metadata = comparison.facts.each_ref().map(from_json);
+    let [copy, original] = metadata.each_ref().map(|metadata| Merits::of("", metadata));
+    if copy.pixels > original.pixels {
+        return Err(SkipReason::HasMore(vec!["pixels".to_owned()]));
+    }
+
     let has_lost_data = original.has_camera_data && !copy.has_camera_data;
     let is_lesser = original.reason_over(&copy).is_some() && (has_lost_data || !comparison.is_unexplained);
-    match comparison.difference {
-        Some((x, y)) => Err(Why::Differs(x, y)),
-        None if copy.pixels > original.pixels => Err(Why::HasMore(vec!["pixels".to_owned()])),
-        None if is_lesser || original.is_as_good_as(&copy) => Ok(facts),
-        None => Err(Why::MayBeOriginal),
+    if is_lesser || original.is_as_good_as(&copy) {
+        Ok(metadata)
+    } else {
+        Err(SkipReason::MayBeOriginal)
     }
 }

@@ -1,212 +1,277 @@
-//! Frees the disk of spare copies, on the machine that has the files: the work of `omma duplicates free`.
+//! Implements `omma duplicates free`, which moves redundant copies away on the machine that has the files.
 //!
-//! The server says which images are spare, but has seen only thumbnails, and some time ago. So [`Plan::make`] looks for both files of
-//! each pair in the indexed `folders`, lets `check` look at them and their `companions`, and `loss` compare them. [`Plan::carry_out`] chooses each
-//! `destination`, writes all of them into a `journal`, makes the `moves`, and only then deletes images. From the journal, [`undo`]
-//! can take back whatever part of that has happened.
+//! The server proposes pairs of images, but it has only seen thumbnails, and knows nothing about the file system. A
+//! file is therefore moved only if it passes all of these checks, and any doubt leaves it in place:
+//!
+//! - `check`: both files exist in the indexed `folders`, are distinct, and still have the indexed content.
+//! - `guard`: the file is in none of the `libraries` of other applications; the kept file has its `xattrs` and the
+//!   sidecars in its `listing`; and the `survey` of all folders finds no link, companion or `mentions` of it.
+//! - `loss`: the kept file has its pixels and its embedded metadata.
+//!
+//! [`Plan::execute`] chooses each `destination`, records it in the `journal`, makes the `moves`, and only then deletes
+//! the `images`. From the journal, [`undo`] can take back any part of that.
 
 mod check;
-mod companions;
 mod destination;
+#[cfg(test)]
+mod fixture;
 pub(crate) mod folders;
+mod guard;
 mod images;
 mod journal;
-mod left;
+mod libraries;
+mod listing;
 mod loss;
+mod mentions;
 mod moves;
-mod seen;
+mod names;
+mod skipped;
+mod snapshot;
+mod survey;
 mod undo;
+mod xattrs;
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use indicatif::ProgressBar;
 use omma_client::Omma;
-use omma_client::proto::Collection;
+use omma_client::proto::{Collection, Image};
 
-use self::check::{Checked, Checker};
+use self::check::{Approved, Checker};
 use self::destination::Destination;
 use self::folders::Folders;
-use self::journal::{Entry, Journal};
-pub use self::left::{Left, Why};
-pub use self::undo::{Undone, undo};
+pub use self::guard::Strictness;
+use self::images::ImagePair;
+use self::journal::{Entry, Journal, Run, RunState};
+use self::listing::Listings;
+pub use self::skipped::{SkipReason, Skipped};
+pub use self::undo::{UndoOutcome, undo};
 use crate::error::{SyncError, blocking};
+use crate::ids::file_of;
 
-/// An image whose file is to go, and the one whose file stays for it.
+/// An image whose file is proposed for removal, and the image that replaces it.
 #[derive(Debug, Clone)]
 pub struct Pair {
-    /// The id of the first.
-    pub spare: String,
-    /// The id of the second.
-    pub kept: String,
-    /// The two are equally good, so they change places if only the second is in the folders to free.
-    pub is_even: bool,
+    /// The ID of the image whose file is proposed for removal.
+    pub redundant_id: String,
+    /// The ID of the image whose file stays.
+    pub kept_id: String,
+    /// The images are equally good, so they change roles if only the kept one is in the selected folders.
+    pub is_interchangeable: bool,
+    /// Why the server does not consider the image redundant, if the user has proposed it by hiding it.
+    pub review_reason: Option<String>,
+    /// The IDs of all images in the same group of duplicates.
+    pub group: Arc<HashSet<String>>,
 }
 
-/// What the user has chosen.
+/// The user's choices for one run.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// Only files in these go. Empty: in all that this machine has indexed.
+    /// Only files in these folders are moved. If empty, all folders that this machine has indexed are selected.
     pub folders: Vec<PathBuf>,
-    /// Where they go; `None`: the system's trash.
-    pub to: Option<PathBuf>,
-    /// The user has compared the pictures, so a file also goes if it shows or knows something that the kept one does not.
-    pub is_chosen_by_hand: bool,
+    /// The folder that receives the files, or `None` for the trash.
+    pub destination: Option<PathBuf>,
+    /// Whether a file may be moved although something is lost with it.
+    pub strictness: Strictness,
 }
 
-/// A file that goes.
+/// An image file that has passed all checks.
 #[derive(Debug, Clone)]
-pub struct Going {
-    /// The id of its image.
+pub struct PlannedFile {
+    /// The ID of its image.
     pub id: String,
-    /// Where it is.
+    /// Its path before the move.
     pub path: PathBuf,
-    /// The file that stays for it.
+    /// The file that stays in its place.
     pub kept: PathBuf,
-    /// Files that go with it, such as its sidecars.
-    pub companions: Vec<PathBuf>,
-    /// Of all of these.
+    /// The files that move with it.
+    pub sidecars: Vec<PathBuf>,
+    /// The size of the file and its sidecars.
     pub bytes: u64,
 }
 
-/// What would go, and what would not. It has touched nothing.
+/// The files that can be moved, and those that cannot. Creating a plan changes nothing.
 pub struct Plan {
     collection: Collection,
-    to: Option<PathBuf>,
-    checked: Vec<Checked>,
-    /// The files that stay although the server has proposed them.
-    pub left: Vec<Left>,
+    destination: Option<PathBuf>,
+    approved: Vec<Approved>,
+    /// The files that did not pass the checks.
+    pub skipped: Vec<Skipped>,
 }
 
-/// What has happened.
+/// The result of [`Plan::execute`].
 #[derive(Debug, Default)]
-pub struct Freed {
+pub struct Outcome {
     /// The files that were moved.
-    pub moved: Vec<Going>,
-    /// Those that have changed since the plan, or could not be moved.
-    pub left: Vec<Left>,
+    pub moved: Vec<PlannedFile>,
+    /// The files that have changed since they were checked, or could not be moved.
+    pub skipped: Vec<Skipped>,
 }
 
 impl Plan {
-    /// Checks the files of these pairs. `progress` counts pairs.
-    pub async fn make(
+    /// Checks the files of `pairs`. `progress` counts pairs.
+    ///
+    /// # Errors
+    /// Fails if the images cannot be fetched, if this machine knows no folder of the collection, or if the destination
+    /// is inside an indexed folder.
+    pub async fn new(
         omma: &Omma,
         collection: &Collection,
         pairs: &[Pair],
         options: Options,
         progress: ProgressBar,
     ) -> Result<Self, SyncError> {
-        let ((pairs, mut left), collection) = (
-            images::of_pairs(omma, &collection.name, pairs).await?,
-            collection.clone(),
-        );
-        let check = move || {
-            let (folders, mut checked) = (Folders::of(&collection, &options.folders)?, Vec::new());
-            if let Some(to) = options.to.as_ref().filter(|to| folders.would_index(to)) {
-                let why = "is inside an indexed folder, so that the next `omma index` would store the files again: choose another";
-                return Err(SyncError::Usage(format!("{} {why}", to.display())));
-            }
-            let mut checker = Checker::new(folders, options.is_chosen_by_hand);
-            for (mut spare, mut kept, is_even) in progress.wrap_iter(pairs.into_iter()) {
-                if is_even
-                    && kept.attributes == spare.attributes
-                    && !checker.may_free(&spare)
-                    && checker.may_free(&kept)
-                    && !options.folders.is_empty()
-                {
-                    std::mem::swap(&mut spare, &mut kept);
-                }
-                match checker.check(&spare, &kept) {
-                    Ok(one) => checked.extend(one),
-                    Err(why) => left.push(Left { id: spare.id, why }),
-                }
-            }
-            // Under several ids, one file may be spare twice, or spare and kept.
-            let mut taken: HashSet<_> = checked.iter().map(|one| one.going.kept.clone()).collect();
-            let twice = checked.extract_if(.., |one| !taken.insert(one.going.path.clone()));
-            left.extend(twice.map(|one| Left {
-                id: one.going.id,
-                why: Why::SameFile,
-            }));
-            Ok(Self {
-                collection,
-                to: options.to,
-                checked,
-                left,
-            })
+        let (pairs, skipped) = images::fetch_pairs(omma, &collection.name, pairs).await?;
+        let mut plan = Self {
+            collection: collection.clone(),
+            destination: options.destination.clone(),
+            approved: Vec::new(),
+            skipped,
         };
+        let check = move || plan.check_pairs(pairs, &options, &progress).map(|()| plan);
         blocking("checking the files", check).await?
     }
 
-    /// The files that would go.
-    pub fn going(&self) -> impl Iterator<Item = &Going> {
-        self.checked.iter().map(|one| &one.going)
+    /// Adds each pair to the approved or the skipped files. Blocks.
+    fn check_pairs(
+        &mut self,
+        mut pairs: Vec<ImagePair>,
+        options: &Options,
+        progress: &ProgressBar,
+    ) -> Result<(), SyncError> {
+        let folders = Folders::load(&self.collection, &options.folders)?;
+        if let Some(destination) = &options.destination
+            && folders.would_index(destination)
+        {
+            return Err(SyncError::Usage(format!(
+                "{} is inside an indexed folder, so the next `omma index` would store the files again: choose another",
+                destination.display()
+            )));
+        }
+
+        let is_selected = |image: &Image| {
+            let files = folders.files(file_of(&image.id));
+            files.iter().any(|path| folders.is_selected(path))
+        };
+        if !options.folders.is_empty() {
+            for pair in &mut pairs {
+                if pair.is_interchangeable && !is_selected(&pair.redundant) && is_selected(&pair.kept) {
+                    std::mem::swap(&mut pair.redundant, &mut pair.kept);
+                }
+            }
+        }
+
+        let mut checker = Checker::new(folders, &pairs, options)?;
+        for pair in progress.wrap_iter(pairs.into_iter()) {
+            match checker.check(&pair) {
+                Ok(Some(approved)) => self.approved.push(approved),
+                Ok(None) => {}
+                Err(reason) => self.skipped.push(Skipped {
+                    id: pair.redundant.id,
+                    reason,
+                }),
+            }
+        }
+        self.skipped.extend(check::remove_conflicts(&mut self.approved));
+        Ok(())
+    }
+
+    /// Returns the files that would be moved.
+    pub fn files(&self) -> Vec<PlannedFile> {
+        self.approved.iter().map(|file| file.planned.clone()).collect()
     }
 
     /// Moves the files, and deletes their images. `progress` counts files.
     ///
     /// # Errors
-    /// If the journal cannot be written, and then nothing is moved; or if the images cannot be deleted, which [`finish`] makes up for.
-    pub async fn carry_out(self, omma: &Omma, progress: ProgressBar) -> Result<Freed, SyncError> {
-        let Self {
-            collection,
-            to,
-            checked,
-            ..
-        } = self;
-        let (name, journal) = (collection.name.clone(), Journal::open(&collection)?);
-        let work = move || move_all(&journal, to.as_deref(), checked, &progress).map(|freed| (journal, freed));
-        let (journal, freed) = blocking("moving the files", work).await??;
-        images::delete_moved(omma, &name, &journal).await?;
-        Ok(freed)
+    /// Fails without moving anything if the journal cannot be written. Also fails if the images cannot be deleted,
+    /// which [`finish_interrupted_runs`] makes up for.
+    pub async fn execute(self, omma: &Omma, progress: ProgressBar) -> Result<Outcome, SyncError> {
+        let journal = Arc::new(Journal::open(&self.collection)?);
+
+        let worker_journal = Arc::clone(&journal);
+        let work = move || move_files(&worker_journal, self.destination.as_deref(), self.approved, &progress);
+        let (run, outcome) = blocking("moving the files", work).await??;
+
+        finish_run(omma, &self.collection.name, run).await?;
+        Ok(outcome)
     }
 }
 
-/// After a run that was killed: deletes the images of the files that it has moved, and lets their companions follow.
-pub async fn finish(omma: &Omma, collection: &Collection) -> Result<(), SyncError> {
+/// Completes the runs that were killed: moves the sidecars of the files that they have moved, and deletes the images.
+///
+/// # Errors
+/// Fails if the journal cannot be read or written, or if the images cannot be deleted.
+pub async fn finish_interrupted_runs(omma: &Omma, collection: &Collection) -> Result<(), SyncError> {
     let journal = Journal::open(collection)?;
-    for run in journal.runs().iter().filter(|run| run.is_open()) {
-        let companions = run
-            .entries()?
-            .into_iter()
-            .filter(Entry::has_gone)
-            .flat_map(|entry| entry.moves.into_iter().skip(1));
-        // One that stays behind does no harm.
-        companions
-            .filter(|one| one.is_in_place())
-            .for_each(|one| drop(moves::away(&[one])));
+    for run in journal.interrupted_runs()? {
+        let moved = run.entries.iter().filter(|entry| entry.is_moved());
+        for sidecar in moved.flat_map(|entry| entry.moves.iter().skip(1)) {
+            if sidecar.is_at_source() {
+                // A sidecar that stays behind does no harm.
+                let _ = sidecar.apply();
+            }
+        }
+        finish_run(omma, &collection.name, run).await?;
     }
-    images::delete_moved(omma, &collection.name, &journal).await
+    Ok(())
 }
 
-fn move_all(
+async fn finish_run(omma: &Omma, collection: &str, mut run: Run) -> Result<(), SyncError> {
+    images::delete_moved(omma, collection, &run).await?;
+    run.state = RunState::Finished;
+    run.save()
+}
+
+/// Records all moves in the journal, and then makes them. Blocks.
+fn move_files(
     journal: &Journal,
-    to: Option<&Path>,
-    checked: Vec<Checked>,
+    folder: Option<&Path>,
+    approved: Vec<Approved>,
     progress: &ProgressBar,
-) -> Result<Freed, SyncError> {
-    let (mut destination, mut freed, mut ready) = (Destination::new(to)?, Freed::default(), Vec::new());
-    for one in checked {
-        match destination.moves_for(&one) {
-            Ok(moves) => ready.push((Entry::new(&one.image, moves), one)),
-            Err(error) => freed.left.push(Left {
-                id: one.going.id,
-                why: Why::NotMoved(error.to_string()),
+) -> Result<(Run, Outcome), SyncError> {
+    let mut destination = Destination::new(folder).map_err(SyncError::io("create the folder that --to names"))?;
+    let mut listings = Listings::default();
+    let mut outcome = Outcome::default();
+    let move_failed = |error: std::io::Error| SkipReason::MoveFailed(error.to_string());
+
+    let mut files = Vec::new();
+    let mut entries = Vec::new();
+    for file in approved {
+        let moves = file
+            .verify_attachments(&mut listings)
+            .and_then(|()| destination.plan_moves(&file).map_err(move_failed));
+        match moves {
+            Ok(moves) => {
+                entries.push(Entry::new(&file.image, moves));
+                files.push(file);
+            }
+            Err(reason) => outcome.skipped.push(Skipped {
+                id: file.planned.id,
+                reason,
             }),
         }
     }
-    let run = journal.begin(ready.iter().map(|(entry, _)| entry))?;
-    for (Entry { moves, .. }, one) in progress.wrap_iter(ready.into_iter()) {
-        match one
-            .is_unchanged()
-            .and_then(|()| moves::away(&moves).map_err(|error| Why::NotMoved(error.to_string())))
-        {
-            Ok(()) => freed.moved.push(one.going),
-            Err(why) => freed.left.push(Left { id: one.going.id, why }),
+    let mut run = journal.start_run(entries)?;
+
+    // Only the entries of which something was moved remain in the run.
+    let entries = std::mem::take(&mut run.entries);
+    for (file, entry) in progress.wrap_iter(files.into_iter().zip(entries)) {
+        let result = file
+            .verify_files()
+            .and_then(|()| moves::apply_all(&entry.moves).map_err(move_failed));
+        if result.is_ok() || entry.has_file_at_destination() {
+            run.entries.push(entry);
+        }
+        match result {
+            Ok(()) => outcome.moved.push(file.planned),
+            Err(reason) => outcome.skipped.push(Skipped {
+                id: file.planned.id,
+                reason,
+            }),
         }
     }
-    if freed.moved.is_empty() && run.entries()?.iter().all(|entry| !entry.has_gone()) {
-        run.remove()?;
-    }
-    Ok(freed)
+    Ok((run, outcome))
 }

@@ -1,9 +1,12 @@
-//! Moves files so that at every moment, also after a kill, one of the two places has all their bytes, and nothing is overwritten. Blocks.
+//! Moves files, and moves them back. All functions block.
+//!
+//! At every moment, even if the process is killed, one of the two places has the complete file with its extended
+//! attributes, permissions and times. No existing file is ever overwritten.
 
 use std::ffi::OsString;
-use std::fs::{File, FileTimes};
+use std::fs::{File, FileTimes, Metadata, OpenOptions};
 use std::io::{Error, ErrorKind, Result, Write};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -12,204 +15,271 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
+use super::names::parent;
+use super::snapshot::Stat;
+use super::xattrs::Xattrs;
 use crate::sources::stamp::digest_of;
 
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
+/// The bytes that are percent-encoded in the path of a `.trashinfo` file.
+const TRASH_INFO_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
-/// One file's way. The paths need not be UTF-8.
+/// The planned move of one file. The paths are not `PathBuf`s, because serde rejects those unless they are UTF-8.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Move {
-    from: OsString,
-    to: OsString,
-    /// The file that tells the trash where it came from.
-    note: Option<OsString>,
+    source: OsString,
+    destination: OsString,
+    /// The `.trashinfo` file that tells a file manager where the file came from.
+    trash_info: Option<OsString>,
     digest: [u8; 32],
-    /// The device that it goes to.
-    disk: Option<u64>,
 }
 
-/// Where a file is after [`Move::back`].
+/// The result of [`Move::revert`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Back {
+pub(super) enum Reverted {
     Restored,
-    /// It had not been moved, or is back already.
+    /// The file was never moved, or is already back.
     InPlace,
-    /// It is in neither place: the trash was emptied.
-    Gone,
+    /// The file is in neither place. It may have been deleted, or its disk may be unmounted or its folder renamed.
+    Missing,
 }
 
-/// Moves a picture and its companions, or none of them.
-pub(super) fn away(moves: &[Move]) -> Result<()> {
-    let Some((done, error)) = moves
-        .iter()
-        .enumerate()
-        .find_map(|(at, one)| Some((at, one.away().err()?)))
-    else {
-        return Ok(());
-    };
-    // What cannot come back now is in the journal.
-    moves[..done].iter().for_each(|one| drop(one.back()));
-    Err(error)
+/// Moves an image file and its sidecars. If one move fails, the earlier ones are reverted.
+pub(super) fn apply_all(moves: &[Move]) -> Result<()> {
+    for (index, next) in moves.iter().enumerate() {
+        if let Err(error) = next.apply() {
+            for applied in &moves[..index] {
+                // A file that cannot come back now remains in the journal.
+                let _ = applied.revert();
+            }
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 impl Move {
-    pub(super) fn new(from: &Path, to: PathBuf, note: Option<PathBuf>, digest: blake3::Hash) -> Self {
+    pub(super) fn new(source: &Path, destination: PathBuf, trash_info: Option<PathBuf>, digest: blake3::Hash) -> Self {
         Self {
-            from: from.into(),
-            disk: device(&to),
-            to: to.into(),
-            note: note.map(Into::into),
+            source: source.into(),
+            destination: destination.into(),
+            trash_info: trash_info.map(Into::into),
             digest: digest.into(),
         }
     }
 
     pub(super) fn source(&self) -> &Path {
-        Path::new(&self.from)
+        Path::new(&self.source)
     }
 
-    /// The files that it creates.
-    pub(super) fn places(&self) -> impl Iterator<Item = &Path> {
-        [&self.to].into_iter().chain(&self.note).map(Path::new)
+    pub(super) fn destination(&self) -> &Path {
+        Path::new(&self.destination)
+    }
+
+    /// Returns the paths of the files that the move creates.
+    pub(super) fn created_paths(&self) -> impl Iterator<Item = &Path> {
+        std::iter::once(&self.destination)
+            .chain(&self.trash_info)
+            .map(Path::new)
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.source().symlink_metadata().is_err() && Path::new(&self.to).exists()
+        !exists(self.source()) && exists(self.destination())
     }
 
-    pub(super) fn is_in_place(&self) -> bool {
-        self.has_bytes(self.source())
+    pub(super) fn is_at_source(&self) -> bool {
+        self.has_content(self.source())
     }
 
-    fn has_bytes(&self, path: &Path) -> bool {
-        digest_of(path).is_ok_and(|digest| digest == self.digest)
+    pub(super) fn is_at_destination(&self) -> bool {
+        self.has_content(self.destination())
     }
 
-    fn origin(&self) -> String {
-        format!(
-            "[Trash Info]\nPath={}\n",
-            percent_encode(self.from.as_encoded_bytes(), ESCAPED)
-        )
+    /// Returns true if `path` is a regular file with the recorded content, and not a link to one.
+    fn has_content(&self, path: &Path) -> bool {
+        path.symlink_metadata().is_ok_and(|metadata| metadata.is_file())
+            && digest_of(path).is_ok_and(|digest| digest == self.digest)
     }
 
-    fn away(&self) -> Result<()> {
-        let write_note = |note: &Path| {
-            std::fs::create_dir_all(folder_of(note))?;
-            let now = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
-            File::create_new(note)?
-                .write_all(format!("{}DeletionDate={}\n", self.origin(), now.trim_end_matches('Z')).as_bytes())
-        };
-        let noted = self.note.iter().try_for_each(|note| write_note(Path::new(note)));
-        noted
-            .and_then(|()| self.carry(self.source(), Path::new(&self.to)))
-            .inspect_err(|_| self.remove_note())
+    pub(super) fn apply(&self) -> Result<()> {
+        let result = self
+            .write_trash_info()
+            .and_then(|()| self.transfer(self.source(), self.destination()));
+        if result.is_err() {
+            self.remove_trash_info();
+        }
+        result
     }
 
     /// Takes back as much of the move as has happened.
     ///
     /// # Errors
-    /// If another file has its old name now, or it cannot be moved. It then stays where it is.
-    pub(super) fn back(&self) -> Result<Back> {
-        let (from, to) = (self.source(), Path::new(&self.to));
-        [from, to]
-            .into_iter()
-            .for_each(|path| drop(std::fs::remove_file(unfinished(path))));
-        let outcome = match (from.symlink_metadata(), self.has_bytes(to)) {
-            // A kill has come between copying and removing. A link in the old place may lead to the moved file.
-            (Ok(old), true) if old.is_file() && self.is_in_place() => {
-                std::fs::remove_file(to).map(|()| Back::InPlace)?
+    /// Fails if the file's old name is taken, or if the file cannot be moved. It then stays at its destination.
+    pub(super) fn revert(&self) -> Result<Reverted> {
+        for path in [self.source(), self.destination()] {
+            let _ = std::fs::remove_file(partial_path(path));
+        }
+
+        let outcome = if !self.is_at_destination() {
+            if !self.is_at_source() {
+                return Ok(Reverted::Missing);
             }
-            (Ok(_), true) => {
-                return Err(Error::other(format!(
-                    "another file has its name now, so it stays at {}",
-                    to.display()
-                )));
-            }
-            (Err(_), true) => self.carry(to, from).map(|()| Back::Restored)?,
-            (Ok(_), false) => Back::InPlace,
-            // Its disk may not be there at the moment.
-            (Err(_), false) if !folder_of(to).exists() && device(to) != self.disk => {
-                return Err(Error::other(format!(
-                    "the disk with {} is not there",
-                    folder_of(to).display()
-                )));
-            }
-            (Err(_), false) => Back::Gone,
+            Reverted::InPlace
+        } else if exists(self.source()) {
+            self.remove_second_copy()?;
+            Reverted::InPlace
+        } else {
+            self.transfer(self.destination(), self.source())?;
+            Reverted::Restored
         };
-        self.remove_note();
+        self.remove_trash_info();
         Ok(outcome)
     }
 
-    /// Unless it is that of another file by now. A kill may have left it empty.
-    fn remove_note(&self) {
-        let is_ours = |text: String| text.is_empty() || text.starts_with(&self.origin());
-        for note in self
-            .note
-            .iter()
-            .filter(|note| std::fs::read_to_string(note).is_ok_and(is_ours) && !Path::new(&self.to).exists())
-        {
-            drop(std::fs::remove_file(note));
+    /// Removes the file at the destination if the source is a separate, complete copy of it. A process leaves two such
+    /// copies if it is killed during a move between file systems.
+    fn remove_second_copy(&self) -> Result<()> {
+        let source = self.source();
+        let destination = self.destination();
+        let blocked = |problem: &str| Error::other(format!("{problem}, so it stays at {}", destination.display()));
+
+        if !self.is_at_source() {
+            return Err(blocked("another file has its name now"));
         }
+        if Stat::read(source)?.is_same_file(&Stat::read(destination)?) {
+            return Err(blocked("its old path is now a link to the moved file or its folder"));
+        }
+        let lost_xattrs = Xattrs::read(destination)?.missing_from(&Xattrs::read(source)?);
+        if !lost_xattrs.is_empty() {
+            return Err(blocked("a copy without its extended attributes has its name now"));
+        }
+        std::fs::remove_file(destination)
     }
 
-    fn carry(&self, from: &Path, to: &Path) -> Result<()> {
-        std::fs::create_dir_all(folder_of(to))?;
-        match rename(from, to) {
-            Err(error) if error.kind() == ErrorKind::CrossesDevices => {}
-            renamed => return renamed,
-        }
-        let part = unfinished(to);
-        let copied = self.copy(from, &part).and_then(|()| rename(&part, to));
-        copied.inspect_err(|_| drop(std::fs::remove_file(&part)))?;
-        // Some file systems cannot do this for a folder.
-        drop(File::open(folder_of(to)).and_then(|folder| folder.sync_all()));
-        let is_same = || {
-            self.has_bytes(from)
-                .then_some(())
-                .ok_or_else(|| Error::other("it has changed while it was copied"))
+    fn trash_info_header(&self) -> String {
+        let path = percent_encode(self.source.as_encoded_bytes(), TRASH_INFO_ESCAPED);
+        format!("[Trash Info]\nPath={path}\n")
+    }
+
+    fn write_trash_info(&self) -> Result<()> {
+        let Some(path) = self.trash_info.as_deref().map(Path::new) else {
+            return Ok(());
         };
-        is_same()
-            .and_then(|()| std::fs::remove_file(from))
-            .inspect_err(|_| drop(std::fs::remove_file(to)))
+        let now = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
+        let content = format!(
+            "{}DeletionDate={}\n",
+            self.trash_info_header(),
+            now.trim_end_matches('Z')
+        );
+
+        std::fs::create_dir_all(parent(path))?;
+        File::create_new(path)?.write_all(content.as_bytes())
     }
 
+    /// Removes the `.trashinfo` file, unless it now describes another file. A killed process may have left it empty.
+    fn remove_trash_info(&self) {
+        let Some(path) = &self.trash_info else {
+            return;
+        };
+        let is_ours = std::fs::read_to_string(path)
+            .is_ok_and(|content| content.is_empty() || content.starts_with(&self.trash_info_header()));
+        if is_ours && !exists(self.destination()) {
+            let _ = std::fs::remove_file(path);
+        }
+    }
+
+    /// Renames the file. Between file systems, copies and verifies it, and only then removes the original.
+    fn transfer(&self, from: &Path, to: &Path) -> Result<()> {
+        std::fs::create_dir_all(parent(to))?;
+        match rename_no_replace(from, to) {
+            Err(error) if error.kind() == ErrorKind::CrossesDevices => {}
+            result => return result,
+        }
+
+        let before = Stat::read(from)?;
+        let partial = partial_path(to);
+        if let Err(error) = self.copy(from, &partial).and_then(|()| rename_no_replace(&partial, to)) {
+            let _ = std::fs::remove_file(&partial);
+            return Err(error);
+        }
+        sync_folder(parent(to));
+
+        // If the original has vanished, this returns early and leaves the copy, which may be the only one.
+        let removed = if Stat::read(from)? == before {
+            std::fs::remove_file(from)
+        } else {
+            Err(Error::other("it changed while it was being copied"))
+        };
+        if removed.is_err() && exists(from) {
+            let _ = std::fs::remove_file(to);
+        }
+        removed
+    }
+
+    /// Copies a file with its metadata, and verifies the copy.
     fn copy(&self, from: &Path, to: &Path) -> Result<()> {
-        let (mut old, mut new) = (File::open(from)?, File::create_new(to)?);
-        let before = old.metadata()?;
-        std::io::copy(&mut old, &mut new)?;
-        new.set_times(FileTimes::new().set_modified(before.modified()?))?;
-        // Memory cards have neither owners nor permissions.
-        drop(new.set_permissions(before.permissions()));
-        new.sync_all()?;
-        self.has_bytes(to)
-            .then_some(())
-            .ok_or_else(|| Error::other("its copy has other bytes"))
+        let mut original = File::open(from)?;
+        let metadata = original.metadata()?;
+        let mut copy = OpenOptions::new().write(true).create_new(true).mode(0o600).open(to)?;
+
+        std::io::copy(&mut original, &mut copy)?;
+        copy.sync_all()?;
+        if !self.has_content(to) {
+            return Err(Error::other("its copy has different content"));
+        }
+
+        // Only root can give a file away. Like `mv`, other users become the owner of the copy.
+        let _ = fchown(&copy, None, Some(metadata.gid()));
+        let _ = fchown(&copy, Some(metadata.uid()), None);
+        Xattrs::read(from)?.write(to)?;
+        copy_permissions_and_times(&metadata, &copy)?;
+        copy.sync_all()
     }
 }
 
-/// That of a file, or of the nearest folder above it that exists.
-pub(super) fn device(path: &Path) -> Option<u64> {
-    path.ancestors()
-        .find_map(|path| path.metadata().ok())
-        .map(|found| found.dev())
+fn copy_permissions_and_times(original: &Metadata, copy: &File) -> Result<()> {
+    let times = FileTimes::new()
+        .set_accessed(original.accessed()?)
+        .set_modified(original.modified()?);
+    copy.set_times(times)?;
+    // Some file systems reject this and others ignore it, so only the result counts.
+    let _ = copy.set_permissions(original.permissions());
+
+    let stored = copy.metadata()?;
+    if stored.mode() != original.mode() {
+        return Err(Error::other("the destination cannot store its permissions"));
+    }
+    // NTFS and SMB round times to 100 ns.
+    let microseconds = |metadata: &Metadata| (metadata.mtime(), metadata.mtime_nsec() / 1000);
+    if microseconds(&stored) != microseconds(original) {
+        return Err(Error::other("the destination cannot store its modification time"));
+    }
+    Ok(())
 }
 
-fn folder_of(path: &Path) -> &Path {
-    path.parent().unwrap_or(path)
+/// Returns true if there is any entry at `path`, even a broken link.
+pub(super) fn exists(path: &Path) -> bool {
+    path.symlink_metadata().is_ok()
 }
 
-/// Where a copy is until it is complete. The name is short, whatever the file's is.
-fn unfinished(path: &Path) -> PathBuf {
-    path.with_file_name(format!(
-        ".omma-{}.part",
-        &blake3::hash(path.as_os_str().as_encoded_bytes()).to_hex()[..16]
-    ))
+/// Makes the entries of a folder durable, on the file systems that support it.
+pub(super) fn sync_folder(folder: &Path) {
+    let _ = File::open(folder).and_then(|folder| folder.sync_all());
 }
 
-/// Fails if `to` exists.
-fn rename(from: &Path, to: &Path) -> Result<()> {
+/// Returns the temporary path of a copy until it is complete. The name is short, however long the file's name is.
+fn partial_path(path: &Path) -> PathBuf {
+    let digest = blake3::hash(path.as_os_str().as_encoded_bytes()).to_hex();
+    path.with_file_name(format!(".omma-{}.part", &digest[..16]))
+}
+
+/// Renames a file, and fails if `to` exists.
+fn rename_no_replace(from: &Path, to: &Path) -> Result<()> {
     match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
-        // Network file systems lack the flag.
-        Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) if to.symlink_metadata().is_err() => std::fs::rename(from, to),
-        renamed => Ok(renamed?),
+        // Network file systems do not support the flag.
+        Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) if !exists(to) => std::fs::rename(from, to),
+        result => Ok(result?),
     }
 }
+
+#[cfg(test)]
+mod tests;

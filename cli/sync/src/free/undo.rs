@@ -1,4 +1,4 @@
-//! Brings back the files of the latest run, and stores their images again. It may itself be killed, and run again.
+//! Moves the files of the latest run back, and stores their images again. Undo can be interrupted and repeated.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -8,117 +8,219 @@ use indicatif::ProgressBar;
 use omma_client::Omma;
 use omma_client::proto::Collection;
 
-use super::journal::{Entry, Journal};
-use super::moves::Back;
+use super::journal::{Entry, Journal, Run, RunState};
+use super::moves::Reverted;
 use crate::attributes::AttributesById;
 use crate::error::{SyncError, blocking};
 use crate::ids::{file_of, frame_of};
 use crate::record::index_record::IndexRecord;
 use crate::record::indexed_file::IndexedFile;
 use crate::record::record_folder::indexed_folders;
-use crate::send::store;
+use crate::send::{IfStored, store};
 use crate::sources::container::frame_attributes;
 use crate::sources::failure::Failure;
 use crate::sources::films::Ffmpeg;
 use crate::sources::picture_file::{FileSelection, Inputs, PictureFile, list_files};
 use crate::tally::Tally;
 
-const FILM_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
+/// The longest time that ffmpeg may take for one video.
+const VIDEO_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
-/// What an undoing has done.
+/// The result of [`undo`].
 #[derive(Debug, Default)]
-pub struct Undone {
-    /// Files that were moved back, with their companions.
+pub struct UndoOutcome {
+    /// The number of files that were moved back, including sidecars.
     pub restored: u64,
-    /// Paths of files that are in neither place any more.
-    pub gone: Vec<String>,
-    /// Files that could not be moved back or stored. The run is still the latest one, so that undoing can be tried again.
+    /// The paths in the trash or the destination folder at which a moved file was expected, but not found.
+    pub missing: Vec<PathBuf>,
+    /// The files that could not be moved back or stored.
     pub failures: Vec<Failure>,
-    /// With failures: the run's file. Deleting it gives the run up.
-    pub unfinished: Option<PathBuf>,
+    /// If files are missing or have failed: the journal file that still lists them for the next undo.
+    pub journal: Option<PathBuf>,
 }
 
-/// `None` if there is no run. `progress` counts files.
-pub async fn undo(omma: &Omma, collection: &Collection, progress: ProgressBar) -> Result<Option<Undone>, SyncError> {
+/// The state of a run after its files were moved back, and before its images are stored.
+#[derive(Default)]
+struct Restoration {
+    outcome: UndoOutcome,
+    /// The image files that are in their original place.
+    inputs: Inputs,
+    /// The attributes that their images had.
+    attributes: AttributesById,
+    /// The IDs of the image files that are not completely back.
+    incomplete: HashSet<String>,
+}
+
+/// Undoes the latest run for the name of `collection`. Returns `None` if there is none. `progress` counts files.
+///
+/// An image that is in the collection is left as it is, because it may have been updated after the run.
+///
+/// # Errors
+/// Fails if the journal cannot be read or written, or if the cluster is unavailable. The run can then be undone again.
+pub async fn undo(
+    omma: &Omma,
+    collection: &Collection,
+    progress: ProgressBar,
+) -> Result<Option<UndoOutcome>, SyncError> {
     let journal = Journal::open(collection)?;
-    let Some(run) = journal.runs().pop() else {
+    let Some(mut run) = journal.run_to_undo()? else {
         return Ok(None);
     };
-    let entries = run.entries()?;
-    let (mut undone, inputs, given) = blocking("moving the files back", move || bring_back(&entries)).await?;
-    let ffmpeg = if inputs.containers.is_empty() {
-        None
+
+    let entries = run.entries.clone();
+    let restoration = blocking("moving the files back", move || restore_files(&entries)).await?;
+    let Restoration {
+        mut outcome,
+        inputs,
+        attributes,
+        mut incomplete,
+    } = restoration;
+
+    for failure in store_images(omma, collection, inputs, &attributes, &progress).await? {
+        incomplete.insert(file_of(&failure.id).to_owned());
+        outcome.failures.push(failure);
+    }
+
+    update_journal(&mut run, &incomplete, &outcome)?;
+    if !run.entries.is_empty() {
+        outcome.journal = Some(run.path().to_owned());
+    }
+    Ok(Some(outcome))
+}
+
+/// Forgets the entries that are completely undone, so that a later undo cannot touch their files or images again.
+fn update_journal(run: &mut Run, incomplete: &HashSet<String>, outcome: &UndoOutcome) -> Result<(), SyncError> {
+    run.entries
+        .retain(|entry| incomplete.contains(file_of(&entry.image().id)));
+    run.state = if outcome.failures.is_empty() {
+        RunState::FilesMissing
     } else {
-        Ffmpeg::find(FILM_TIMEOUT).await
+        RunState::Finished
     };
-    progress.set_length(inputs.files.len() as u64);
-    let files = [&inputs.files[..], &inputs.containers].concat();
-    let tally = store(omma, collection, inputs, &given, ffmpeg.unwrap_or_default(), &progress).await?;
-    let (made, stored) = (collection.clone(), tally.indexed);
-    blocking("noting the files", move || record(&made, &files, &stored))
-        .await?
-        .map_err(SyncError::io("note the files as indexed"))?;
-    undone.failures.extend(tally.failures);
-    match undone.failures.is_empty() {
-        true => run.remove()?,
-        false => undone.unfinished = Some(run.path().to_owned()),
-    }
-    Ok(Some(undone))
+    run.save()
 }
 
-/// Gives the images that were `stored` of these `files` back to their folders, which may have forgotten them meanwhile. Blocks.
-fn record(collection: &Collection, files: &[PictureFile], stored: &[(String, IndexedFile)]) -> std::io::Result<()> {
-    for (prefix, folder) in indexed_folders(collection) {
-        let is_own = |file: &&PictureFile| {
-            let path = file
-                .id
-                .strip_prefix(&prefix)
-                .and_then(|name| folder.join(name).canonicalize().ok());
-            path.is_some_and(|path| path == file.path)
-        };
-        let own = HashSet::<_>::from_iter(files.iter().filter(is_own).map(|file| file.id.as_str()));
-        let indexed = Vec::from_iter(stored.iter().filter(|(id, _)| own.contains(file_of(id))).cloned());
-        if !indexed.is_empty() {
-            let mut record = IndexRecord::open(collection, Some(&folder), &prefix);
-            record.take(&mut Tally {
-                indexed,
-                ..Tally::default()
-            });
-            record.write(Vec::new())?;
-        }
-    }
-    Ok(())
-}
-
-/// Also returns the pictures that are in their places, and the attributes that they had. Blocks.
-fn bring_back(entries: &[Entry]) -> (Undone, Inputs, AttributesById) {
-    let (mut undone, mut inputs, mut given) = (Undone::default(), Inputs::default(), AttributesById::new());
+/// Moves the files of `entries` back. Blocks.
+fn restore_files(entries: &[Entry]) -> Restoration {
+    let mut restoration = Restoration::default();
     for entry in entries {
-        for one in &entry.moves {
-            let path = one.source().display().to_string();
-            match one.back() {
-                Ok(Back::Restored) => undone.restored += 1,
-                Ok(Back::InPlace) => {}
-                Ok(Back::Gone) => undone.gone.push(path),
-                Err(error) => undone.failures.push(Failure {
-                    id: path,
-                    reason: error.to_string(),
-                }),
+        if !restoration.revert_moves(entry) {
+            restoration.incomplete.insert(file_of(&entry.image().id).to_owned());
+        }
+        restoration.queue_image(entry);
+    }
+    restoration
+}
+
+impl Restoration {
+    /// Reverts the moves of an entry. Returns true if all its files are in their original place.
+    fn revert_moves(&mut self, entry: &Entry) -> bool {
+        let mut is_complete = true;
+        for file in &entry.moves {
+            match file.revert() {
+                Ok(Reverted::Restored) => self.outcome.restored += 1,
+                Ok(Reverted::InPlace) => {}
+                Ok(Reverted::Missing) => {
+                    self.outcome.missing.push(file.destination().to_owned());
+                    is_complete = false;
+                }
+                Err(error) => {
+                    self.outcome.failures.push(Failure {
+                        id: file.source().display().to_string(),
+                        reason: error.to_string(),
+                    });
+                    is_complete = false;
+                }
             }
         }
-        let (Some(picture), mut image) = (entry.moves.first().filter(|one| one.is_in_place()), entry.image()) else {
-            continue;
-        };
-        let (id, of_frame) = (file_of(&image.id).to_owned(), frame_attributes(&image.id));
-        let listed = list_files(&[picture.source().to_owned()], &FileSelection::default()).all();
-        let files = if frame_of(&image.id).is_some() {
-            &mut inputs.containers
-        } else {
-            &mut inputs.files
-        };
-        files.extend(listed.into_iter().map(|file| PictureFile { id: id.clone(), ..file }));
-        image.attributes.retain(|name, _| !of_frame.contains_key(name));
-        given.insert(id, image.attributes);
+        is_complete
     }
-    (undone, inputs, given)
+
+    /// Adds the image of an entry to those that are stored, if its file is in its original place.
+    fn queue_image(&mut self, entry: &Entry) {
+        let Some(file) = entry.moves.first().filter(|file| file.is_at_source()) else {
+            return;
+        };
+        let mut image = entry.image();
+        let file_id = file_of(&image.id).to_owned();
+
+        let queue = if frame_of(&image.id).is_some() {
+            &mut self.inputs.containers
+        } else {
+            &mut self.inputs.files
+        };
+        for listed in list_files(&[file.source().to_owned()], &FileSelection::default()).all() {
+            queue.push(PictureFile {
+                id: file_id.clone(),
+                ..listed
+            });
+        }
+
+        // Each frame of a video gets its own position again.
+        let location = frame_attributes(&image.id);
+        image.attributes.retain(|name, _| !location.contains_key(name));
+        self.attributes.insert(file_id, image.attributes);
+    }
+}
+
+/// Stores the images that the collection lacks. Returns the files that failed.
+async fn store_images(
+    omma: &Omma,
+    collection: &Collection,
+    inputs: Inputs,
+    attributes: &AttributesById,
+    progress: &ProgressBar,
+) -> Result<Vec<Failure>, SyncError> {
+    let ffmpeg = if inputs.containers.is_empty() {
+        Ffmpeg::default()
+    } else {
+        Ffmpeg::find(VIDEO_TIMEOUT).await.unwrap_or_default()
+    };
+    let files = [inputs.files.as_slice(), inputs.containers.as_slice()].concat();
+    progress.set_length(inputs.files.len() as u64);
+    let tally = store(omma, collection, inputs, attributes, IfStored::Keep, ffmpeg, progress).await?;
+
+    let collection = collection.clone();
+    let stored = tally.indexed;
+    blocking("recording the files", move || {
+        record_as_indexed(&collection, &files, &stored)
+    })
+    .await?
+    .map_err(SyncError::io("record the files as indexed"))?;
+    Ok(tally.failures)
+}
+
+/// Adds the `stored` images of `files` to the index records of their folders, which may have dropped them. Blocks.
+fn record_as_indexed(
+    collection: &Collection,
+    files: &[PictureFile],
+    stored: &[(String, IndexedFile)],
+) -> std::io::Result<()> {
+    for (prefix, folder) in indexed_folders(collection) {
+        let is_in_folder = |file: &PictureFile| {
+            let path = file.id.strip_prefix(&prefix).map(|relative| folder.join(relative));
+            path.is_some_and(|path| path.canonicalize().is_ok_and(|path| path == file.path))
+        };
+        let ids: HashSet<&str> = files
+            .iter()
+            .filter(|file| is_in_folder(file))
+            .map(|file| file.id.as_str())
+            .collect();
+        let indexed: Vec<_> = stored
+            .iter()
+            .filter(|(id, _)| ids.contains(file_of(id)))
+            .cloned()
+            .collect();
+        if indexed.is_empty() {
+            continue;
+        }
+
+        let mut record = IndexRecord::open(collection, Some(&folder), &prefix);
+        record.take(&mut Tally {
+            indexed,
+            ..Tally::default()
+        });
+        record.write(Vec::new())?;
+    }
+    Ok(())
 }

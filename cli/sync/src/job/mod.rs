@@ -29,7 +29,7 @@ use crate::error::{SyncError, blocking};
 use crate::observer::{Event, Observer};
 use crate::options::Options;
 use crate::record::index_record::IndexRecord;
-use crate::send::{RecordTrust, Settings, index};
+use crate::send::{IfStored, RecordTrust, Settings, index};
 use crate::sources::container::ContainerKind;
 use crate::sources::films::Ffmpeg;
 use crate::sources::left_out::{Examples, LeftOutReason};
@@ -291,6 +291,7 @@ impl<'a> Job<'a> {
             replace_attributes: self.args.replace_attributes,
             reencode: self.args.reencode,
             replace: self.may_replace,
+            if_stored: IfStored::Update,
             include_expired: self.args.include_expired,
             record: &self.record,
             trust,

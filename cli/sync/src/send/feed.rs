@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 
 use super::feed_surroundings::{lower_flags, mark_as_indexed};
 use super::plan::decide;
-use super::{RecordTrust, Settings, carry_over};
+use super::{IfStored, RecordTrust, Settings, carry_over};
 use crate::attributes::Attributes;
 use crate::ids::file_of;
 use crate::kind::may_have_pages;
@@ -222,7 +222,8 @@ impl Feed<'_> {
         let id = &hashed.file.id;
         let replace = self.replaces(id) || inherited.is_some();
         let has_any = replace || !hashed.own.is_empty() || self.settings.given.contains_key(file_of(id));
-        let attributes = has_any.then(|| self.with_given(hashed, inherited.unwrap_or_default()));
+        let is_kept = image.is_some() && self.settings.if_stored == IfStored::Keep;
+        let attributes = (has_any && !is_kept).then(|| self.with_given(hashed, inherited.unwrap_or_default()));
         let is_known = |image: &Image| is_known_to(&image.file_attributes, &hashed.of_file);
         decide(hashed.digest.as_bytes(), image, attributes.as_ref(), replace).or_else(|| {
             image

@@ -60,6 +60,7 @@ pub(crate) struct Settings<'a> {
     pub(crate) reencode: bool,
     /// Replace images that may be another folder's.
     pub(crate) replace: bool,
+    pub(crate) if_stored: IfStored,
     /// Store pictures again whose images have expired.
     pub(crate) include_expired: bool,
     pub(crate) record: &'a IndexRecord,
@@ -69,6 +70,15 @@ pub(crate) struct Settings<'a> {
     /// Ids of pictures that may have been renamed.
     pub(crate) former: &'a FormerIds,
     pub(crate) ffmpeg: Ffmpeg,
+}
+
+/// What happens to the attributes of an image that is already in the collection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IfStored {
+    /// The given attributes are applied to it.
+    Update,
+    /// It keeps its attributes. Only absent images get the given ones.
+    Keep,
 }
 
 /// How far the record of earlier runs is trusted, for files with unchanged size and time.
@@ -197,18 +207,20 @@ pub async fn store_pictures(
             containers: Vec::new(),
         },
         given,
+        IfStored::Update,
         Ffmpeg::default(),
         progress,
     )
     .await
 }
 
-/// As [`store_pictures`], also of films.
+/// Stores images and videos like [`store_pictures`]. With [`IfStored::Keep`], no image is replaced or deleted.
 pub(crate) async fn store(
     omma: &Omma,
     collection: &Collection,
     inputs: Inputs,
     given: &AttributesById,
+    if_stored: IfStored,
     ffmpeg: Ffmpeg,
     progress: &ProgressBar,
 ) -> Result<Tally, ClientError> {
@@ -221,7 +233,8 @@ pub(crate) async fn store(
         replace_attributes: false,
         record: &record,
         reencode: false,
-        replace: true,
+        replace: if_stored == IfStored::Update,
+        if_stored,
         include_expired: false,
         trust: RecordTrust::Nothing,
         origin: &Origin::Disk,

@@ -13,7 +13,7 @@ use crate::attributes::Attributes;
 use crate::kind::extension;
 
 /// Most bytes that are read of a sidecar.
-pub(crate) const MAX_BYTES: u64 = 1 << 20;
+pub(super) const MAX_BYTES: u64 = 1 << 20;
 /// Takeout cuts names to so many characters, before the number of a copy and the extension.
 const TAKEOUT_CHARACTERS: usize = 46;
 const SUPPLEMENT: &str = ".supplemental-metadata";

@@ -104,14 +104,16 @@ async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes(
     home.says("duplicates free --undo", "nothing to undo")?;
 
     home.says("duplicates hide old/signed.jpg", "")?;
-    home.says("duplicates free --hidden --yes", "No file can go")?;
+    home.says("duplicates free --hidden --yes", "No file can be moved")?;
     home.says(
         "duplicates free --hidden --even-if-different --to spare --yes",
         "Moved 1 file",
     )?;
     ensure!(home.folder.join("spare/old/signed.jpg").exists());
-    std::fs::remove_dir_all(home.folder.join("spare"))?;
-    home.fails("duplicates free --undo", "has been deleted since")?;
+    std::fs::rename(home.folder.join("spare"), home.folder.join("renamed"))?;
+    home.fails("duplicates free --undo", "is missing")?;
+    std::fs::rename(home.folder.join("renamed"), home.folder.join("spare"))?;
+    home.says("duplicates free --undo", "Brought back 1 file")?;
     home.says("duplicates free --undo", "nothing to undo")?;
     Ok(())
 }
@@ -175,4 +177,49 @@ async fn freeing_a_backup_leaves_the_librarys_images_and_undoing_gives_it_its_ow
     home.says("duplicates free --undo", "2 files")?;
     write(&home.folder.join("backup/a.jpg"), jpeg(&scene(3), 90)?)?;
     home.says("index backup --prefix backup/", "1 replaced").map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hiding_overrides_no_check_and_undo_overwrites_no_update() -> Result<()> {
+    let home = Home::start("freeing-hidden").await?;
+    let path = |name: &str| home.folder.join("photos").join(name);
+    let copies = [
+        "more/plain.jpg",
+        "more/sold.jpg",
+        "more/listed.jpg",
+        "more/My.photoslibrary/managed.jpg",
+    ];
+    for (seed, copy) in (1..).zip(copies) {
+        let content = jpeg(&scene(seed), 90)?;
+        let name = copy.rsplit('/').next().unwrap_or(copy);
+        write(&path(name), &content)?;
+        write(&path(copy), &content)?;
+    }
+    write(&path("more/.picasa.ini"), "[listed.jpg]\nstar=yes")?;
+    home.says("index photos", "")?;
+    home.says("update plain.jpg more/plain.jpg --set price=5", "")?;
+    home.says("duplicates", "")?;
+    home.says(&format!("duplicates hide {}", copies.join(" ")), "")?;
+    home.says("update more/sold.jpg --set license=4711", "")?;
+
+    let output = home.says("duplicates free --hidden --to out --yes", "Moved 1 file")?;
+    for reason in [
+        "the attribute license",
+        ".picasa.ini refers to it",
+        "another application",
+    ] {
+        ensure!(output.contains(reason), "{output}");
+    }
+
+    // The user copies the file back by hand, and gives its new image another price.
+    std::fs::copy(home.folder.join("out/more/plain.jpg"), path("more/plain.jpg"))?;
+    home.says("index photos", "")?;
+    home.says("update more/plain.jpg --set price=9", "")?;
+    home.says("duplicates free --undo", "")?;
+    ensure!(super::commands::all(&home.json("list --where price=9")?["images"], "/id") == ["more/plain.jpg"]);
+
+    home.says("duplicates free --hidden --even-if-different --to out --yes", "Moved")?;
+    ensure!(!path("more/sold.jpg").exists() && !path("more/listed.jpg").exists());
+    ensure!(path("more/My.photoslibrary/managed.jpg").exists());
+    Ok(())
 }

@@ -1,0 +1,45 @@
+//! A temporary folder for tests.
+
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{XattrFlags, setxattr};
+use tempfile::TempDir;
+
+pub(super) struct Fixture {
+    /// The canonical path of the folder.
+    pub(super) root: PathBuf,
+    _folder: TempDir,
+}
+
+impl Fixture {
+    /// Creates a folder with the given files. Each contains the number of its position, so no two are equal.
+    pub(super) fn new(files: &[&str]) -> Self {
+        let fixture = Self::in_folder(&std::env::temp_dir());
+        for (position, file) in files.iter().enumerate() {
+            fixture.write(file, format!("content {position}"));
+        }
+        fixture
+    }
+
+    pub(super) fn in_folder(parent: &Path) -> Self {
+        let folder = tempfile::Builder::new().prefix("omma").tempdir_in(parent).unwrap();
+        // The random name of the temporary folder could resemble a name that the rules look for.
+        let root = folder.path().canonicalize().unwrap().join("home");
+        std::fs::create_dir(&root).unwrap();
+        Self { root, _folder: folder }
+    }
+
+    pub(super) fn path(&self, file: &str) -> PathBuf {
+        self.root.join(file)
+    }
+
+    pub(super) fn write(&self, file: &str, content: impl AsRef<[u8]>) {
+        let path = self.path(file);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, content).unwrap();
+    }
+
+    pub(super) fn set_xattr(&self, file: &str, name: &str, value: &str) {
+        setxattr(self.path(file), name, value.as_bytes(), XattrFlags::empty()).unwrap();
+    }
+}

@@ -1,0 +1,224 @@
+//! Recognizes folders that another application manages. All functions block.
+//!
+//! Moving a file out of such a library corrupts it, even if an identical file exists elsewhere. The signs are general,
+//! so that they also match applications that Omma has never heard of: a folder is a library if it is named like a
+//! macOS package, or if it holds a database or the marker of a managed tree.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{Read, Result};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use super::listing::{self, EntryKind};
+use super::names::{is_clutter, name_key};
+use crate::kind::extension;
+
+/// Endings of the extensions of packages, such as `.photoslibrary`, `.aplibrary`, `.cocatalog` and `.fcpbundle`.
+const PACKAGE_ENDINGS: [&str; 7] = ["bundle", "catalog", "library", "package", "proj", "project", "session"];
+
+/// Extensions of packages that have none of the [`PACKAGE_ENDINGS`].
+const PACKAGE_EXTENSIONS: [&str; 20] = [
+    "app",
+    "appex",
+    "apvault",
+    "band",
+    "dtbase2",
+    "framework",
+    "graffle",
+    "imageset",
+    "key",
+    "logicx",
+    "lrdata",
+    "numbers",
+    "pages",
+    "photobooth",
+    "pkg",
+    "plugin",
+    "pxd",
+    "rtfd",
+    "scriv",
+    "xcassets",
+];
+
+/// Names of entries that mark their folder as managed.
+const MARKERS: [&str; 18] = [
+    // Version control of code and data.
+    ".bzr",
+    ".datalad",
+    ".dvc",
+    ".git",
+    ".hg",
+    ".jj",
+    ".svn",
+    // Packages of macOS.
+    "info.plist",
+    "pkginfo",
+    // Applications whose database is elsewhere: digiKam, Immich, Nextcloud, Obsidian, PhotoPrism and WordPress.
+    ".dtrash",
+    ".immich",
+    "encoded-video",
+    ".ncdata",
+    ".ocdata",
+    ".obsidian",
+    ".photoprism",
+    ".ppstorage",
+    "wp-config.php",
+];
+
+/// Names of the subfolders in which libraries keep their database.
+const DATABASE_FOLDERS: [&str; 4] = ["catalog", "database", "databases", "db"];
+
+/// Extensions of databases and catalogs, in addition to all that end in `db` or begin with `sqlite`.
+const DATABASE_EXTENSIONS: [&str; 6] = ["catalog", "db3", "imd5", "lrcat", "pse", "realm"];
+
+/// Extensions of sidecars. A folder can have thousands, so they are not opened to look for a database.
+const SIDECAR_EXTENSIONS: [&str; 5] = ["aae", "json", "txt", "xml", "xmp"];
+
+const SQLITE_MAGIC: &[u8; 16] = b"SQLite format 3\0";
+const STICKY_BIT: u32 = 0o1000;
+
+/// The standard folders of the user who runs the command.
+#[derive(Debug, Clone, Default)]
+pub(super) struct UserFolders {
+    /// The canonical path of the home folder.
+    pub(super) home: Option<PathBuf>,
+    pub(super) config: Option<PathBuf>,
+    pub(super) data: Option<PathBuf>,
+}
+
+impl UserFolders {
+    pub(super) fn from_environment() -> Self {
+        let variable = |name: &str| {
+            let value = std::env::var_os(name).map(PathBuf::from);
+            value.filter(|path| path.is_absolute())
+        };
+        let home = variable("HOME").and_then(|home| home.canonicalize().ok());
+        let in_home = |relative: &str| home.as_ref().map(|home| home.join(relative));
+
+        let config = variable("XDG_CONFIG_HOME").or(in_home(".config"));
+        let data = variable("XDG_DATA_HOME").or(in_home(".local/share"));
+        Self { home, config, data }
+    }
+
+    /// Returns true for folders that hold unrelated things: the root, the home folder and its ancestors, and temporary
+    /// folders. A database or a repository of dotfiles in one of them says nothing about the images below it.
+    pub(super) fn is_general_purpose(&self, folder: &Path) -> bool {
+        folder.parent().is_none()
+            || self.home.as_ref().is_some_and(|home| home.starts_with(folder))
+            || folder
+                .metadata()
+                .is_ok_and(|metadata| metadata.mode() & STICKY_BIT != 0)
+    }
+
+    /// Returns the default catalog folders of applications that manage images anywhere on the disk.
+    pub(super) fn catalog_folders(&self) -> Vec<PathBuf> {
+        let locations = [
+            (&self.config, "darktable"),
+            (&self.data, "shotwell/data"),
+            (&self.home, ".shotwell/data"),
+            (&self.home, ".var/app/org.darktable.Darktable/config/darktable"),
+            (&self.home, ".var/app/org.gnome.Shotwell/data/shotwell/data"),
+            (&self.home, "Pictures"),
+            (&self.home, "Pictures/Lightroom"),
+        ];
+        locations
+            .into_iter()
+            .filter_map(|(base, relative)| Some(base.as_ref()?.join(relative)))
+            .collect()
+    }
+}
+
+/// Finds the library that contains a file, and examines each folder only once.
+pub(super) struct Libraries {
+    user: UserFolders,
+    evidence_by_folder: HashMap<PathBuf, Option<PathBuf>>,
+}
+
+impl Libraries {
+    pub(super) fn new(user: UserFolders) -> Self {
+        Self {
+            user,
+            evidence_by_folder: HashMap::new(),
+        }
+    }
+
+    /// Returns the package, database or marker that shows that `file` is in a library, if it is in one.
+    ///
+    /// All ancestors of the file count, including those above the indexed folder. `file` must have a canonical parent.
+    pub(super) fn evidence_for(&mut self, file: &Path) -> Result<Option<PathBuf>> {
+        for folder in file.ancestors().skip(1) {
+            if !self.evidence_by_folder.contains_key(folder) {
+                let evidence = self.examine(folder)?;
+                self.evidence_by_folder.insert(folder.to_owned(), evidence);
+            }
+            if let Some(evidence) = &self.evidence_by_folder[folder] {
+                return Ok(Some(evidence.clone()));
+            }
+
+            // This tag declares a tree disposable, such as the build folder in a repository.
+            if folder.join("CACHEDIR.TAG").exists() {
+                break;
+            }
+        }
+        Ok(None)
+    }
+
+    fn examine(&self, folder: &Path) -> Result<Option<PathBuf>> {
+        if is_package(folder) {
+            return Ok(Some(folder.to_owned()));
+        }
+        if self.user.is_general_purpose(folder) {
+            return Ok(None);
+        }
+
+        for entry in listing::list(folder)? {
+            let name = name_key(&entry.path);
+            if MARKERS.contains(&name.as_str()) || (entry.kind == EntryKind::Data && is_database(&entry.path)) {
+                return Ok(Some(entry.path));
+            }
+            if entry.kind == EntryKind::Folder
+                && DATABASE_FOLDERS.contains(&name.as_str())
+                && let Some(database) = databases_in(&entry.path).pop()
+            {
+                return Ok(Some(database));
+            }
+        }
+
+        let package_info = folder.join("Contents/Info.plist");
+        Ok(package_info.exists().then_some(package_info))
+    }
+}
+
+fn is_package(folder: &Path) -> bool {
+    let extension = extension(folder);
+    PACKAGE_EXTENSIONS.contains(&extension.as_str()) || PACKAGE_ENDINGS.iter().any(|ending| extension.ends_with(ending))
+}
+
+fn has_database_extension(path: &Path) -> bool {
+    let extension = extension(path);
+    extension.ends_with("db") || extension.starts_with("sqlite") || DATABASE_EXTENSIONS.contains(&extension.as_str())
+}
+
+/// Returns true if a regular file is named like a database, or begins like an SQLite database.
+pub(super) fn is_database(file: &Path) -> bool {
+    if has_database_extension(file) {
+        return true;
+    }
+    if SIDECAR_EXTENSIONS.contains(&extension(file).as_str()) {
+        return false;
+    }
+
+    let mut start = [0; SQLITE_MAGIC.len()];
+    let read = File::open(file).and_then(|mut file| file.read_exact(&mut start));
+    read.is_ok() && start == *SQLITE_MAGIC
+}
+
+/// Returns the files directly in `folder` that are named like databases. Opens no file.
+pub(super) fn databases_in(folder: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    entries
+        .map(|entry| entry.path())
+        .filter(|path| has_database_extension(path) && !is_clutter(path) && path.is_file())
+        .collect()
+}

@@ -1,0 +1,246 @@
+//! Lists one folder, and finds the files in it that belong to each image. All functions block.
+//!
+//! There is no list of sidecar extensions. A file belongs to the images whose name or stem is the longest prefix of
+//! its own name: `a.on1`, `a.jpg.xmp`, `._a.jpg`, `a.CR3` and `a_notes.txt` all belong to `a.jpg`.
+
+use std::collections::{BTreeSet, HashMap};
+use std::io::{Error, Result};
+use std::path::{Path, PathBuf};
+
+use super::names::{self, name_key, stem_key, visible_key};
+use crate::kind::{self, Kind};
+use crate::sources::picture_file::PictureFile;
+use crate::sources::stamp::Stamp;
+use crate::sources::{live_photo, sidecars};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum EntryKind {
+    Folder,
+    /// An image, a video or an archive, in any format.
+    Media,
+    /// Any other regular file.
+    Data,
+    /// A broken link, a pipe, a socket or a device.
+    Special,
+}
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub(super) path: PathBuf,
+    /// For a link, the kind of its target.
+    pub(super) kind: EntryKind,
+    pub(super) is_link: bool,
+}
+
+/// Lists a folder in order of name, without the clutter of file managers.
+pub(super) fn list(folder: &Path) -> Result<Vec<Entry>> {
+    let with_path = |error: Error| Error::new(error.kind(), format!("{}: {error}", folder.display()));
+
+    let mut entries = Vec::new();
+    for entry in std::fs::read_dir(folder).map_err(with_path)? {
+        let entry = entry.map_err(with_path)?;
+        let path = entry.path();
+        if names::is_clutter(&path) {
+            continue;
+        }
+
+        let file_type = entry.file_type().map_err(with_path)?;
+        let is_link = file_type.is_symlink();
+        let kind = if file_type.is_dir() || (is_link && path.is_dir()) {
+            EntryKind::Folder
+        } else if file_type.is_file() || (is_link && path.is_file()) {
+            classify_file(&path)
+        } else {
+            EntryKind::Special
+        };
+        entries.push(Entry { path, kind, is_link });
+    }
+
+    entries.sort_by(|a, b| a.path.cmp(&b.path));
+    Ok(entries)
+}
+
+fn classify_file(path: &Path) -> EntryKind {
+    // An AppleDouble file has the extension of the file whose metadata it holds.
+    if is_apple_double(path) {
+        return EntryKind::Data;
+    }
+    match kind::of_file(path, path) {
+        Ok(Kind::Other) | Err(_) => EntryKind::Data,
+        Ok(_) => EntryKind::Media,
+    }
+}
+
+fn is_apple_double(path: &Path) -> bool {
+    name_key(path).starts_with("._")
+}
+
+/// A file or folder that belongs to an image in the same folder.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Attachment {
+    pub(super) path: PathBuf,
+    pub(super) role: Role,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// Describes this image and no other, so it moves with the image.
+    Sidecar,
+    /// Another image whose name extends this one's, such as `a-edited.jpg`. It stays in place.
+    Variant,
+    /// Anything else, such as a shared sidecar or the raw file of a JPEG. It stays in place.
+    Related,
+}
+
+/// The contents of a folder, and which entries belong to which media files.
+pub(super) struct Listing {
+    pub(super) entries: Vec<Entry>,
+    /// For each entry, the indexes of the media files that it belongs to.
+    owners: Vec<BTreeSet<usize>>,
+    /// For each media file, the indexes of the entries that belong to it.
+    attached: HashMap<PathBuf, Vec<usize>>,
+}
+
+impl Listing {
+    pub(super) fn read(folder: &Path) -> Result<Self> {
+        let entries = list(folder)?;
+        let owners = find_owners(&entries);
+
+        let mut attached: HashMap<PathBuf, Vec<usize>> = HashMap::new();
+        for (index, owners) in owners.iter().enumerate() {
+            for owner in owners {
+                attached.entry(entries[*owner].path.clone()).or_default().push(index);
+            }
+        }
+        Ok(Self {
+            entries,
+            owners,
+            attached,
+        })
+    }
+
+    /// Returns true if the entry at `index` belongs to a media file in this folder.
+    pub(super) fn has_owner(&self, index: usize) -> bool {
+        !self.owners[index].is_empty()
+    }
+
+    fn attachments(&self, image: &Path) -> Vec<Attachment> {
+        let indexes = self.attached.get(image).into_iter().flatten();
+        indexes
+            .map(|index| Attachment {
+                path: self.entries[*index].path.clone(),
+                role: self.role(*index, image),
+            })
+            .collect()
+    }
+
+    fn role(&self, index: usize, image: &Path) -> Role {
+        let entry = &self.entries[index];
+        let stem_with_dot = format!("{}.", stem_key(image));
+        let has_same_stem = visible_key(&entry.path).starts_with(&stem_with_dot);
+
+        let describes_image = match entry.kind {
+            EntryKind::Media if !has_same_stem => return Role::Variant,
+            EntryKind::Media => kind::of_name(image) == Kind::Picture && is_live_photo_video(&entry.path),
+            // macOS moves an AppleDouble file along with its owner by itself.
+            EntryKind::Data if cfg!(target_os = "macos") && is_apple_double(&entry.path) => false,
+            EntryKind::Data => has_same_stem || sidecars::candidates(image).contains(&entry.path),
+            EntryKind::Folder | EntryKind::Special => false,
+        };
+        if describes_image && self.owners[index].len() == 1 {
+            Role::Sidecar
+        } else {
+            Role::Related
+        }
+    }
+}
+
+/// Returns, for each entry, the indexes of the media files that it belongs to.
+fn find_owners(entries: &[Entry]) -> Vec<BTreeSet<usize>> {
+    let mut media_by_key: HashMap<String, Vec<usize>> = HashMap::new();
+    let mut data_by_path: HashMap<&Path, usize> = HashMap::new();
+    for (index, entry) in entries.iter().enumerate() {
+        if entry.kind == EntryKind::Media {
+            media_by_key.entry(name_key(&entry.path)).or_default().push(index);
+            media_by_key.entry(stem_key(&entry.path)).or_default().push(index);
+        } else {
+            data_by_path.insert(&entry.path, index);
+        }
+    }
+
+    let mut owners: Vec<BTreeSet<usize>> = entries
+        .iter()
+        .enumerate()
+        .map(|(index, entry)| owners_by_prefix(index, entry, &media_by_key))
+        .collect();
+
+    // Google Takeout truncates and reorders the names of its sidecars, so they have no such prefix.
+    if !data_by_path.is_empty() {
+        for (index, entry) in entries.iter().enumerate() {
+            if entry.kind != EntryKind::Media {
+                continue;
+            }
+            for candidate in sidecars::candidates(&entry.path) {
+                if let Some(sidecar) = data_by_path.get(candidate.as_path()) {
+                    owners[*sidecar].insert(index);
+                }
+            }
+        }
+    }
+    owners
+}
+
+/// Returns the other media files whose name or stem is the longest prefix of the entry's name.
+fn owners_by_prefix(index: usize, entry: &Entry, media_by_key: &HashMap<String, Vec<usize>>) -> BTreeSet<usize> {
+    let name = visible_key(&entry.path);
+    let stem = stem_key(&entry.path);
+
+    for prefix in names::prefixes(&name) {
+        let is_independent = match entry.kind {
+            // `beach-2.jpg` is another photo, and says nothing about `beach.jpg`.
+            EntryKind::Media => stem
+                .strip_prefix(prefix)
+                .is_some_and(|suffix| !suffix.is_empty() && names::is_counter(suffix)),
+            // The album `beach 2019` says nothing about it either.
+            EntryKind::Folder => name[prefix.len()..].starts_with(' '),
+            EntryKind::Data | EntryKind::Special => false,
+        };
+        if is_independent {
+            continue;
+        }
+
+        let media = media_by_key.get(prefix).into_iter().flatten().copied();
+        let owners: BTreeSet<usize> = media.filter(|owner| *owner != index).collect();
+        if !owners.is_empty() {
+            return owners;
+        }
+    }
+    BTreeSet::new()
+}
+
+fn is_live_photo_video(path: &Path) -> bool {
+    let Ok(metadata) = path.metadata() else {
+        return false;
+    };
+    live_photo::is_film_of_one(&PictureFile {
+        path: path.to_owned(),
+        name: path.to_owned(),
+        stamp: Stamp::from(&metadata),
+        ..PictureFile::default()
+    })
+}
+
+/// A cache that lists each folder once.
+#[derive(Default)]
+pub(super) struct Listings(HashMap<PathBuf, Listing>);
+
+impl Listings {
+    /// Returns the entries in the folder of `image` that belong to it, in order of name.
+    pub(super) fn attachments(&mut self, image: &Path) -> Result<Vec<Attachment>> {
+        let folder = names::parent(image);
+        if !self.0.contains_key(folder) {
+            self.0.insert(folder.to_owned(), Listing::read(folder)?);
+        }
+        Ok(self.0[folder].attachments(image))
+    }
+}

@@ -1,0 +1,69 @@
+//! The reasons for leaving a duplicate file in place.
+
+use std::path::PathBuf;
+
+/// A file that is not moved, although the server proposed it.
+#[derive(Debug, Clone)]
+pub struct Skipped {
+    /// The ID of the file's image.
+    pub id: String,
+    /// The first check that the file did not pass.
+    pub reason: SkipReason,
+}
+
+/// Why a file is not moved. The message completes the sentence "The file stays, because …".
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages explain the variants")]
+pub enum SkipReason {
+    #[error("its file is in no folder that this machine has indexed")]
+    NotFound,
+    #[error("its file or a sidecar has changed since it was indexed or checked")]
+    Changed,
+    #[error("the file that would be kept is missing")]
+    KeptNotFound,
+    #[error("the file that would be kept has changed since it was indexed")]
+    KeptChanged,
+    #[error("it is the same file as another image's")]
+    SameFile,
+    #[error("it or one of its sidecars is a link, or the target of one")]
+    Linked,
+    #[error("several folders have a file with its ID: name the folder to free")]
+    InSeveralFolders,
+    #[error("it is only a part of its file")]
+    PartOfFile,
+    #[error("another application manages it (see {}): remove it with that application", .evidence.display())]
+    InLibrary { evidence: PathBuf },
+    #[error("{} seems to belong to it", .0.display())]
+    HasCompanion(PathBuf),
+    #[error("its path suggests that it is a mask or label in a dataset")]
+    IsAnnotation,
+    #[error("{} refers to it", .0.display())]
+    Referenced(PathBuf),
+    #[error("{} may refer to it, and Omma cannot read that", .0.display())]
+    PossiblyReferenced(PathBuf),
+    #[error("it needs review: {0}")]
+    NeedsReview(String),
+    #[error("at full resolution it may be the original")]
+    MayBeOriginal,
+    #[error("the two images differ at full resolution, near the pixel {x}, {y}")]
+    Differs { x: u32, y: u32 },
+    #[error("it has what the kept file lacks: {}", .0.join(", "))]
+    HasMore(Vec<String>),
+    #[error("a file or folder cannot be read: {0}")]
+    Unreadable(String),
+    #[error("it cannot be moved: {0}")]
+    MoveFailed(String),
+}
+
+impl SkipReason {
+    /// Returns true if an operation failed, and false if a safety check decided against the move.
+    pub fn is_failure(&self) -> bool {
+        matches!(self, Self::MoveFailed(_))
+    }
+}
+
+impl From<std::io::Error> for SkipReason {
+    fn from(error: std::io::Error) -> Self {
+        Self::Unreadable(error.to_string())
+    }
+}
