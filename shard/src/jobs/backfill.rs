@@ -161,7 +161,8 @@ impl Step<'_> {
             .into_iter()
             .map(|document| compute(node, header, field, document, deadline))
             .collect();
-        let (in_flight, turn) = (self.in_flight(field), self.turn.take());
+        let in_flight = self.in_flight(field);
+        let permit = self.permit.take();
         let per_command = MAX_PER_COMMAND.min(MAX_NUMBERS / (field.dimension().max(1) * (MAX_REGIONS + 1)));
         // The models go on while a command is stored.
         let (computed, unstored) = mpsc::channel(per_command);
@@ -170,7 +171,7 @@ impl Step<'_> {
             while let Some(result) = results.next().await
                 && computed.send(result).await.is_ok()
             {}
-            drop(turn);
+            drop(permit);
         };
         let store = async {
             let (mut unusable, mut failure) = (0, None);

@@ -12,7 +12,7 @@ use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{ComputedValue, JobEntry, Matches};
 use omma_proto::v1::{JobState, SkipReason};
 
-use super::stall::{Obstacle, Setback};
+use super::stall::{Severity, StepError};
 use super::{STEP_TIME, Step, progress, report};
 use crate::features::duplicates::{Finder, Regrouping, Subject};
 use crate::images::command::RECORDS_PER_COMMAND;
@@ -28,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// A grouping that has begun.
 pub(super) struct Grouping {
     work: Regrouping,
-    /// See [`super::Turns::begin_grouping`].
+    /// See [`super::StepPermits::begin_grouping`].
     _only_one: Arc<()>,
 }
 
@@ -88,7 +88,7 @@ impl<'a> Step<'a> {
         let result = finder
             .matches(documents.iter().map(subject).collect(), &mut matches)
             .await;
-        self.turn = None;
+        self.permit = None;
         let (done, not_yet) = documents.split_at(matches.len());
         let values = done
             .iter()
@@ -173,14 +173,14 @@ impl<'a> Step<'a> {
     }
 
     /// Goes on with the grouping for the time of a step, and ends the job after it.
-    pub(super) async fn form_groups(&mut self, job_id: u64) -> Result<(), Setback> {
+    pub(super) async fn form_groups(&mut self, job_id: u64) -> Result<(), StepError> {
         let (finder, begun) = (self.finder()?, Instant::now());
         if self.grouping.is_none() {
             let begin = |only_one| Grouping {
                 work: Regrouping::default(),
                 _only_one: only_one,
             };
-            *self.grouping = self.turns.begin_grouping(self.tenant).map(begin);
+            *self.grouping = self.permits.begin_grouping(self.tenant).map(begin);
         }
         let Some(Grouping { work, .. }) = self.grouping else {
             return Ok(());
@@ -192,7 +192,7 @@ impl<'a> Step<'a> {
             self.shard.replica.check_leader()?;
             // What it has taken so far is only freed once the job has failed.
             work.check_memory(&finder)
-                .map_err(|error| Setback(Obstacle::Lasting, error))?;
+                .map_err(|error| StepError(Severity::Lasting, error))?;
             work.advance(&finder).await?;
             self.has_advanced = true;
         }

@@ -1,17 +1,18 @@
-//! Does the work of jobs. The leader of each shard group takes steps in the group's slots, and reports each one to the metadata
-//! group (`metadata/jobs.rs`). A step can be repeated without harm, so any later leader goes on from the latest report.
+//! Runs jobs. The leader of each shard group takes steps in the group's slots, and reports them to the metadata group
+//! (`metadata/jobs.rs`). Steps are idempotent, so a new leader continues from the latest report.
 //!
-//! Work on an image has three outcomes. *Done*: the cursor passes it. *Not yet*: the step fails, the cursor stays, and `stall` decides
-//! how long the job tries. *Impossible*: it is counted as skipped, and can be listed (`images/read/skipped.rs`).
+//! Work on an image has three outcomes. If it succeeds, the cursor advances. If it fails temporarily, the cursor stays, and `stall`
+//! decides how long the job retries. If it is impossible, the image is counted as skipped, and can be listed
+//! (`images/read/skipped.rs`).
 
 mod backfill;
 mod delete;
 mod duplicates;
 mod leaderless;
+mod permits;
 mod progress;
 mod report;
 mod stall;
-mod turns;
 mod update;
 
 use std::collections::HashSet;
@@ -35,77 +36,73 @@ use tokio::sync::OwnedSemaphorePermit;
 use tonic::Code;
 
 use self::duplicates::Grouping;
+use self::permits::StepPermits;
 use self::report::Reporter;
-use self::stall::{Setback, Stall};
-use self::turns::Turns;
+use self::stall::{Stall, StepError};
 use crate::group::{Barrier, Role};
 use crate::images::slots::slot_set;
 use crate::metadata::jobs::GROUPING;
 use crate::node::{LocalReplica, Node, blocking};
 
-/// How long a step should take. Reports, pauses and cancellations are as far apart.
+/// How long a step should take. This is also the delay of reports, pauses and cancellations.
 const STEP_TIME: Duration = Duration::from_secs(2);
-/// How often a node looks for groups that it has begun to lead, and a waiting job for new documents.
+/// How often a node checks for groups that it has begun to lead, and a waiting job checks for new documents.
 const TICK: Duration = Duration::from_millis(250);
-/// How often such a job takes a step while its collection does not change.
+/// How often a waiting job takes a step while its collection does not change.
 const IDLE_TIME: Duration = Duration::from_secs(5);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a step works on.
+/// One step of a job in one shard group.
 struct Step<'a> {
     node: &'a Node,
-    turns: &'a Turns,
+    permits: &'a StepPermits,
     shard: &'a LocalReplica,
     /// The group's Raft term when the step began.
     term: u64,
+    /// The uid of the job's collection.
     uid: u64,
-    /// Those of the group.
+    /// The slots that the group owns.
     slots: SlotSet,
-    /// Where the job stands in these slots. The step updates it.
+    /// The job's progress in these slots, which the step updates.
     part: &'a mut JobPart,
-    /// Images that the step has dealt with, even if it fails.
+    /// The number of images that the step has processed, even if it fails afterward.
     done_count: u64,
-    /// It has got on in a way that no image counts for.
+    /// Whether the step has made progress that `done_count` does not show.
     has_advanced: bool,
-    /// The collection's.
+    /// The collection's tenant.
     tenant: u64,
-    /// The step may give it back before it ends.
-    turn: Option<Permits>,
-    /// What the last stage of finding duplicates keeps between its steps.
+    /// The step's permit, which it may release early.
+    permit: Option<Permits>,
+    /// The state that the last stage of finding duplicates keeps between steps.
     grouping: &'a mut Option<Grouping>,
 }
 
-/// Runs as long as the node.
+/// Runs the jobs of the groups that this node leads. Never returns.
 pub(crate) async fn drive(node: &Node) {
     tokio::join!(start_workers(node), leaderless::watch(node));
 }
 
+/// Keeps one worker running for each job in each group that this node leads.
 async fn start_workers(node: &Node) {
-    let turns = Turns::new();
+    let permits = &StepPermits::new();
     let mut changes = node.metadata.watch();
-    let (mut workers, mut running) = (FuturesUnordered::new(), HashSet::new());
+    let mut workers = FuturesUnordered::new();
+    let mut running = HashSet::new();
     loop {
         let metadata = changes.borrow_and_update().clone();
-        for shard in node
-            .local_replicas()
-            .iter()
-            .filter(|shard| shard.replica.status().role == Role::Leader)
-        {
+        for shard in node.local_replicas().iter().filter(|shard| is_leader(shard)) {
             let group = shard.replica.group();
-            for job in metadata
-                .jobs
-                .iter()
-                .filter(|job| progress::has_work(&metadata, job, group))
-            {
-                if running.insert((job.id, group)) {
-                    let (id, turns) = (job.id, &turns);
+            for job in &metadata.jobs {
+                let job_id = job.id;
+                if progress::has_work(&metadata, job, group) && running.insert((job_id, group)) {
                     workers.push(async move {
-                        work(node, id, group, turns).await;
-                        (id, group)
+                        run_worker(node, job_id, group, permits).await;
+                        (job_id, group)
                     });
                 }
             }
         }
+
         tokio::select! {
             Some(ended) = workers.next() => {
                 running.remove(&ended);
@@ -115,108 +112,124 @@ async fn start_workers(node: &Node) {
     }
 }
 
+fn is_leader(shard: &LocalReplica) -> bool {
+    shard.replica.status().role == Role::Leader
+}
+
 /// Takes steps for as long as this node leads the group, and the job has work in it.
-async fn work(node: &Node, id: u64, group: GroupId, turns: &Turns) {
-    let (mut reporter, deadline) = (
-        Reporter::new(node, id),
-        Duration::from_secs(node.config.flags.job_progress_deadline),
-    );
-    let (mut part, mut stall, mut attempt, mut grouping) = (JobPart::default(), Stall::default(), None, None);
-    while let Some(job) = job_with_work(node, id, group) {
-        let (asked, tenant) = (Instant::now(), node.accounts.client_of(job.collection_uid));
-        let turn = turns.take(&job, tenant).await;
-        // It may have been paused meanwhile.
-        let shard = node
-            .local_replica(group)
-            .filter(|shard| shard.replica.status().role == Role::Leader);
-        let (Some(job), Some(shard)) = (job_with_work(node, id, group), shard) else {
+async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPermits) {
+    let progress_deadline = Duration::from_secs(node.config.flags.job_progress_deadline);
+    let mut reporter = Reporter::new(node, job_id);
+    let mut part = JobPart::default();
+    let mut stall = Stall::default();
+    let mut attempt = None;
+    let mut grouping = None;
+
+    while let Some(job) = job_with_work(node, job_id, group) {
+        let requested_at = Instant::now();
+        let uid = job.collection_uid;
+        let tenant = node.accounts.client_of(uid);
+        let permit = permits.acquire(&job, tenant).await;
+
+        // The job may have been paused during that wait, and leadership may have moved.
+        let Some(job) = job_with_work(node, job_id, group) else {
+            break;
+        };
+        let Some(shard) = node.local_replica(group).filter(is_leader) else {
             break;
         };
         let slots = progress::slots_of(&node.metadata.current(), group).to_vec();
         if part.slots != slots {
             part = progress::resume(&job, group, &slots);
         }
-        if attempt.replace(job.attempt).is_some_and(|before| before != job.attempt) {
+        if attempt.is_some_and(|previous| previous != job.attempt) {
             stall.end(&mut part);
         }
-        let (begun, uid, slots) = (Instant::now(), job.collection_uid, slot_set(&slots));
-        let before = shard.state.collection(uid);
+        attempt = Some(job.attempt);
+
+        let started_at = Instant::now();
+        let collection_before = shard.state.collection(uid);
         let mut step = Step {
             node,
-            turns,
+            permits,
             shard: &shard,
             term: shard.replica.status().term,
             uid,
-            slots,
+            slots: slot_set(&slots),
             part: &mut part,
             done_count: 0,
             has_advanced: false,
             tenant,
-            turn,
+            permit,
             grouping: &mut grouping,
         };
-        let (result, done_count) = (step.take(&job).await, step.done_count);
-        let (has_advanced, took) = (step.has_advanced || done_count > 0, begun.elapsed());
+        let result = step.take(&job).await;
+        let step_time = started_at.elapsed();
+        let done_count = step.done_count;
+        let has_advanced = step.has_advanced || done_count > 0;
         drop(step);
         drop(shard);
-        progress::note_step(&mut part, done_count, asked.elapsed());
+        progress::note_step(&mut part, done_count, requested_at.elapsed());
+
         // An outage does not fail a job that has nothing to do.
         let is_idle = job.state() == JobState::Waiting && part.finished;
-        let counts =
-            |Setback(_, error): &Setback| !(has_advanced || is_idle && error.reason.code() == Code::Unavailable);
-        let next = match result.err().filter(counts) {
-            Some(setback) => stall.note(&mut part, &setback, took, deadline),
-            None => {
+        let is_harmless =
+            |StepError(_, error): &StepError| has_advanced || (is_idle && error.reason.code() == Code::Unavailable);
+        let next_delay = match result {
+            Err(error) if !is_harmless(&error) => stall.note(&mut part, &error, step_time, progress_deadline),
+            _ => {
                 stall.end(&mut part);
-                Ok(pause(&job, &part, has_advanced, took))
+                Ok(delay_after_step(&job, &part, has_advanced, step_time))
             }
         };
         reporter.note_step(&job, &mut part, done_count).await;
-        if let Err(failure) = &next {
+        if let Err(failure) = &next_delay {
             report::fail(node, &job, failure.clone()).await;
         }
-        tokio::time::sleep(next.unwrap_or(TICK)).await;
+        tokio::time::sleep(next_delay.unwrap_or(TICK)).await;
+
         // A tenant may have hundreds of jobs that only follow writes.
         while is_idle
-            && begun.elapsed() < IDLE_TIME
+            && started_at.elapsed() < IDLE_TIME
             && node
                 .local_replica(group)
-                .is_some_and(|shard| shard.state.collection(uid) == before)
+                .is_some_and(|shard| shard.state.collection(uid) == collection_before)
         {
             tokio::time::sleep(TICK).await;
         }
     }
+
     reporter.finish(&mut part).await;
-    // Freeing millions of entries would hold up the runtime.
+    // Freeing millions of entries would block the runtime.
     blocking(move || drop(grouping)).await;
 }
 
-/// A job, if it has work in the group.
-fn job_with_work(node: &Node, id: u64, group: GroupId) -> Option<JobEntry> {
+/// Returns the job with this id if it has work in the group.
+fn job_with_work(node: &Node, job_id: u64, group: GroupId) -> Option<JobEntry> {
     let metadata = node.metadata.current();
     metadata
         .jobs
         .iter()
-        .find(|job| job.id == id && progress::has_work(&metadata, job, group))
+        .find(|job| job.id == job_id && progress::has_work(&metadata, job, group))
         .cloned()
 }
 
-/// The wait after a step that has not failed, and `took` so long.
-fn pause(job: &JobEntry, part: &JobPart, has_advanced: bool, took: Duration) -> Duration {
+/// How long a worker waits after a successful step that took `step_time`.
+fn delay_after_step(job: &JobEntry, part: &JobPart, has_advanced: bool, step_time: Duration) -> Duration {
     match job.work {
         Some(Work::FindDuplicates(_)) if has_advanced && (!part.finished || job.work == GROUPING) => Duration::ZERO,
-        // It waits for its next stage, or for another job.
+        // The job waits for its next stage, or for another job.
         Some(Work::FindDuplicates(_)) if part.finished => TICK,
-        Some(Work::FindDuplicates(_)) => (took * 10).clamp(TICK, STEP_TIME),
+        Some(Work::FindDuplicates(_)) => (step_time * 10).clamp(TICK, STEP_TIME),
         _ if !part.finished => Duration::ZERO,
         _ if has_advanced => TICK,
-        // Looking for work may be dear while slots move.
-        _ => (took * 10).clamp(TICK, 10 * STEP_TIME),
+        // Looking for work may be expensive while slots move.
+        _ => (step_time * 10).clamp(TICK, 10 * STEP_TIME),
     }
 }
 
 impl Step<'_> {
-    async fn take(&mut self, job: &JobEntry) -> Result<(), Setback> {
+    async fn take(&mut self, job: &JobEntry) -> Result<(), StepError> {
         let unreadable = || ApiError::new(Reason::Internal, "the filter of the job is unreadable");
         match &job.work {
             Some(Work::DeleteMatching(filter)) => {
@@ -239,7 +252,10 @@ impl Step<'_> {
     /// Waits for the last step of the previous job by filter, and confirms that `job` is still running: this node's metadata
     /// may be stale. The caller holds the returned lock until the end of its step.
     async fn begin_filter_step(&self, job: &JobEntry) -> Result<Option<OwnedSemaphorePermit>, ApiError> {
-        let lock = self.turns.lock_filter_steps(self.uid, self.shard.replica.group()).await;
+        let lock = self
+            .permits
+            .lock_filter_steps(self.uid, self.shard.replica.group())
+            .await;
         report::confirm(self.node, job.id).await?;
         Ok(lock)
     }
@@ -263,7 +279,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Gives documents of this group their values of a field. Returns how many have got one.
+    /// Stores computed values of a field, and returns the number of documents that were changed.
     async fn set_values(
         &mut self,
         field_id: FieldId,

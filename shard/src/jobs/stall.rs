@@ -15,7 +15,7 @@ const RETRY_WAIT: (f64, f64) = (0.5, 5.0);
 
 /// Why a step has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Obstacle {
+pub(super) enum Severity {
     /// It passes by itself, and needs nobody's attention.
     Busy,
     /// It may pass.
@@ -26,27 +26,27 @@ pub(super) enum Obstacle {
 
 /// A step that has not done all that it set out to do.
 #[derive(Debug)]
-pub(super) struct Setback(pub(super) Obstacle, pub(super) ApiError);
+pub(super) struct StepError(pub(super) Severity, pub(super) ApiError);
 
-impl<E: Into<ApiError>> From<E> for Setback {
+impl<E: Into<ApiError>> From<E> for StepError {
     fn from(error: E) -> Self {
         let error: ApiError = error.into();
-        let obstacle = match error.reason {
+        let severity = match error.reason {
             Reason::Overloaded | Reason::DeadlineExceeded | Reason::IndexBehind | Reason::OutcomeUnknown => {
-                Obstacle::Busy
+                Severity::Busy
             }
-            Reason::SlotsMoved | Reason::NotLeader | Reason::SchemaChanged | Reason::JobEnded => Obstacle::Busy,
-            reason if reason.code() == Code::InvalidArgument => Obstacle::Lasting,
-            _ => Obstacle::Problem,
+            Reason::SlotsMoved | Reason::NotLeader | Reason::SchemaChanged | Reason::JobEnded => Severity::Busy,
+            reason if reason.code() == Code::InvalidArgument => Severity::Lasting,
+            _ => Severity::Problem,
         };
-        Self(obstacle, error)
+        Self(severity, error)
     }
 }
 
 /// The failures of one job in one shard group since its last progress. Their time is in the `JobPart`, so that it outlasts a leader.
 #[derive(Debug, Default)]
 pub(super) struct Stall {
-    /// For each obstacle, how many were of it or of a worse one.
+    /// For each severity, how many were of it or of a worse one.
     failures: [u32; 3],
 }
 
@@ -60,26 +60,26 @@ impl Stall {
     pub(super) fn note(
         &mut self,
         part: &mut JobPart,
-        setback: &Setback,
+        step_error: &StepError,
         took: Duration,
         deadline: Duration,
     ) -> Result<Duration, String> {
-        let Setback(obstacle, ApiError { message, .. }) = setback;
-        self.failures[..=*obstacle as usize]
+        let StepError(severity, ApiError { message, .. }) = step_error;
+        self.failures[..=*severity as usize]
             .iter_mut()
             .for_each(|count| *count += 1);
-        let is_confirmed = self.failures[*obstacle as usize] >= TRIES;
+        let is_confirmed = self.failures[*severity as usize] >= TRIES;
         let problem = &message[..message.floor_char_boundary(MAX_PROBLEM_BYTES)];
-        if is_confirmed && *obstacle != Obstacle::Busy {
+        if is_confirmed && *severity != Severity::Busy {
             problem.clone_into(&mut part.last_error);
         }
-        let patience = match obstacle {
-            Obstacle::Busy => deadline * 12,
-            Obstacle::Problem => deadline,
-            Obstacle::Lasting => deadline / 20,
+        let timeout = match severity {
+            Severity::Busy => deadline * 12,
+            Severity::Problem => deadline,
+            Severity::Lasting => deadline / 20,
         };
         let stalled = part.stalled_seconds + took.as_secs_f64();
-        if is_confirmed && stalled >= patience.as_secs_f64() {
+        if is_confirmed && stalled >= timeout.as_secs_f64() {
             return Err(format!(
                 "shard group {} has made no progress for {stalled:.0} s: {problem}",
                 part.group_id
@@ -98,11 +98,11 @@ mod tests {
     /// Seconds until a job fails whose steps fail for these reasons in turn, and whether it has shown a problem before.
     fn given_up(reasons: &[Reason]) -> (u32, bool) {
         let (mut stall, mut part) = (Stall::default(), JobPart::default());
-        let setbacks = reasons
+        let step_errors = reasons
             .iter()
             .cycle()
-            .map(|reason| Setback::from(ApiError::new(*reason, "why")));
-        let failure = setbacks.take(10_000).find_map(|one| {
+            .map(|reason| StepError::from(ApiError::new(*reason, "why")));
+        let failure = step_errors.take(10_000).find_map(|one| {
             stall
                 .note(&mut part, &one, Duration::ZERO, Duration::from_secs(300))
                 .err()

@@ -36,7 +36,7 @@ pub(super) fn next(view: &ClusterView, members: &GroupView) -> Option<Step> {
         return change(Change::RemoveLearner(*stray));
     }
     let voters = target_voters(view, members);
-    // A majority of them must answer. Otherwise the change would never be committed, nor anything after it.
+    // A majority of them must respond. Otherwise the change would never be committed, nor anything after it.
     let can_decide = voters.intersection(&members.ready).count() * 2 > voters.len();
     if voters == members.voters || !can_decide {
         return None;

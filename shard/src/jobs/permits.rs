@@ -1,5 +1,7 @@
-//! Limits the steps that one node takes at once. A tenant gets half of the turns of each kind, for one step at a time. So however
-//! many jobs it has, and however long they are, the job of another tenant waits for a few steps at most.
+//! Limits the number of job steps that a node runs at once.
+//!
+//! A tenant can hold half of the permits of each kind, and holds each for one step. So however many jobs it has, and however long
+//! they are, the job of another tenant waits for a few steps at most.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -13,43 +15,43 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use crate::metadata::jobs::GROUPING;
 
-pub(super) struct Turns {
-    /// Two for a tenant: the second one keeps the encoders busy while the first one reads.
+/// The permits for the job steps on one node.
+pub(super) struct StepPermits {
+    /// A tenant gets two, so that one step keeps the encoders busy while the other reads.
     backfills: FairSemaphore,
     filter_jobs: FairSemaphore,
-    /// One permit for each collection in each shard group: see [`Turns::lock_filter_steps`].
+    /// One permit for each collection in each shard group: see [`StepPermits::lock_filter_steps`].
     filter_steps: ClientSemaphores,
-    /// One for a tenant: its searches have the priority of requests.
+    /// A tenant gets one, because the searches of these steps have the priority of requests.
     matches: FairSemaphore,
     groupings: FairSemaphore,
-    /// The tenants that have begun a grouping, which keeps its memory between its steps.
+    /// The tenants with a grouping in progress, which holds its memory between steps.
     grouping_tenants: Mutex<HashMap<u64, Weak<()>>>,
 }
 
-impl Turns {
+impl StepPermits {
     pub(super) fn new() -> Self {
-        // The limit of jobs bounds the queues.
-        let [backfills, filter_jobs, matches, groupings] =
-            [4, 8, 2, 2].map(|turns| FairSemaphore::new(turns, usize::MAX));
+        // The quota on jobs bounds the queues.
+        let semaphore = |permits| FairSemaphore::new(permits, usize::MAX);
         Self {
-            backfills,
-            filter_jobs,
+            backfills: semaphore(4),
+            filter_jobs: semaphore(8),
             filter_steps: ClientSemaphores::new(1),
-            matches,
-            groupings,
+            matches: semaphore(2),
+            groupings: semaphore(2),
             grouping_tenants: Mutex::default(),
         }
     }
 
     /// Waits until a job of `tenant` may take a step.
-    pub(super) async fn take(&self, job: &JobEntry, tenant: u64) -> Option<Permits> {
-        let turns = match job.work {
+    pub(super) async fn acquire(&self, job: &JobEntry, tenant: u64) -> Option<Permits> {
+        let semaphore = match job.work {
             Some(Work::Backfill(_)) => &self.backfills,
             Some(Work::FindDuplicates(_)) if job.work == GROUPING => &self.groupings,
             Some(Work::FindDuplicates(_)) => &self.matches,
             Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)) | None => &self.filter_jobs,
         };
-        turns.acquire(tenant).await
+        semaphore.acquire(tenant).await
     }
 
     /// Waits until no other job by filter is in a step on this collection in this shard group, which takes one step at most.
@@ -61,13 +63,17 @@ impl Turns {
         self.filter_steps.acquire(key, 1).await
     }
 
-    /// Lets a tenant begin a grouping, unless the result of an earlier call for it still exists.
+    /// Repermits a guard that allows a tenant one grouping, or `None` while it still holds an earlier guard.
     pub(super) fn begin_grouping(&self, tenant: u64) -> Option<Arc<()>> {
         let mut tenants = self.grouping_tenants.lock();
-        tenants.retain(|_, held| held.strong_count() > 0);
-        let held = (!tenants.contains_key(&tenant)).then(Arc::default)?;
-        tenants.insert(tenant, Arc::downgrade(&held));
-        Some(held)
+        tenants.retain(|_, guard| guard.strong_count() > 0);
+        if tenants.contains_key(&tenant) {
+            return None;
+        }
+
+        let guard = Arc::new(());
+        tenants.insert(tenant, Arc::downgrade(&guard));
+        Some(guard)
     }
 }
 
@@ -80,8 +86,8 @@ mod tests {
 
     #[test]
     fn steps_by_filter_exclude_each_other_only_in_one_collection_and_group() {
-        let turns = Turns::new();
-        let try_lock = |uid, group| turns.lock_filter_steps(uid, group).now_or_never().flatten();
+        let permits = StepPermits::new();
+        let try_lock = |uid, group| permits.lock_filter_steps(uid, group).now_or_never().flatten();
 
         let lock = try_lock(1, 2);
         assert!(lock.is_some() && try_lock(1, 2).is_none());
@@ -91,8 +97,8 @@ mod tests {
     }
 
     #[test]
-    fn a_hundred_jobs_of_one_tenant_leave_a_turn_of_each_kind_to_another() {
-        let turns = Turns::new();
+    fn a_hundred_jobs_of_one_tenant_leave_a_permit_of_each_kind_to_another() {
+        let permits = StepPermits::new();
         let kinds = [
             Work::Backfill(16),
             Work::DeleteMatching(Default::default()),
@@ -103,13 +109,13 @@ mod tests {
                 work,
                 ..JobEntry::default()
             };
-            let mut hundred = Box::pin(join_all((0..100).map(|_| turns.take(&job, 1))));
-            assert!(hundred.as_mut().now_or_never().is_none() && turns.take(&job, 1).now_or_never().is_none());
-            assert!(turns.take(&job, 2).now_or_never().flatten().is_some(), "{job:?}");
+            let mut hundred = Box::pin(join_all((0..100).map(|_| permits.acquire(&job, 1))));
+            assert!(hundred.as_mut().now_or_never().is_none() && permits.acquire(&job, 1).now_or_never().is_none());
+            assert!(permits.acquire(&job, 2).now_or_never().flatten().is_some(), "{job:?}");
         }
-        let long = turns.begin_grouping(1);
-        assert!(turns.begin_grouping(1).is_none() && turns.begin_grouping(2).is_some());
+        let long = permits.begin_grouping(1);
+        assert!(permits.begin_grouping(1).is_none() && permits.begin_grouping(2).is_some());
         drop(long);
-        assert!(turns.begin_grouping(1).is_some());
+        assert!(permits.begin_grouping(1).is_some());
     }
 }
