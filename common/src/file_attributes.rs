@@ -34,7 +34,9 @@ const PLACE: &str = "place.";
 const EVIDENCE: &str = "evidence.";
 /// The same for two names of one file.
 pub const IDENTITY: &str = "evidence.identity";
-/// Names and digests of what the sidecars say, and Omma does not read. The file's own are in `evidence.notes`.
+/// The digests of the metadata that is embedded in the file. Each item has the form `NAME=DIGEST`.
+pub const NOTES: &str = "evidence.notes";
+/// The digests of the metadata in the file's sidecars, in the same form as [`NOTES`].
 pub const SIDECAR_NOTES: &str = "evidence.sidecar_notes";
 /// Marks the file attributes of a write as read from the file system and sidecars by `omma index`, which reads them again
 /// when it renames or re-encodes the image. The marker itself is not stored.
@@ -61,22 +63,17 @@ enum Type {
     Boxes,
 }
 
-const KNOWN: [(&str, Type); 44] = [
+const KNOWN: [(&str, Type); 39] = [
     ("body_part", Type::Text),
     (BOXES, Type::Boxes),
     ("bytes", Type::Integer),
     ("camera", Type::Text),
     ("caption", Type::LongText),
-    ("evidence.chroma", Type::Integer),
-    ("evidence.earlier_quality", Type::Integer),
     (FROM_INDEXER, Type::Flag),
     (IDENTITY, Type::Integer),
     ("evidence.native", Type::Integer),
-    ("evidence.notes", Type::Texts),
-    ("evidence.own_steps", Type::Integer),
-    ("evidence.parities", Type::Integer),
+    (NOTES, Type::Texts),
     ("evidence.pixels", Type::Integer),
-    ("evidence.ruled_out", Type::Integer),
     (SIDECAR_NOTES, Type::Texts),
     ("evidence.spectrum", Type::Text),
     ("evidence.tint", Type::Integer),
@@ -237,9 +234,19 @@ pub fn is_known_to(file: &Attributes, sent: &Attributes) -> bool {
     before == after
 }
 
-/// Leaves out the place, unless the collection keeps it.
+/// Removes the location and its digests, unless the collection keeps locations.
 pub fn retain_kept(file: &mut Attributes, keep_gps: bool) {
-    file.retain(|name, _| keep_gps || !name.starts_with(PLACE));
+    if keep_gps {
+        return;
+    }
+    file.retain(|name, _| !name.starts_with(PLACE));
+
+    // Trying the coordinates of a region would reveal the location from its digest.
+    for name in [NOTES, SIDECAR_NOTES] {
+        if let Some(Kind::StringListValue(digests)) = file.get_mut(name).and_then(|value| value.kind.as_mut()) {
+            digests.values.retain(|digest| !digest.starts_with("place="));
+        }
+    }
 }
 
 /// The boxes that the sender of a `file` has named.

@@ -86,7 +86,7 @@ const (
 	Doubt_DOUBT_EDITED Doubt = 1
 	// See DuplicateImage.extras.
 	Doubt_DOUBT_HAS_MORE Doubt = 2
-	// The evidence does not say which of the two is the original.
+	// Either file may be the original: they are different encodings of one size, or neither is clearly downscaled from the other.
 	Doubt_DOUBT_EVEN Doubt = 3
 	// It is a page of text or a medical picture, whose small differences thumbnails do not show.
 	Doubt_DOUBT_FINE_DETAIL Doubt = 4
@@ -154,55 +154,45 @@ const (
 	KeepReason_KEEP_REASON_DECIDED     KeepReason = 1
 	KeepReason_KEEP_REASON_NOT_CROPPED KeepReason = 2
 	// See Relation.is_edited.
-	KeepReason_KEEP_REASON_NOT_EDITED  KeepReason = 3
+	KeepReason_KEEP_REASON_NOT_EDITED KeepReason = 3
+	// The other one is a downscaled copy.
 	KeepReason_KEEP_REASON_MORE_PIXELS KeepReason = 4
-	// Its file knows when it was taken, or with which camera.
-	KeepReason_KEEP_REASON_HAS_DATE        KeepReason = 5
-	KeepReason_KEEP_REASON_LESS_COMPRESSED KeepReason = 6
 	// They are equally good, and its id is shorter or comes first.
-	KeepReason_KEEP_REASON_FIRST_ID KeepReason = 7
-	// The other one has more pixels, but less detail.
-	KeepReason_KEEP_REASON_NOT_ENLARGED KeepReason = 8
-	// The other one has the traces of its compression.
-	KeepReason_KEEP_REASON_NOT_SAVED_AGAIN KeepReason = 9
-	KeepReason_KEEP_REASON_NOT_DAMAGED     KeepReason = 10
+	KeepReason_KEEP_REASON_FIRST_ID KeepReason = 5
+	// The other one has more pixels, but seems to be upscaled.
+	KeepReason_KEEP_REASON_NOT_ENLARGED KeepReason = 6
+	KeepReason_KEEP_REASON_NOT_DAMAGED  KeepReason = 7
 	// The other one's file is missing.
-	KeepReason_KEEP_REASON_NOT_MISSING KeepReason = 11
-	// It has keywords, a caption, a rating or a place that the other one lacks.
-	KeepReason_KEEP_REASON_MORE_DESCRIBED KeepReason = 12
+	KeepReason_KEEP_REASON_NOT_MISSING KeepReason = 8
+	// It has metadata, or words in its file name, that the other one lacks.
+	KeepReason_KEEP_REASON_MORE_DESCRIBED KeepReason = 9
 )
 
 // Enum value maps for KeepReason.
 var (
 	KeepReason_name = map[int32]string{
-		0:  "KEEP_REASON_UNSPECIFIED",
-		1:  "KEEP_REASON_DECIDED",
-		2:  "KEEP_REASON_NOT_CROPPED",
-		3:  "KEEP_REASON_NOT_EDITED",
-		4:  "KEEP_REASON_MORE_PIXELS",
-		5:  "KEEP_REASON_HAS_DATE",
-		6:  "KEEP_REASON_LESS_COMPRESSED",
-		7:  "KEEP_REASON_FIRST_ID",
-		8:  "KEEP_REASON_NOT_ENLARGED",
-		9:  "KEEP_REASON_NOT_SAVED_AGAIN",
-		10: "KEEP_REASON_NOT_DAMAGED",
-		11: "KEEP_REASON_NOT_MISSING",
-		12: "KEEP_REASON_MORE_DESCRIBED",
+		0: "KEEP_REASON_UNSPECIFIED",
+		1: "KEEP_REASON_DECIDED",
+		2: "KEEP_REASON_NOT_CROPPED",
+		3: "KEEP_REASON_NOT_EDITED",
+		4: "KEEP_REASON_MORE_PIXELS",
+		5: "KEEP_REASON_FIRST_ID",
+		6: "KEEP_REASON_NOT_ENLARGED",
+		7: "KEEP_REASON_NOT_DAMAGED",
+		8: "KEEP_REASON_NOT_MISSING",
+		9: "KEEP_REASON_MORE_DESCRIBED",
 	}
 	KeepReason_value = map[string]int32{
-		"KEEP_REASON_UNSPECIFIED":     0,
-		"KEEP_REASON_DECIDED":         1,
-		"KEEP_REASON_NOT_CROPPED":     2,
-		"KEEP_REASON_NOT_EDITED":      3,
-		"KEEP_REASON_MORE_PIXELS":     4,
-		"KEEP_REASON_HAS_DATE":        5,
-		"KEEP_REASON_LESS_COMPRESSED": 6,
-		"KEEP_REASON_FIRST_ID":        7,
-		"KEEP_REASON_NOT_ENLARGED":    8,
-		"KEEP_REASON_NOT_SAVED_AGAIN": 9,
-		"KEEP_REASON_NOT_DAMAGED":     10,
-		"KEEP_REASON_NOT_MISSING":     11,
-		"KEEP_REASON_MORE_DESCRIBED":  12,
+		"KEEP_REASON_UNSPECIFIED":    0,
+		"KEEP_REASON_DECIDED":        1,
+		"KEEP_REASON_NOT_CROPPED":    2,
+		"KEEP_REASON_NOT_EDITED":     3,
+		"KEEP_REASON_MORE_PIXELS":    4,
+		"KEEP_REASON_FIRST_ID":       5,
+		"KEEP_REASON_NOT_ENLARGED":   6,
+		"KEEP_REASON_NOT_DAMAGED":    7,
+		"KEEP_REASON_NOT_MISSING":    8,
+		"KEEP_REASON_MORE_DESCRIBED": 9,
 	}
 )
 
@@ -360,7 +350,7 @@ type DuplicateImage struct {
 	KeptId string `protobuf:"bytes,9,opt,name=kept_id,json=keptId,proto3" json:"kept_id,omitempty"`
 	// With LOOK: why it is not spare.
 	Doubt Doubt `protobuf:"varint,10,opt,name=doubt,proto3,enum=omma.v1.Doubt" json:"doubt,omitempty"`
-	// With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, animation, taken, keywords, or an attribute's name.
+	// With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, taken, keywords, name, lifetime, or an attribute's name.
 	Extras []string `protobuf:"bytes,11,rep,name=extras,proto3" json:"extras,omitempty"`
 	// If it is hidden: the image that stands in for it.
 	StandInId     string `protobuf:"bytes,12,opt,name=stand_in_id,json=standInId,proto3" json:"stand_in_id,omitempty"`
@@ -1410,7 +1400,7 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"DOUBT_EVEN\x10\x03\x12\x15\n" +
 	"\x11DOUBT_FINE_DETAIL\x10\x04\x12\x13\n" +
 	"\x0fDOUBT_SAME_FILE\x10\x05\x12\x17\n" +
-	"\x13DOUBT_ONLY_ONE_LEFT\x10\x06*\x86\x03\n" +
+	"\x13DOUBT_ONLY_ONE_LEFT\x10\x06*\xaa\x02\n" +
 	"\n" +
 	"KeepReason\x12\x1b\n" +
 	"\x17KEEP_REASON_UNSPECIFIED\x10\x00\x12\x17\n" +
@@ -1418,15 +1408,11 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\x17KEEP_REASON_NOT_CROPPED\x10\x02\x12\x1a\n" +
 	"\x16KEEP_REASON_NOT_EDITED\x10\x03\x12\x1b\n" +
 	"\x17KEEP_REASON_MORE_PIXELS\x10\x04\x12\x18\n" +
-	"\x14KEEP_REASON_HAS_DATE\x10\x05\x12\x1f\n" +
-	"\x1bKEEP_REASON_LESS_COMPRESSED\x10\x06\x12\x18\n" +
-	"\x14KEEP_REASON_FIRST_ID\x10\a\x12\x1c\n" +
-	"\x18KEEP_REASON_NOT_ENLARGED\x10\b\x12\x1f\n" +
-	"\x1bKEEP_REASON_NOT_SAVED_AGAIN\x10\t\x12\x1b\n" +
-	"\x17KEEP_REASON_NOT_DAMAGED\x10\n" +
-	"\x12\x1b\n" +
-	"\x17KEEP_REASON_NOT_MISSING\x10\v\x12\x1e\n" +
-	"\x1aKEEP_REASON_MORE_DESCRIBED\x10\f*L\n" +
+	"\x14KEEP_REASON_FIRST_ID\x10\x05\x12\x1c\n" +
+	"\x18KEEP_REASON_NOT_ENLARGED\x10\x06\x12\x1b\n" +
+	"\x17KEEP_REASON_NOT_DAMAGED\x10\a\x12\x1b\n" +
+	"\x17KEEP_REASON_NOT_MISSING\x10\b\x12\x1e\n" +
+	"\x1aKEEP_REASON_MORE_DESCRIBED\x10\t*L\n" +
 	"\bDecision\x12\x18\n" +
 	"\x14DECISION_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rDECISION_KEPT\x10\x01\x12\x13\n" +

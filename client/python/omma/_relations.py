@@ -100,8 +100,8 @@ class DuplicateImage:
     keep: bool
     """False if it is spare, or if somebody has hidden it."""
     reason: str | None
-    """Why the image `kept_id` is preferred, if the evidence says so: `more_pixels`, `less_compressed`, `not_saved_again`,
-    `has_date`, `first_id` if they are equally good, and others."""
+    """Why the image `kept_id` is preferred, if there is a clear reason: `more_pixels`, `more_described`, `not_cropped`,
+    `first_id` if they are equally good, and others."""
     decision: Literal["kept", "hidden"] | None
     """What somebody has decided."""
     identical_to: str | None = None

@@ -1,12 +1,12 @@
-//! What one file has beside its pixels, and another one lacks.
+//! Finds the metadata and content that a copy has, and the kept file lacks.
 
 use super::File;
-use crate::file_attributes::{SIDECAR_NOTES, SOURCE, UTC, differ_by_zone};
+use crate::file_attributes::{Attributes, NOTES, SIDECAR_NOTES, SOURCE, UTC, differ_by_zone};
 
-/// What people write, and what a camera notes.
-const TEXTS: [&str; 4] = ["title", "caption", "camera", "exposure"];
-/// Traits that say that a file has more than the pixels that were compared.
-const CONTENTS: [&str; 6] = [
+/// String attributes that must be equal in the kept file.
+const STRING_ATTRIBUTES: [&str; 4] = ["title", "caption", "camera", "exposure"];
+/// Traits of files that contain more than the pixels that were compared.
+const UNCOMPARED_CONTENT: [&str; 6] = [
     "animation",
     "document",
     "film",
@@ -14,71 +14,96 @@ const CONTENTS: [&str; 6] = [
     "transparency",
     "high_depth",
 ];
-/// Places are the same within so many degrees: about ten metres.
-const SAME_PLACE: f64 = 1e-4;
+/// Coordinates are equal if they differ by at most this many degrees, which is about ten meters.
+const COORDINATE_TOLERANCE: f64 = 1e-4;
 
-/// The names of what would be lost with `copy`, if `kept` stayed. `is_identical`: they have the same bytes, though perhaps other sidecars.
+/// Returns the names of everything that would be lost by removing `copy` and keeping `kept`, sorted and without repetitions.
+///
+/// `is_identical` says that both files have the same bytes. Their sidecar files may still differ.
 pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a str> {
-    let is_elsewhere = |name| {
-        copy.float(name)
-            .is_some_and(|own| kept.float(name).is_none_or(|other| (own - other).abs() > SAME_PLACE))
-    };
-    let has_place = copy.flag("has_place") && !kept.flag("has_place");
-    let found = [
-        ("taken", lacks_time(copy, kept)),
-        (
-            "place",
-            has_place || is_elsewhere("place.latitude") || is_elsewhere("place.longitude"),
-        ),
-        (
-            "keywords",
-            copy.texts("keywords")
-                .iter()
-                .any(|keyword| !kept.texts("keywords").contains(keyword)),
-        ),
-        (
-            "rating",
-            copy.integer("rating")
-                .is_some_and(|stars| stars != 0 && kept.integer("rating") != Some(stars)),
-        ),
-        // A photo is not replaced by a document that shows it.
+    let kept_keywords = kept.texts("keywords");
+    let loses_keyword = copy
+        .texts("keywords")
+        .iter()
+        .any(|keyword| !kept_keywords.contains(keyword));
+    let rating = copy.integer("rating").filter(|stars| *stars != 0);
+    let checks = [
+        ("taken", loses_capture_time(copy, kept)),
+        ("place", loses_location(copy, kept)),
+        ("keywords", loses_keyword),
+        ("rating", rating.is_some() && rating != kept.integer("rating")),
+        // A document that shows a photo does not replace the photo.
         ("format", kept.has("document") && !copy.has("document")),
         ("pages", !is_identical && copy.integer("page").is_some()),
     ];
-    let texts = TEXTS.map(|name| (name, copy.text(name).is_some_and(|own| kept.text(name) != Some(own))));
-    // Nothing has compared these, so it is not enough that the other has some, too.
-    let contents = CONTENTS.map(|name| (name, !is_identical && copy.has(name)));
-    let unread = notes(copy)
-        .filter(|note| notes(kept).all(|other| other != *note))
-        .filter_map(|note| note.split('=').next());
-    found
+    let mut lost: Vec<&str> = checks
         .into_iter()
-        .chain(texts)
-        .chain(contents)
-        .filter_map(|(name, is_so)| is_so.then_some(name))
-        .chain(unread)
-        .collect()
+        .filter_map(|(name, is_lost)| is_lost.then_some(name))
+        .collect();
+
+    for name in STRING_ATTRIBUTES {
+        if copy.text(name).is_some() && copy.text(name) != kept.text(name) {
+            lost.push(name);
+        }
+    }
+
+    // This content was never compared, so it is not enough that the kept file has the same trait.
+    if !is_identical {
+        lost.extend(UNCOMPARED_CONTENT.into_iter().filter(|name| copy.has(name)));
+    }
+
+    for digest in metadata_digests(copy) {
+        if !metadata_digests(kept).any(|kept_digest| kept_digest == digest) {
+            lost.push(digest.rsplit_once('=').map_or(digest.as_str(), |(name, _)| name));
+        }
+    }
+
+    lost.sort_unstable();
+    lost.dedup();
+    lost
 }
 
-fn notes(file: File<'_>) -> impl Iterator<Item = &String> {
-    file.texts("evidence.notes").iter().chain(file.texts(SIDECAR_NOTES))
+/// Counts the items of metadata in `file` that another copy could lack.
+pub fn description_count(file: File<'_>) -> usize {
+    extras(file, File(&Attributes::new()), false).len() + file.texts("keywords").len()
 }
 
-fn lacks_time(copy: File<'_>, kept: File<'_>) -> bool {
-    match (copy.taken(), kept.taken()) {
+/// Returns the digests of the metadata in the file and in its sidecars. Each has the form `NAME=DIGEST`.
+fn metadata_digests(file: File<'_>) -> impl Iterator<Item = &String> {
+    file.texts(NOTES).iter().chain(file.texts(SIDECAR_NOTES))
+}
+
+fn loses_location(copy: File<'_>, kept: File<'_>) -> bool {
+    let loses_coordinate = |name| match (copy.float(name), kept.float(name)) {
         (None, _) => false,
         (Some(_), None) => true,
-        (Some(own), Some(other)) if copy.text(SOURCE) == Some(UTC) => !differ_by_zone(own.seconds, other.seconds),
-        // The day on which a copy was made or sent is worth nothing beside that of the photo.
-        (Some(own), Some(other)) if copy.text(SOURCE).is_some() && own.seconds >= other.seconds => false,
-        (Some(own), Some(other)) if !copy.has_date() => !kept.has_date() && own.seconds != other.seconds,
-        (Some(own), Some(other)) => own.seconds != other.seconds || ![0, other.nanos].contains(&own.nanos),
-    }
+        (Some(of_copy), Some(of_kept)) => (of_copy - of_kept).abs() > COORDINATE_TOLERANCE,
+    };
+
+    (copy.flag("has_place") && !kept.flag("has_place"))
+        || loses_coordinate("place.latitude")
+        || loses_coordinate("place.longitude")
 }
 
-/// How much a file has that another one could lack.
-pub fn description_count(file: File<'_>) -> usize {
-    extras(file, File(&Default::default()), false).len() + file.texts("keywords").len()
+fn loses_capture_time(copy: File<'_>, kept: File<'_>) -> bool {
+    let Some(copy_time) = copy.taken() else {
+        return false;
+    };
+    let Some(kept_time) = kept.taken() else {
+        return true;
+    };
+
+    if copy.text(SOURCE) == Some(UTC) {
+        return !differ_by_zone(copy_time.seconds, kept_time.seconds);
+    }
+    // A later time that is not a capture time only says when the copy was made or sent.
+    if copy.text(SOURCE).is_some() && copy_time.seconds >= kept_time.seconds {
+        return false;
+    }
+    if !copy.has_date() {
+        return !kept.has_date() && copy_time.seconds != kept_time.seconds;
+    }
+    copy_time.seconds != kept_time.seconds || (copy_time.nanos != 0 && copy_time.nanos != kept_time.nanos)
 }
 
 #[cfg(test)]
@@ -89,10 +114,13 @@ mod tests {
     use crate::file_attributes::from_json;
 
     #[test]
-    fn nothing_is_extra_that_the_kept_file_has() {
-        let of = |values: Value| from_json(values.as_object().unwrap());
-        let kept =
-            of(json!({ "taken": "2020-01-01T10:00:00.5Z", "keywords": ["a", "b"], "rating": 3, "traits": ["film"] }));
+    fn only_what_the_kept_file_lacks_is_extra() {
+        let attributes = |values: Value| from_json(values.as_object().unwrap());
+        let kept = attributes(json!({
+            "taken": "2020-01-01T10:00:00.5Z", "keywords": ["a", "b"], "rating": 3, "traits": ["film"],
+            "evidence.sidecar_notes": ["caption=1"],
+        }));
+
         for (copy, expected) in [
             (
                 json!({ "taken": "2020-01-01T10:00:00Z", "keywords": ["b"], "rating": 0, "traits": ["text"] }),
@@ -100,21 +128,23 @@ mod tests {
             ),
             (json!({ "taken": "2021-01-01", "taken_source": "created" }), &[]),
             (json!({ "taken": "2020-01-01T17:00:00Z", "taken_source": "utc" }), &[]),
-            (
-                json!({ "taken": "2022-01-01", "taken_source": "utc", "evidence.notes": ["people=1"] }),
-                &["taken", "people"],
-            ),
+            (json!({ "taken": "2022-01-01", "taken_source": "utc" }), &["taken"]),
             (json!({ "taken": "2019-01-01", "taken_source": "guessed" }), &[]),
             (
                 json!({ "taken": "2020-01-01T10:00:00.7Z", "has_place": true }),
-                &["taken", "place"],
+                &["place", "taken"],
+            ),
+            (json!({ "evidence.notes": ["caption=1"] }), &[]),
+            (
+                json!({ "evidence.notes": ["caption=2", "people=1"] }),
+                &["caption", "people"],
             ),
             (
                 json!({ "keywords": ["c"], "rating": 5, "caption": "x", "traits": ["film"] }),
-                &["keywords", "rating", "caption", "film"],
+                &["caption", "film", "keywords", "rating"],
             ),
         ] {
-            assert_eq!(extras(File(&of(copy)), File(&kept), false), expected);
+            assert_eq!(extras(File(&attributes(copy)), File(&kept), false), expected);
         }
     }
 }

@@ -1,11 +1,11 @@
-//! Typed access to what a file knows.
+//! Typed access to the metadata of a file.
 
 use omma_proto::v1::attribute_value::Kind;
 use prost_types::Timestamp;
 
 use crate::file_attributes::{Attributes, GUESSED, SOURCE, TAKEN};
 
-/// Words in the names of programs that change pictures. Cameras name their firmware in the same place.
+/// Parts of the names of image editors. Cameras record their firmware in the same `software` attribute.
 const EDITORS: [&str; 16] = [
     "photoshop",
     "lightroom",
@@ -25,79 +25,77 @@ const EDITORS: [&str; 16] = [
     "digikam",
 ];
 
-/// The attributes of a file. One of another type counts as absent.
+/// The attributes of a file. The getters treat an attribute of an unexpected type as absent.
 #[derive(Debug, Clone, Copy)]
 pub struct File<'a>(pub &'a Attributes);
 
-#[allow(missing_docs, reason = "each returns the attribute of that name")]
 impl<'a> File<'a> {
     fn kind(self, name: &str) -> Option<&'a Kind> {
         self.0.get(name)?.kind.as_ref()
     }
 
+    /// Returns the integer attribute `name`.
     pub fn integer(self, name: &str) -> Option<i64> {
-        if let Kind::IntegerValue(number) = self.kind(name)? {
-            Some(*number)
-        } else {
-            None
+        match self.kind(name)? {
+            Kind::IntegerValue(number) => Some(*number),
+            _ => None,
         }
     }
 
+    /// Returns the float attribute `name`.
     pub fn float(self, name: &str) -> Option<f64> {
-        if let Kind::FloatValue(number) = self.kind(name)? {
-            Some(*number)
-        } else {
-            None
+        match self.kind(name)? {
+            Kind::FloatValue(number) => Some(*number),
+            _ => None,
         }
     }
 
+    /// Returns the string attribute `name`.
     pub fn text(self, name: &str) -> Option<&'a str> {
-        if let Kind::StringValue(text) = self.kind(name)? {
-            Some(text)
-        } else {
-            None
+        match self.kind(name)? {
+            Kind::StringValue(text) => Some(text),
+            _ => None,
         }
     }
 
+    /// Returns the string list attribute `name`, or an empty list if it is absent.
     pub fn texts(self, name: &str) -> &'a [String] {
-        if let Some(Kind::StringListValue(list)) = self.kind(name) {
-            &list.values
-        } else {
-            &[]
+        match self.kind(name) {
+            Some(Kind::StringListValue(list)) => &list.values,
+            _ => &[],
         }
     }
 
+    /// Whether the boolean attribute `name` is present and true.
     pub fn flag(self, name: &str) -> bool {
         self.kind(name) == Some(&Kind::BoolValue(true))
     }
 
+    /// Returns the capture time.
     pub fn taken(self) -> Option<Timestamp> {
-        if let Kind::TimestampValue(time) = self.kind(TAKEN)? {
-            Some(*time)
-        } else {
-            None
+        match self.kind(TAKEN)? {
+            Kind::TimestampValue(time) => Some(*time),
+            _ => None,
         }
     }
-}
 
-impl File<'_> {
-    /// Whether `traits` has this one.
+    /// Whether the attribute `traits` contains `name`.
     pub fn has(self, name: &str) -> bool {
-        self.texts("traits").iter().any(|own| own == name)
+        self.texts("traits").iter().any(|item| item == name)
     }
 
-    /// Whether it knows a time, and not just from its name.
+    /// Whether the file has a capture time that was not guessed from its name.
     pub fn has_date(self) -> bool {
         self.taken().is_some() && self.text(SOURCE) != Some(GUESSED)
     }
 
-    /// Whether it names a program that is known to change pictures.
+    /// Whether the attribute `software` names a known image editor.
     pub fn names_editor(self) -> bool {
         let software = self.text("software").unwrap_or_default().to_lowercase();
         EDITORS.iter().any(|editor| software.contains(editor))
     }
 
-    /// Whether the image is a frame or a page after the first, so that the file counts elsewhere.
+    /// Whether the image is a frame or a page after the first. The first one represents the whole file.
     pub fn is_further_part(self) -> bool {
         self.integer("page") > Some(1)
     }

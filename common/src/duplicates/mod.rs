@@ -3,10 +3,10 @@
 mod extras;
 mod file;
 pub mod hidden;
-mod merits;
+mod quality;
 pub mod relation;
 pub mod state;
 
 pub use extras::{description_count, extras};
 pub use file::File;
-pub use merits::Merits;
+pub use quality::FileQuality;

@@ -37,9 +37,9 @@ fn only_known_and_small_values_are_taken() {
     let (long, many) = ("x".repeat(257), vec!["y".repeat(100); 70]);
     let odd = json!({ "patient": "A", "camera": long, "width": "4", "taken": u64::MAX, "place.latitude": 1e9, "keywords": many });
     assert_eq!(of(odd), [("keywords".to_owned(), strings(&many[..19]))].into());
-    let mut file = of(json!({ "place.latitude": 1, "taken": 5, "width": 4 }));
+    let mut file = of(json!({ "place.latitude": 1, "taken": 5, NOTES: ["place=1", "title=2"] }));
     retain_kept(&mut file, false);
-    assert_eq!(file, of(json!({ "taken": 5, "width": 4 })));
+    assert_eq!(file, of(json!({ "taken": 5, NOTES: ["title=2"] })));
 }
 
 #[test]

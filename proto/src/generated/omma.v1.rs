@@ -11211,7 +11211,7 @@ pub struct DuplicateImage {
     #[prost(enumeration = "Doubt", tag = "10")]
     #[serde(with = "crate::json::Named::<Doubt>")]
     pub doubt: i32,
-    /// With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, animation, taken, keywords, or an attribute's name.
+    /// With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, taken, keywords, name, lifetime, or an attribute's name.
     #[prost(string, repeated, tag = "11")]
     pub extras: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// If it is hidden: the image that stands in for it.
@@ -11605,7 +11605,7 @@ pub enum Doubt {
     Edited = 1,
     /// See DuplicateImage.extras.
     HasMore = 2,
-    /// The evidence does not say which of the two is the original.
+    /// Either file may be the original: they are different encodings of one size, or neither is clearly downscaled from the other.
     Even = 3,
     /// It is a page of text or a medical picture, whose small differences thumbnails do not show.
     FineDetail = 4,
@@ -11656,21 +11656,17 @@ pub enum KeepReason {
     NotCropped = 2,
     /// See Relation.is_edited.
     NotEdited = 3,
+    /// The other one is a downscaled copy.
     MorePixels = 4,
-    /// Its file knows when it was taken, or with which camera.
-    HasDate = 5,
-    LessCompressed = 6,
     /// They are equally good, and its id is shorter or comes first.
-    FirstId = 7,
-    /// The other one has more pixels, but less detail.
-    NotEnlarged = 8,
-    /// The other one has the traces of its compression.
-    NotSavedAgain = 9,
-    NotDamaged = 10,
+    FirstId = 5,
+    /// The other one has more pixels, but seems to be upscaled.
+    NotEnlarged = 6,
+    NotDamaged = 7,
     /// The other one's file is missing.
-    NotMissing = 11,
-    /// It has keywords, a caption, a rating or a place that the other one lacks.
-    MoreDescribed = 12,
+    NotMissing = 8,
+    /// It has metadata, or words in its file name, that the other one lacks.
+    MoreDescribed = 9,
 }
 impl KeepReason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -11684,11 +11680,8 @@ impl KeepReason {
             Self::NotCropped => "KEEP_REASON_NOT_CROPPED",
             Self::NotEdited => "KEEP_REASON_NOT_EDITED",
             Self::MorePixels => "KEEP_REASON_MORE_PIXELS",
-            Self::HasDate => "KEEP_REASON_HAS_DATE",
-            Self::LessCompressed => "KEEP_REASON_LESS_COMPRESSED",
             Self::FirstId => "KEEP_REASON_FIRST_ID",
             Self::NotEnlarged => "KEEP_REASON_NOT_ENLARGED",
-            Self::NotSavedAgain => "KEEP_REASON_NOT_SAVED_AGAIN",
             Self::NotDamaged => "KEEP_REASON_NOT_DAMAGED",
             Self::NotMissing => "KEEP_REASON_NOT_MISSING",
             Self::MoreDescribed => "KEEP_REASON_MORE_DESCRIBED",
@@ -11702,11 +11695,8 @@ impl KeepReason {
             "KEEP_REASON_NOT_CROPPED" => Some(Self::NotCropped),
             "KEEP_REASON_NOT_EDITED" => Some(Self::NotEdited),
             "KEEP_REASON_MORE_PIXELS" => Some(Self::MorePixels),
-            "KEEP_REASON_HAS_DATE" => Some(Self::HasDate),
-            "KEEP_REASON_LESS_COMPRESSED" => Some(Self::LessCompressed),
             "KEEP_REASON_FIRST_ID" => Some(Self::FirstId),
             "KEEP_REASON_NOT_ENLARGED" => Some(Self::NotEnlarged),
-            "KEEP_REASON_NOT_SAVED_AGAIN" => Some(Self::NotSavedAgain),
             "KEEP_REASON_NOT_DAMAGED" => Some(Self::NotDamaged),
             "KEEP_REASON_NOT_MISSING" => Some(Self::NotMissing),
             "KEEP_REASON_MORE_DESCRIBED" => Some(Self::MoreDescribed),

@@ -48,12 +48,9 @@ pub(super) fn why(image: &DuplicateImage) -> String {
         (_, KeepReason::Unspecified | KeepReason::NotCropped | KeepReason::NotEdited) => "",
         (_, KeepReason::Decided) => "another one was chosen",
         (_, KeepReason::MorePixels) => "the kept one has more pixels",
-        (_, KeepReason::HasDate) => "the kept one has the camera's data",
-        (_, KeepReason::LessCompressed) => "the kept one is less compressed",
         (_, KeepReason::FirstId) => "the kept one is as good",
         (_, KeepReason::NotEnlarged) => "it is enlarged",
-        (_, KeepReason::NotSavedAgain) => "it was saved again",
-        (_, KeepReason::NotDamaged) => "it is damaged or missing",
+        (_, KeepReason::NotDamaged) => "it is damaged",
         (_, KeepReason::NotMissing) => "its file is missing",
         (_, KeepReason::MoreDescribed) => "the kept one is better described",
     };

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use omma_client::attributes::strings;
-use omma_common::duplicates::{File, Merits, extras};
+use omma_common::duplicates::{File, FileQuality, extras};
 use omma_common::file_attributes::{Attributes, from_json};
 use omma_decode::Renderer;
 
@@ -105,14 +105,12 @@ fn compare_pixels(
     }
 
     let metadata = comparison.facts.each_ref().map(from_json);
-    let [copy, original] = metadata.each_ref().map(|metadata| Merits::of("", metadata));
+    let [copy, original] = metadata.each_ref().map(|metadata| FileQuality::new("", metadata));
     if copy.pixels > original.pixels {
         return Err(SkipReason::HasMore(vec!["pixels".to_owned()]));
     }
 
-    let has_lost_data = original.has_camera_data && !copy.has_camera_data;
-    let is_lesser = original.reason_over(&copy).is_some() && (has_lost_data || !comparison.is_unexplained);
-    if is_lesser || original.is_as_good_as(&copy) {
+    if original.replaces(&copy) && !comparison.may_be_upscaled {
         Ok(metadata)
     } else {
         Err(SkipReason::MayBeOriginal)

@@ -185,11 +185,8 @@ class KeepReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     KEEP_REASON_NOT_CROPPED: _ClassVar[KeepReason]
     KEEP_REASON_NOT_EDITED: _ClassVar[KeepReason]
     KEEP_REASON_MORE_PIXELS: _ClassVar[KeepReason]
-    KEEP_REASON_HAS_DATE: _ClassVar[KeepReason]
-    KEEP_REASON_LESS_COMPRESSED: _ClassVar[KeepReason]
     KEEP_REASON_FIRST_ID: _ClassVar[KeepReason]
     KEEP_REASON_NOT_ENLARGED: _ClassVar[KeepReason]
-    KEEP_REASON_NOT_SAVED_AGAIN: _ClassVar[KeepReason]
     KEEP_REASON_NOT_DAMAGED: _ClassVar[KeepReason]
     KEEP_REASON_NOT_MISSING: _ClassVar[KeepReason]
     KEEP_REASON_MORE_DESCRIBED: _ClassVar[KeepReason]
@@ -310,11 +307,8 @@ KEEP_REASON_DECIDED: KeepReason
 KEEP_REASON_NOT_CROPPED: KeepReason
 KEEP_REASON_NOT_EDITED: KeepReason
 KEEP_REASON_MORE_PIXELS: KeepReason
-KEEP_REASON_HAS_DATE: KeepReason
-KEEP_REASON_LESS_COMPRESSED: KeepReason
 KEEP_REASON_FIRST_ID: KeepReason
 KEEP_REASON_NOT_ENLARGED: KeepReason
-KEEP_REASON_NOT_SAVED_AGAIN: KeepReason
 KEEP_REASON_NOT_DAMAGED: KeepReason
 KEEP_REASON_NOT_MISSING: KeepReason
 KEEP_REASON_MORE_DESCRIBED: KeepReason

@@ -94,7 +94,9 @@ pub(crate) async fn list(
             continue;
         };
         // Images may have been deleted, or have left, since the job. While a representative is renamed, its group has two.
-        let found = member::with_members(&context, images.clone(), group).await?;
+        let expiry_attribute = collection.entry.expiry_attribute.clone();
+        let judge = move |members: &[Member]| group(members, &expiry_attribute);
+        let found = member::with_members(&context, images.clone(), judge).await?;
         for found in found
             .into_iter()
             .filter(|found| found.group_id == one.id && has_wanted(found))

@@ -16,6 +16,7 @@ use omma_common::schema::values;
 use omma_proto::attributes::string;
 use omma_proto::internal::v1::{DuplicateState, GroupImage};
 use omma_proto::v1::Decision;
+use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
 use crate::context::Context;
@@ -28,7 +29,7 @@ pub(super) struct Member {
     pub(super) id: String,
     pub(super) digest: Bytes,
     pub(super) state: DuplicateState,
-    /// Digests stand for their values, which may be large.
+    /// Values may be large, so all except timestamps are replaced by their digests.
     pub(super) attributes: Attributes,
     /// With the evidence.
     pub(super) file_attributes: Attributes,
@@ -45,9 +46,11 @@ impl Member {
     ) -> Self {
         let [mut attributes, file_attributes] =
             [ATTRIBUTES, FILE].map(|field| values::attributes_value(&values, field).attributes);
-        attributes
-            .values_mut()
-            .for_each(|value| *value = string(&blake3::hash(&value.encode_to_vec()).to_hex()[..32]));
+        for value in attributes.values_mut() {
+            if !matches!(value.kind, Some(Kind::TimestampValue(_))) {
+                *value = string(&blake3::hash(&value.encode_to_vec()).to_hex()[..32]);
+            }
+        }
         let mut state = state::read(&values);
         // Only a forged value has more.
         state.separations.truncate(MAX_SEPARATIONS);

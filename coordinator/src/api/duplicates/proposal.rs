@@ -15,8 +15,8 @@ const SHOWN: [&str; 10] = [
 ];
 
 /// `None` if the representative is not among the members, or nothing else.
-pub(super) fn group(members: &[Member]) -> Option<DuplicateGroup> {
-    let candidates = Candidate::all(members);
+pub(super) fn group(members: &[Member], expiry_attribute: &str) -> Option<DuplicateGroup> {
+    let candidates = Candidate::from_members(members, expiry_attribute);
     let judged = verdicts(&candidates);
     let shown = judged
         .iter()

@@ -1,8 +1,9 @@
-//! Says of each image of a group whether it is spare, needs a look, or is kept. Pure.
+//! Decides for each image of a group whether it is kept, is redundant (`SPARE`), or needs a review (`LOOK`). Does no I/O.
 //!
-//! People delete what is called spare. So the best images stay, one after the other, and a further one is spare only beside one that
-//! stays, that was compared with it, and that has all that it has.
+//! Users delete what is called redundant. So the images are visited from the best to the worst, and an image is redundant only
+//! beside an earlier one that stays, that was compared with it directly, and that has everything it has.
 
+mod file_name;
 mod pair;
 #[cfg(test)]
 mod tests;
@@ -11,237 +12,278 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use omma_common::duplicates::relation::is_plain;
-use omma_common::duplicates::{File, Merits, description_count};
+use omma_common::duplicates::{File, FileQuality, description_count};
 use omma_common::file_attributes::{IDENTITY, LINK, MISSING};
 use omma_proto::internal::v1::Membership;
-use omma_proto::v1::{Decision, Doubt, DuplicateImage, DuplicateKind, KeepReason, Verdict};
+use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::{Decision, Doubt, DuplicateImage, DuplicateKind, KeepReason, Relation, Verdict};
 
+use self::file_name::FileName;
 use super::member::Member;
 
-/// Most images that stay and that a further one is weighed against.
-const MAX_RIVALS: usize = 8;
+/// The maximum number of staying images that one image is compared with.
+const MAX_COMPARISONS: usize = 8;
 
-const PASSING: [&str; 17] = [
-    "trash",
-    "recycle",
-    "deleted",
-    "tmp",
-    "temp",
-    "cache",
-    "download",
-    "downloads",
-    "dl",
-    "desktop",
-    "inbox",
-    "unsorted",
-    "backup",
-    "backups",
-    "old",
-    "copy",
-    "copies",
-];
-
-/// An image of the group.
+/// An image of the group, with what its verdict depends on.
 pub(super) struct Candidate<'a> {
     pub(super) member: &'a Member,
     pub(super) membership: &'a Membership,
-    /// Not hidden if nothing stands in for it.
+    /// The user's decision. A hidden image whose kept copy is gone counts as undecided.
     pub(super) decision: Decision,
-    merits: Merits,
-    /// Another image is a name of the same file, so that removing this one frees nothing, or breaks a link.
-    has_other_name: bool,
+    quality: FileQuality,
+    name: FileName,
+    /// The name of the collection's expiry attribute, or an empty string.
+    expiry_attribute: &'a str,
+    /// Another image refers to the same file on disk, so removing this one frees nothing, or breaks a link.
+    shares_file: bool,
 }
 
 impl<'a> Candidate<'a> {
-    pub(super) fn all(group: &'a [Member]) -> Vec<Self> {
-        let name = |one: &'a Member| {
-            let file = File(&one.file_attributes);
-            Some((
-                file.integer(IDENTITY).filter(|_| !file.flag(MISSING))?,
-                file.integer("page"),
-                &one.digest,
-            ))
-        };
-        let (mut names, shown) = (
-            HashMap::new(),
-            HashSet::<_>::from_iter(group.iter().filter_map(Member::shown_picture)),
-        );
-        group
-            .iter()
-            .filter_map(name)
-            .for_each(|name| *names.entry(name).or_insert(0) += 1);
-        let of = |member: &'a Member| {
-            let is_orphan = member.state.decision() == Decision::Hidden && !shown.contains(&member.state.stand_in);
-            Some(Self {
+    /// Returns a candidate for each of the `members` that is still in the group.
+    pub(super) fn from_members(members: &'a [Member], expiry_attribute: &'a str) -> Vec<Self> {
+        let visible_contents: HashSet<i64> = members.iter().filter_map(Member::shown_picture).collect();
+        let mut references = HashMap::<_, usize>::new();
+        for key in members.iter().filter_map(file_key) {
+            *references.entry(key).or_default() += 1;
+        }
+
+        let mut candidates = Vec::new();
+        for member in members {
+            let Some(membership) = &member.state.membership else {
+                continue;
+            };
+            let decision = match member.state.decision() {
+                Decision::Hidden if !visible_contents.contains(&member.state.stand_in) => Decision::Unspecified,
+                decision => decision,
+            };
+            candidates.push(Self {
                 member,
-                membership: member.state.membership.as_ref()?,
-                decision: if is_orphan {
-                    Decision::Unspecified
-                } else {
-                    member.state.decision()
-                },
-                merits: Merits::of(&member.id, &member.file_attributes),
-                has_other_name: name(member).is_some_and(|name| names[&name] > 1),
-            })
-        };
-        group.iter().filter_map(of).collect()
+                membership,
+                decision,
+                quality: FileQuality::new(&member.id, &member.file_attributes),
+                name: FileName::from_id(&member.id),
+                expiry_attribute,
+                shares_file: file_key(member).is_some_and(|key| references[&key] > 1),
+            });
+        }
+        candidates
     }
 
     fn file(&self) -> File<'a> {
         File(&self.member.file_attributes)
     }
 
-    /// Whether it shows something that the representative does not.
-    fn shows_more(&self) -> bool {
-        self.membership
-            .relation
-            .as_ref()
-            .is_some_and(|to| to.kind() == DuplicateKind::AnotherShot || to.is_whole)
+    /// Identifies the content of the image. Images with the same bytes have the same content id.
+    fn content_id(&self) -> i64 {
+        self.membership.picture
     }
 
-    /// Whether others may go because it stays.
-    fn can_stay_for_others(&self) -> bool {
+    /// Returns when the image expires, in seconds since 1970, or `i64::MAX` if it never does.
+    fn expiry_seconds(&self) -> i64 {
+        let value = self.member.attributes.get(self.expiry_attribute);
+        match value.and_then(|value| value.kind.as_ref()) {
+            Some(Kind::TimestampValue(time)) => time.seconds,
+            _ => i64::MAX,
+        }
+    }
+
+    /// Whether the image shows something that the group's representative does not.
+    fn shows_more(&self) -> bool {
+        let relation = self.membership.relation.as_ref();
+        relation.is_some_and(|relation| relation.kind() == DuplicateKind::AnotherShot || relation.is_whole)
+    }
+
+    /// Whether the image is visible and its file exists, so that it can make others redundant.
+    fn is_available(&self) -> bool {
         self.decision != Decision::Hidden && !self.file().flag(MISSING)
     }
 
-    /// Lower for an image that should rather stay. `is_derived`: the evidence says that another picture is its original.
-    fn rank(&self, is_derived: bool) -> impl Ord + use<'a> {
-        let (file, id) = (self.file(), self.member.id.as_str());
-        let kind = self
-            .membership
-            .relation
-            .as_ref()
-            .map_or(DuplicateKind::Identical, |to| to.kind());
-        // The members of archives have this sign in their ids.
-        let flaws = [
-            !self.can_stay_for_others(),
+    /// Returns a key that is lower for an image that should rather stay. `is_inferior` says that another copy is clearly better.
+    fn sort_key(&self, is_inferior: bool) -> impl Ord + use<'a> {
+        let id = self.member.id.as_str();
+        let relation = self.membership.relation.as_ref();
+        let kind = relation.map_or(DuplicateKind::Identical, Relation::kind);
+        let is_in_container = id.contains('#');
+
+        let drawbacks = [
+            !self.is_available(),
             self.decision != Decision::Kept,
-            is_derived,
-            file.flag(LINK),
-            id.contains('#'),
+            is_inferior,
+            self.file().flag(LINK),
+            is_in_container,
         ];
-        let merits = (
-            self.merits.pixels,
-            self.has_other_name,
-            description_count(file) + self.member.attributes.len(),
-        );
-        // Of the same pixels, the best described file stays, whichever is the representative.
-        let plainness = if self.membership.relation.as_ref().is_none_or(is_plain) {
+        // Unaltered copies rank equally, so that the best described one stays even if it is not the representative.
+        let alteration = if relation.is_none_or(is_plain) {
             DuplicateKind::Identical
         } else {
             kind
         };
-        (flaws, plainness, Reverse(merits), kind, looks_passing(id), id.len(), id)
-    }
-}
-
-/// Whether a path is one where people leave files for a while, or put copies of them.
-fn looks_passing(id: &str) -> bool {
-    let mut words = id.split(|c: char| !c.is_alphabetic());
-    words.any(|word| PASSING.iter().any(|passing| word.eq_ignore_ascii_case(passing)))
-}
-
-/// For each picture, those that are known to differ from it in nothing but size and compression.
-fn plain_copies(group: &[Candidate<'_>]) -> HashMap<i64, BTreeSet<i64>> {
-    let representative = group
-        .iter()
-        .find(|one| one.membership.relation.is_none())
-        .map(|one| one.membership.picture);
-    let mut all = HashMap::<_, BTreeSet<_>>::new();
-    for Membership {
-        picture,
-        plain_copies,
-        relation,
-        ..
-    } in group.iter().map(|one| one.membership)
-    {
-        let representative = representative.filter(|_| relation.as_ref().is_some_and(is_plain));
-        for other in plain_copies
-            .iter()
-            .copied()
-            .chain(representative)
-            .filter(|other| other != picture)
-        {
-            all.entry(*picture).or_default().insert(other);
-            all.entry(other).or_default().insert(*picture);
-        }
-    }
-    all
-}
-
-/// The images, those that should rather stay first, each with its id and what concerns its verdict.
-pub(super) fn verdicts<'a, 'b>(group: &'b [Candidate<'a>]) -> Vec<(&'b Candidate<'a>, DuplicateImage)> {
-    let (plain, usable) = (
-        plain_copies(group),
-        group.iter().filter(|one| one.can_stay_for_others()),
-    );
-    let copies_of = |one: &Candidate<'_>| plain.get(&one.membership.picture).into_iter().flatten();
-    let mut best = HashMap::new();
-    for one in usable {
-        best.entry(one.membership.picture)
-            .and_modify(|known| *known = one.merits.max(*known))
-            .or_insert(one.merits);
-    }
-    let is_derived = |one| {
-        copies_of(one)
-            .filter_map(|other| best.get(other))
-            .any(|other| other.reason_over(&one.merits).is_some())
-    };
-    let mut ranked = Vec::from_iter(group.iter().map(|one| (one, is_derived(one))));
-    ranked.sort_by_cached_key(|(one, is_derived)| one.rank(*is_derived));
-    // Those that stay by their pictures, each with its rank and whether other pictures may go for it; and the first of all.
-    let (mut staying, mut first) = (HashMap::<_, Vec<(usize, &Candidate<'_>, bool)>>::new(), None);
-    let judge = |(rank, (one, is_derived)): (usize, (&'b Candidate<'a>, bool))| {
-        let of = |picture| staying.get(picture).into_iter().flatten().take(MAX_RIVALS);
-        let mut rivals = Vec::from_iter(
-            of(&one.membership.picture).chain(copies_of(one).flat_map(of).filter(|(.., counts)| *counts)),
+        let value = (
+            self.quality.pixels,
+            self.shares_file,
+            self.expiry_seconds(),
+            description_count(self.file()) + self.member.attributes.len(),
+            self.quality.jpeg_quality,
         );
-        rivals.sort_unstable_by_key(|(rank, ..)| *rank);
-        let image = verdict(one, rivals.iter().take(MAX_RIVALS).map(|(_, kept, _)| *kept), first);
-        if image.verdict() != Verdict::Spare && one.can_stay_for_others() {
-            // An enlargement is no reason for a smaller copy to go.
-            staying.entry(one.membership.picture).or_default().push((
-                rank,
-                one,
-                !is_derived || one.decision == Decision::Kept,
-            ));
-            first = first.or(Some(one).filter(|one| !one.shows_more()));
-        }
-        (
-            one,
-            DuplicateImage {
-                id: one.member.id.clone(),
-                ..image
-            },
-        )
-    };
-    ranked.into_iter().enumerate().map(judge).collect()
+        let naming = (
+            self.name.is_in_temporary_folder,
+            Reverse(self.name.term_count()),
+            self.name.is_marked_as_copy,
+        );
+
+        (drawbacks, alteration, Reverse(value), naming, kind, id.len(), id)
+    }
 }
 
-/// `rivals`: its plain copies that stay. `first`: the best copy that stays.
-fn verdict<'a>(
-    one: &Candidate<'_>,
-    mut rivals: impl Iterator<Item = &'a Candidate<'a>>,
-    first: Option<&Candidate<'_>>,
+/// Returns a key that is equal for images that refer to the same page of the same file on disk.
+fn file_key(member: &Member) -> Option<impl Eq + std::hash::Hash> {
+    let file = File(&member.file_attributes);
+    if file.flag(MISSING) {
+        return None;
+    }
+    Some((file.integer(IDENTITY)?, file.integer("page"), &member.digest))
+}
+
+/// For each content id, the other ones that were verified to differ from it only in size and compression.
+struct UnalteredCopies(HashMap<i64, BTreeSet<i64>>);
+
+impl UnalteredCopies {
+    fn new(group: &[Candidate<'_>]) -> Self {
+        let representative = group.iter().find(|candidate| candidate.membership.relation.is_none());
+
+        let mut copies = HashMap::<i64, BTreeSet<i64>>::new();
+        for candidate in group {
+            let content_id = candidate.content_id();
+            let mut others = candidate.membership.plain_copies.clone();
+            if candidate.membership.relation.as_ref().is_some_and(is_plain) {
+                others.extend(representative.map(Candidate::content_id));
+            }
+
+            for other in others.into_iter().filter(|other| *other != content_id) {
+                copies.entry(content_id).or_default().insert(other);
+                copies.entry(other).or_default().insert(content_id);
+            }
+        }
+        Self(copies)
+    }
+
+    fn get(&self, content_id: i64) -> impl Iterator<Item = &i64> {
+        self.0.get(&content_id).into_iter().flatten()
+    }
+}
+
+/// A candidate and its position in the order of preference.
+#[derive(Clone, Copy)]
+struct Ranked<'g, 'a> {
+    candidate: &'g Candidate<'a>,
+    rank: usize,
+    /// An unaltered copy is clearly better, for example because this one is upscaled.
+    is_inferior: bool,
+}
+
+/// Sorts the group from the best image to the worst.
+fn rank<'g, 'a>(group: &'g [Candidate<'a>], copies: &UnalteredCopies) -> Vec<Ranked<'g, 'a>> {
+    let mut best_quality = HashMap::<i64, FileQuality>::new();
+    for candidate in group.iter().filter(|candidate| candidate.is_available()) {
+        let best = best_quality.entry(candidate.content_id()).or_insert(candidate.quality);
+        *best = candidate.quality.max(*best);
+    }
+
+    let mut sorted = Vec::new();
+    for candidate in group {
+        let mut others = copies
+            .get(candidate.content_id())
+            .filter_map(|other| best_quality.get(other));
+        let is_inferior = others.any(|other| other.advantage_over(&candidate.quality).is_some());
+        sorted.push((candidate, is_inferior));
+    }
+    sorted.sort_by_cached_key(|(candidate, is_inferior)| candidate.sort_key(*is_inferior));
+
+    let numbered = sorted.into_iter().enumerate();
+    numbered
+        .map(|(rank, (candidate, is_inferior))| Ranked {
+            candidate,
+            rank,
+            is_inferior,
+        })
+        .collect()
+}
+
+/// Returns the candidates from the best to the worst, each with a [`DuplicateImage`] that has its id and its verdict.
+pub(super) fn verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Candidate<'a>, DuplicateImage)> {
+    let copies = UnalteredCopies::new(group);
+    let mut staying_by_content = HashMap::<i64, Vec<Ranked<'g, 'a>>>::new();
+    let mut best_staying = None;
+    let mut results = Vec::new();
+
+    for ranked in rank(group, &copies) {
+        let candidate = ranked.candidate;
+        let staying = |content_id: i64| {
+            staying_by_content
+                .get(&content_id)
+                .into_iter()
+                .flatten()
+                .take(MAX_COMPARISONS)
+        };
+        // An inferior image replaces only its identical copies, unless the user chose it.
+        let unaltered = copies
+            .get(candidate.content_id())
+            .flat_map(|content_id| staying(*content_id))
+            .filter(|kept| !kept.is_inferior || kept.candidate.decision == Decision::Kept);
+        let mut replacements: Vec<Ranked<'g, 'a>> = staying(candidate.content_id()).chain(unaltered).copied().collect();
+        replacements.sort_unstable_by_key(|kept| kept.rank);
+        replacements.truncate(MAX_COMPARISONS);
+
+        let mut image = verdict(candidate, &replacements, best_staying);
+        image.id = candidate.member.id.clone();
+
+        if image.verdict() != Verdict::Spare && candidate.is_available() {
+            staying_by_content
+                .entry(candidate.content_id())
+                .or_default()
+                .push(ranked);
+            if best_staying.is_none() && !candidate.shows_more() {
+                best_staying = Some(candidate);
+            }
+        }
+        results.push((candidate, image));
+    }
+    results
+}
+
+/// Judges one image. `replacements` are its unaltered copies that stay, and `best_staying` is the best copy of any kind that stays.
+fn verdict(
+    candidate: &Candidate<'_>,
+    replacements: &[Ranked<'_, '_>],
+    best_staying: Option<&Candidate<'_>>,
 ) -> DuplicateImage {
     let keep = DuplicateImage {
         verdict: Verdict::Keep.into(),
         ..DuplicateImage::default()
     };
-    match (rivals.next().map(|best| pair::weigh(one, best)), first) {
-        _ if one.decision == Decision::Kept => keep,
-        (Some(weighed), _) if weighed.verdict() == Verdict::Spare => weighed,
-        (Some(weighed), _) => rivals
-            .map(|kept| pair::weigh(one, kept))
-            .find(|other| other.verdict() == Verdict::Spare)
-            .unwrap_or(weighed),
-        _ if one.shows_more() && one.can_stay_for_others() => keep,
-        (None, Some(kept)) => DuplicateImage {
-            reason: altered(one).into(),
-            ..pair::look(kept, Doubt::Edited)
+    if candidate.decision == Decision::Kept {
+        return keep;
+    }
+
+    let mut comparisons = replacements.iter().map(|kept| pair::compare(candidate, kept.candidate));
+    if let Some(with_best) = comparisons.next() {
+        if with_best.verdict() == Verdict::Spare {
+            return with_best;
+        }
+        return comparisons
+            .find(|image| image.verdict() == Verdict::Spare)
+            .unwrap_or(with_best);
+    }
+
+    if candidate.is_available() && (candidate.shows_more() || best_staying.is_none()) {
+        return keep;
+    }
+    match best_staying {
+        Some(kept) => DuplicateImage {
+            reason: alteration(candidate).into(),
+            ..pair::review(kept, Doubt::Edited)
         },
-        _ if one.can_stay_for_others() => keep,
-        _ => DuplicateImage {
+        None => DuplicateImage {
             verdict: Verdict::Look.into(),
             doubt: Doubt::OnlyOneLeft.into(),
             ..keep
@@ -249,10 +291,12 @@ fn verdict<'a>(
     }
 }
 
-/// What speaks for the representative.
-fn altered(one: &Candidate<'_>) -> KeepReason {
-    match &one.membership.relation {
-        _ if one.file().has("damage") => KeepReason::NotDamaged,
+/// Returns why the representative is preferred to an altered copy.
+fn alteration(candidate: &Candidate<'_>) -> KeepReason {
+    if candidate.file().has("damage") {
+        return KeepReason::NotDamaged;
+    }
+    match &candidate.membership.relation {
         Some(relation) if relation.kind() == DuplicateKind::PartOf && !relation.is_whole => KeepReason::NotCropped,
         Some(relation) if relation.is_edited => KeepReason::NotEdited,
         _ => KeepReason::Unspecified,

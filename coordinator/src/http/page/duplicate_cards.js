@@ -9,7 +9,7 @@ import { between, corners, loaded, square, svg } from './duplicate_picture.js';
 /** Most images in one row of large pictures. */
 const FEW = 4;
 /** @type {Record<string, string>} */
-const REASONS = { not_cropped: 'is not cropped', not_edited: 'is not edited', more_pixels: 'has more pixels', has_date: 'has the camera’s data', less_compressed: 'is less compressed', not_saved_again: 'was not saved again', not_enlarged: 'is not enlarged', not_damaged: 'is not damaged', not_missing: 'is still there', more_described: 'is better described' };
+const REASONS = { not_cropped: 'is not cropped', not_edited: 'is not edited', more_pixels: 'has more pixels', not_enlarged: 'is not enlarged', not_damaged: 'is not damaged', not_missing: 'is still there', more_described: 'is better described' };
 /** @type {Record<string, string>} */
 const DOUBTS = { even: 'Either may be the original.', fine_detail: 'Small print may differ.', same_file: 'It is a link, or has another name.', only_one_left: 'No sound copy is left for it.' };
 /** @type {Record<string, string>} */

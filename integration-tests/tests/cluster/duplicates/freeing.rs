@@ -51,26 +51,25 @@ fn image_count(home: &Home) -> Result<usize> {
 #[tokio::test(flavor = "multi_thread")]
 async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes() -> Result<()> {
     let home = Home::start("freeing").await?;
-    let (folder, large) = (
-        home.folder.join("photos"),
-        resize(&scene(2), 1000, 750, FilterType::Nearest),
-    );
-    // No thumbnail shows this.
-    let (mut signed, ink) = (
-        large.clone(),
-        Rgb([if large[(501, 401)][1] < 128 { 220 } else { 30 }; 3]),
-    );
-    (0..6).for_each(|n| signed[(500 + n % 2, 400 + n / 2)] = ink);
+    let folder = home.folder.join("photos");
+    let large = resize(&scene(2), 1200, 900, FilterType::Nearest);
+    let small = resize(&large, 800, 600, FilterType::CatmullRom);
+    // This spot is too small to show in a thumbnail.
+    let mut retouched = small.clone();
+    let ink = Rgb([if small[(501, 401)][1] < 128 { 220 } else { 30 }; 3]);
+    for n in 0..6 {
+        retouched[(500 + n % 2, 400 + n / 2)] = ink;
+    }
     for (name, bytes) in [
         ("a.jpg", jpeg(&scene(1), 92)?),
         ("a.xmp", TAGGED.into()),
         ("old/a,1.jpg", jpeg(&scene(1), 92)?),
         ("old/a,1.jpg.xmp", TAGGED.into()),
-        ("old/edited.jpg", jpeg(&scene(1), 92)?),
-        ("old/edited.aae", "what Apple Photos has done to it".into()),
+        ("old/c.jpg", jpeg(&scene(1), 92)?),
+        ("old/c.aae", "what Apple Photos has done to it".into()),
         ("b.jpg", jpeg(&large, 92)?),
-        ("old/a.jpg", jpeg(&large, 60)?),
-        ("old/signed.jpg", jpeg(&signed, 70)?),
+        ("old/a.jpg", jpeg(&small, 85)?),
+        ("old/d.jpg", jpeg(&retouched, 85)?),
     ] {
         write(&folder.join(name), bytes)?;
     }
@@ -80,7 +79,7 @@ async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes(
     home.says("duplicates", "4 copies are spare")?;
     let said = home.fails("duplicates free", "--yes")?;
     ensure!(
-        said.contains("2 files (") && said.contains("lacks: edited.aae") && said.contains("differ at full resolution"),
+        said.contains("2 files (") && said.contains("lacks: c.aae") && said.contains("differ at full resolution"),
         "{said}"
     );
     ensure!(content(&folder)? == before);
@@ -103,13 +102,13 @@ async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes(
     );
     home.says("duplicates free --undo", "nothing to undo")?;
 
-    home.says("duplicates hide old/signed.jpg", "")?;
+    home.says("duplicates hide old/d.jpg", "")?;
     home.says("duplicates free --hidden --yes", "No file can be moved")?;
     home.says(
         "duplicates free --hidden --even-if-different --to spare --yes",
         "Moved 1 file",
     )?;
-    ensure!(home.folder.join("spare/old/signed.jpg").exists());
+    ensure!(home.folder.join("spare/old/d.jpg").exists());
     std::fs::rename(home.folder.join("spare"), home.folder.join("renamed"))?;
     home.fails("duplicates free --undo", "is missing")?;
     std::fs::rename(home.folder.join("renamed"), home.folder.join("spare"))?;

@@ -5,6 +5,7 @@ mod commands;
 mod faults;
 mod freeing;
 mod incomplete;
+mod originals;
 
 use anyhow::Result;
 use bytes::Bytes;

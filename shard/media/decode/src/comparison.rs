@@ -1,93 +1,76 @@
-//! Compares two files at their full resolution.
+//! Compares a copy with the file that is kept, at full resolution.
 
-use omma_forensics::{Tolerance, first_difference, is_compressed_from};
-use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
+use omma_forensics::{Tolerance, downscale, first_difference, may_be_upscaled};
+use omma_resize::Pixels;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::decode::{Picture, area};
-use crate::decoders::jpeg::luma_steps;
 use crate::facts::Facts;
 use crate::facts::evidence::view;
 
-/// The quality that is assumed for formats that name none.
-const USUAL_QUALITY: u64 = 60;
-/// Hardly any original has a lower quality.
-const QUALITY_OF_ORIGINALS: u64 = 70;
-/// Pages of text must agree as if they had at least this quality: at a lower one, noise could pass for another digit.
-const QUALITY_OF_TEXT: u64 = 50;
+/// The JPEG quality that is assumed for lossy formats that do not record one.
+const ASSUMED_QUALITY: u8 = 60;
+/// Pages of text must match as if they had at least this quality. At a lower one, a changed digit could pass for noise.
+const MIN_TEXT_QUALITY: u8 = 50;
 
-/// What two files show and know.
+/// The result of comparing a copy with the file that is kept.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Comparison {
-    /// A place where they differ by more than compression explains, in pixels of the smaller one from its left and its top.
+    /// A position `(x, y)` in the smaller image at which the two differ by more than the copy's compression explains.
     pub difference: Option<(u32, u32)>,
-    /// The first is a JPEG that may well be an original, and the second, of its size and a higher quality, is not what it was made of.
-    pub is_unexplained: bool,
-    /// What each of them knows.
+    /// The sizes differ, and the larger image could have been made by upscaling the smaller one.
+    pub may_be_upscaled: bool,
+    /// The metadata of the copy and of the kept file.
     pub facts: [Facts; 2],
 }
 
-/// The larger picture is scaled to the size of the smaller one.
-pub(crate) fn compare(mut pictures: [Picture; 2], first_file: &[u8]) -> Result<Comparison, String> {
-    let is_unexplained = is_unexplained(&pictures, first_file);
-    for picture in &mut pictures {
-        picture
-            .colours
-            .iter()
-            .for_each(|colours| colours.apply(&mut picture.pixels));
+/// Compares two images after scaling the larger one to the size of the smaller one.
+///
+/// Only the compression of the copy is tolerated. If the kept file is too heavily compressed to reproduce the copy, they differ.
+pub(crate) fn compare([mut copy, mut kept]: [Picture; 2]) -> Result<Comparison, String> {
+    for image in [&mut copy, &mut kept] {
+        if let Some(conversion) = &image.colours {
+            conversion.apply(&mut image.pixels);
+        }
     }
-    let mut by_size = pictures.each_ref().map(|picture| &picture.pixels);
-    by_size.sort_by_key(|pixels| area(pixels.dimensions()));
-    let [small, large] = by_size.map(view);
-    let is_resized = (small.width, small.height) != (large.width, large.height);
-    let whole = CropBox {
-        left: 0.0,
-        top: 0.0,
-        width: large.width.into(),
-        height: large.height.into(),
+
+    let tolerance = Tolerance::for_quality(lossy_quality(&copy.facts));
+    let mut by_size = [view(&copy.pixels), view(&kept.pixels)];
+    by_size.sort_by_key(|image| area((image.width, image.height)));
+    let [small, large] = by_size;
+
+    let is_resized = copy.pixels.dimensions() != kept.pixels.dimensions();
+    let difference = if is_resized {
+        let bytes = downscale(large, (small.width, small.height))?;
+        first_difference(Pixels { bytes: &bytes, ..small }, small, tolerance.resized())
+    } else {
+        first_difference(large, small, tolerance)
     };
-    let resize = || {
-        Resizer::new().resize(
-            large,
-            whole,
-            (small.width, small.height),
-            Algorithm::Convolution(FilterType::CatmullRom),
-        )
-    };
-    let resized = is_resized.then(resize).transpose()?;
-    let large = resized.as_ref().map_or(large, |bytes| Pixels { bytes, ..small });
-    let difference = first_difference(large, small, Tolerance::new(quality(&pictures), is_resized));
+    let may_be_upscaled = is_resized && may_be_upscaled(large, small)?;
+
     Ok(Comparison {
         difference,
-        is_unexplained,
-        facts: pictures.map(|picture| picture.facts),
+        may_be_upscaled,
+        facts: [copy.facts, kept.facts],
     })
 }
 
-fn is_unexplained([copy, kept]: &[Picture; 2], file: &[u8]) -> bool {
-    let [own, theirs] = [copy, kept].map(|picture| picture.facts.get("quality").and_then(|quality| quality.as_u64()));
-    let is_comparable = copy.facts.get("format").is_some_and(|format| format == "JPEG")
-        && (own >= Some(QUALITY_OF_ORIGINALS) && theirs > own)
-        && copy.pixels.dimensions() == kept.pixels.dimensions()
-        // Turning has moved its blocks.
-        && !copy.facts.contains_key("evidence.upright");
-    let steps = luma_steps(file).filter(|_| is_comparable);
-    steps.is_some_and(|steps| !is_compressed_from(view(&copy.pixels), &steps, view(&kept.pixels)))
-}
+/// Returns the JPEG quality whose noise is tolerated in a file, or `None` if the file is lossless.
+fn lossy_quality(facts: &Facts) -> Option<u8> {
+    let recorded = facts.get("quality").and_then(Value::as_u64);
+    let quality = recorded
+        .and_then(|quality| quality.try_into().ok())
+        .unwrap_or(ASSUMED_QUALITY);
+    if quality == 100 && facts.get("format").is_some_and(|format| format != "JPEG") {
+        return None;
+    }
 
-/// The lower one; `None` if both are lossless.
-fn quality(pictures: &[Picture; 2]) -> Option<u8> {
-    let of = |Picture { facts, .. }: &Picture| {
-        let quality = facts
-            .get("quality")
-            .and_then(|quality| quality.as_u64())
-            .unwrap_or(USUAL_QUALITY);
-        let is_text = facts
-            .get("traits")
-            .and_then(|traits| traits.as_array())
-            .is_some_and(|all| all.contains(&"text".into()));
-        let is_lossless = quality == 100 && facts.get("format").is_some_and(|format| format != "JPEG");
-        (!is_lossless).then_some(quality.max(if is_text { QUALITY_OF_TEXT } else { 0 }) as u8)
-    };
-    pictures.iter().filter_map(of).min()
+    let traits = facts.get("traits").and_then(Value::as_array);
+    let is_text = traits.is_some_and(|traits| traits.contains(&"text".into()));
+    Some(if is_text {
+        quality.max(MIN_TEXT_QUALITY)
+    } else {
+        quality
+    })
 }

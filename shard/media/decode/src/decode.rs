@@ -68,8 +68,12 @@ impl Decode<'_> {
         self.run_with(picture, false)
     }
 
-    /// As [`Decode::run`]. The facts also have the evidence that tells an original from its copies, which takes a millisecond or
-    /// two, and for a large JPEG that is no camera's own file as long again as decoding.
+    /// Like [`Decode::run`], but also collects the measurements and digests by which duplicates are judged.
+    ///
+    /// That takes a millisecond or two. For a large JPEG that does not come straight from a camera, it doubles the decoding time.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Decode::run`].
     pub fn examine(self, picture: &[u8]) -> Result<Picture, DecodeError> {
         self.run_with(picture, true)
     }
@@ -91,7 +95,9 @@ impl Decode<'_> {
         // What is wrong with these must not cost the picture.
         let mut found = catch_panic(|| facts::read(picture, format, size, decoded.exif.as_deref())).unwrap_or_default();
         if wants_evidence {
-            found.extend(catch_panic(|| facts::evidence::of(picture, format, &decoded, &found)).unwrap_or_default());
+            found.extend(
+                catch_panic(|| facts::evidence::collect(picture, format, &decoded, &found)).unwrap_or_default(),
+            );
         }
         found.extend(decoded.facts);
         Ok(Picture {

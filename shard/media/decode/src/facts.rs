@@ -1,6 +1,7 @@
-//! Reads what a file knows about its picture: from its `exif` data, its `xmp` packets and its `iptc` record. The `evidence` in its
-//! pixels tells an original from its copies.
+//! Reads the metadata of an image file from its `exif` data, its `xmp` packets and its `iptc` record. `evidence` and `digests`
+//! add what is needed to judge duplicates.
 
+mod digests;
 pub(crate) mod evidence;
 mod exif;
 mod iptc;
@@ -10,6 +11,7 @@ mod xmp;
 
 pub use notes::{NOTES, Notes};
 use serde_json::Value;
+pub(crate) use xmp::parse_xmp;
 pub use xmp::read_xmp;
 
 use crate::decoders::jpeg::Markers;
@@ -55,12 +57,10 @@ pub(crate) fn read(file: &[u8], format: Format, (width, height): (u32, u32), exi
     // The order of the Metadata Working Group's guidelines: Exif knows best what the camera did, and XMP what people wrote.
     let sources = of_exif()
         .map(|exif| exif::read(exif, (width, height)))
-        .chain([listed(XMP).unwrap_or_default(), start, end].map(read_xmp))
+        .chain([listed(XMP).unwrap_or_default(), start, end].map(parse_xmp))
         .chain(listed(IPTC).or_else(|| iptc::find(start)).map(iptc::read))
         .chain(of_exif().map(exif::words))
-        .chain((format == Format::Png).then(|| taken(None, png::creation_time(file))))
-        .chain((format == Format::Png).then(|| png::notes(file)))
-        .chain((format == Format::Tiff).then(|| exif::private_tags(file)));
+        .chain((format == Format::Png).then(|| taken(None, png::creation_time(file))));
     let mut facts = sources.fold(Facts::new(), filled);
     let name = if format == Format::Raw { "RAW" } else { format.name() };
     let basics = [

@@ -172,7 +172,7 @@ impl Work for Render {
                 rendered(picture, (width, height), 2 * AREA as usize)
             }),
             Request::Compare(first) => both(file.split_at(first.min(file.len())), reserve)
-                .and_then(|pictures| compare(pictures, file))
+                .and_then(compare)
                 .map(|comparison| (Reply::Compared(comparison), Vec::new())),
         };
         reply.unwrap_or_else(|why| (Reply::Failed(why), Vec::new()))

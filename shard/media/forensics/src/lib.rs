@@ -1,31 +1,32 @@
-//! What pixels tell of their history, and whether two pictures agree at full resolution. Pure.
+//! Measures the pixels of an image, and compares two images at full resolution. Does no I/O.
 //!
-//! A server keeps no file, so it takes these measures when it decodes one: traces of `compression`, the `spectrum` that tells real
-//! detail from enlargement, and whether it is a `page` of text. `agreement` needs both files, and runs where they are.
+//! The server does not keep files, so it measures each one while decoding it: its [`spectrum`], its [`mean_color`], and whether it
+//! [`is_page_of_text`]. [`first_difference`] and [`may_be_upscaled`] need both files, so they run on the machine that has them.
 
 #![forbid(unsafe_code)]
 
-mod agreement;
-mod blocks;
-mod compression;
-mod page;
+mod color;
+mod difference;
+mod resampling;
 mod spectrum;
 #[cfg(test)]
 mod tests;
+mod text;
 
-pub use agreement::{Tolerance, first_difference, tint};
-pub use compression::{Compression, Steps, is_compressed_from, is_of_libjpeg, quality_of};
+pub use color::mean_color;
+pub use difference::{Tolerance, first_difference};
 use omma_resize::Pixels;
-pub use page::is_page_of_text;
+pub use resampling::{downscale, may_be_upscaled};
 pub use spectrum::spectrum;
+pub use text::is_page_of_text;
 
-/// The pixel at a place inside the picture.
-fn rgb(pixels: Pixels<'_>, x: usize, y: usize) -> [u8; 3] {
-    let at = 3 * (y * pixels.width as usize + x);
-    [pixels.bytes[at], pixels.bytes[at + 1], pixels.bytes[at + 2]]
+/// Returns the pixel at a position inside the image.
+fn rgb(image: Pixels<'_>, x: usize, y: usize) -> [u8; 3] {
+    let offset = 3 * (y * image.width as usize + x);
+    [image.bytes[offset], image.bytes[offset + 1], image.bytes[offset + 2]]
 }
 
-/// From 0 to 255, as JPEG has it. ITU-T T.871.
+/// Returns the luma of a pixel, from 0 to 255, as JPEG defines it (ITU-T T.871).
 fn luma([red, green, blue]: [u8; 3]) -> f32 {
     0.299 * f32::from(red) + 0.587 * f32::from(green) + 0.114 * f32::from(blue)
 }

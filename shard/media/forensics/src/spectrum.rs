@@ -1,7 +1,7 @@
-//! Measures how much detail of each fineness a picture has (Welch, 1967).
+//! Estimates the power spectrum of an image with Welch's method (1967).
 //!
-//! One picture alone does not show whether it was enlarged: it may be soft. But an enlargement has less of the finest detail than
-//! the smaller picture that it was made of, and a smaller copy has no more than its original.
+//! The spectrum of one image does not show whether it was upscaled, because it may simply be soft. Comparing the spectra of two
+//! copies does: the one that was resampled from the other has less of the finest detail that both can show.
 
 use std::array::from_fn;
 use std::f32::consts::TAU;
@@ -10,51 +10,71 @@ use omma_resize::Pixels;
 
 use crate::{luma, rgb};
 
-const LENGTH: usize = 32;
-/// Runs of pixels that are sampled, across and again down.
-const RUNS: usize = 768;
-/// Spreads the runs evenly, and without a period.
-const GOLDEN: f32 = 0.618_034;
+/// The number of pixels in a segment.
+const SEGMENT_LENGTH: usize = 32;
+/// The number of frequencies, from one cycle per segment to the Nyquist frequency.
+const FREQUENCIES: usize = SEGMENT_LENGTH / 2;
+/// The number of horizontal segments that are sampled, and also that of the vertical ones.
+const SEGMENTS: usize = 768;
+/// Multiples of the golden ratio spread the segments evenly and without a period.
+const GOLDEN_RATIO: f32 = 0.618_034;
 
-/// For 1 to 16 cycles in 32 pixels: the power times the squared frequency, in halves of a decibel. Photos have about the same for all.
-/// `part`: left, top, width and height, inside `pixels`. `None` if it has fewer than 32 pixels on a side.
-pub fn spectrum(pixels: Pixels<'_>, part: [u32; 4]) -> Option<[u8; 16]> {
-    let [left, top, width, height] = part.map(|pixels| pixels as usize);
-    if width.min(height) < LENGTH {
+/// The cosine coefficients of all frequencies, followed by the sine coefficients.
+type Coefficients = [f32; 2 * FREQUENCIES];
+
+/// Returns the power of the luma at 1 to 16 cycles per 32 pixels, in units of 0.5 dB.
+///
+/// The power is multiplied by the squared frequency, which makes the spectrum of a typical photo flat. `region` is the left, top,
+/// width and height of the area to measure, and must lie inside `image`. Returns `None` if a side of it is below 32 pixels.
+pub fn spectrum(image: Pixels<'_>, region: [u32; 4]) -> Option<[u8; FREQUENCIES]> {
+    let [left, top, width, height] = region.map(|pixels| pixels as usize);
+    if width.min(height) < SEGMENT_LENGTH {
         return None;
     }
-    let hann = |at: usize| 0.5 - 0.5 * (TAU * (at + 1) as f32 / (LENGTH + 1) as f32).cos();
-    // For each place, the cosines and then the sines of all frequencies.
-    let wave =
-        |at: usize, n: usize| (TAU * ((n % 16 + 1) * at) as f32 / LENGTH as f32 - TAU / 4.0 * (n / 16) as f32).cos();
-    let waves: [[f32; 32]; LENGTH] = from_fn(|at| from_fn(|n| hann(at) * wave(at, n)));
-    let mut power = [0.0; 32];
-    for (n, is_down) in (0..2 * RUNS).map(|n| (n / 2, n % 2 == 1)) {
-        let (lines, length) = if is_down { (width, height) } else { (height, width) };
-        let (line, start) = (
-            (2 * n + 1) * lines / (2 * RUNS),
-            ((n as f32 * GOLDEN).fract() * (length - LENGTH) as f32) as usize,
-        );
-        let place = |at: usize| {
-            if is_down {
-                (line, start + at)
-            } else {
-                (start + at, line)
+
+    let basis = windowed_basis();
+    let mut power: Coefficients = [0.0; 2 * FREQUENCIES];
+    for index in 0..SEGMENTS {
+        let line = |line_count: usize| (2 * index + 1) * line_count / (2 * SEGMENTS);
+        let start = |length: usize| ((index as f32 * GOLDEN_RATIO).fract() * (length - SEGMENT_LENGTH) as f32) as usize;
+        let horizontal = from_fn(|offset| luma(rgb(image, left + start(width) + offset, top + line(height))));
+        let vertical = from_fn(|offset| luma(rgb(image, left + line(width), top + start(height) + offset)));
+
+        for segment in [horizontal, vertical] {
+            for (total, coefficient) in power.iter_mut().zip(transform(&segment, &basis)) {
+                *total += coefficient * coefficient / SEGMENTS as f32;
             }
-        };
-        let run: [f32; LENGTH] = from_fn(place).map(|(x, y)| luma(rgb(pixels, left + x, top + y)));
-        let (mean, mut sums) = (run.iter().sum::<f32>() / LENGTH as f32, [0.0_f32; 32]);
-        for (level, waves) in run.iter().zip(&waves) {
-            sums.iter_mut()
-                .zip(waves)
-                .for_each(|(sum, wave)| *sum += (level - mean) * wave);
         }
-        power
-            .iter_mut()
-            .zip(sums)
-            .for_each(|(power, sum)| *power += sum * sum / RUNS as f32);
     }
-    Some(from_fn(|n| {
-        (20.0 * ((power[n] + power[n + 16]) * ((n + 1) * (n + 1)) as f32 + 1.0).log10()).round() as u8
+
+    Some(from_fn(|index| {
+        let cycles = (index + 1) as f32;
+        let flattened = (power[index] + power[index + FREQUENCIES]) * cycles * cycles;
+        (20.0 * (flattened + 1.0).log10()).round() as u8
     }))
+}
+
+/// Returns the Fourier basis multiplied by a Hann window, for each position in a segment.
+fn windowed_basis() -> [Coefficients; SEGMENT_LENGTH] {
+    from_fn(|position| {
+        let window = 0.5 - 0.5 * (TAU * (position + 1) as f32 / (SEGMENT_LENGTH + 1) as f32).cos();
+        from_fn(|index| {
+            let cycles = index % FREQUENCIES + 1;
+            let phase = TAU * (cycles * position) as f32 / SEGMENT_LENGTH as f32;
+            window * if index < FREQUENCIES { phase.cos() } else { phase.sin() }
+        })
+    })
+}
+
+/// Returns the Fourier coefficients of a segment, after subtracting its mean.
+fn transform(segment: &[f32; SEGMENT_LENGTH], basis: &[Coefficients; SEGMENT_LENGTH]) -> Coefficients {
+    let mean = segment.iter().sum::<f32>() / SEGMENT_LENGTH as f32;
+
+    let mut coefficients = [0.0; 2 * FREQUENCIES];
+    for (level, weights) in segment.iter().zip(basis) {
+        for (coefficient, weight) in coefficients.iter_mut().zip(weights) {
+            *coefficient += (level - mean) * weight;
+        }
+    }
+    coefficients
 }

@@ -3,7 +3,9 @@ use omma_resize::{Algorithm, CropBox, FilterType, Resizer, jpeg, read_reduced};
 use super::*;
 
 const SIDE: u32 = 256;
+const LANCZOS: Algorithm = Algorithm::Convolution(FilterType::Lanczos3);
 
+/// Views RGB bytes as a square image.
 fn square(bytes: &[u8]) -> Pixels<'_> {
     let side = (bytes.len() / 3).isqrt() as u32;
     Pixels {
@@ -13,135 +15,167 @@ fn square(bytes: &[u8]) -> Pixels<'_> {
     }
 }
 
-fn resized(bytes: &[u8], side: u32) -> Vec<u8> {
-    let whole = f64::from(square(bytes).width);
-    let part = CropBox {
+fn resize(bytes: &[u8], side: u32, algorithm: Algorithm) -> Vec<u8> {
+    let source = square(bytes);
+    let whole = CropBox {
         left: 0.0,
         top: 0.0,
-        width: whole,
-        height: whole,
+        width: source.width.into(),
+        height: source.height.into(),
     };
-    Resizer::new()
-        .resize(
-            square(bytes),
-            part,
-            (side, side),
-            Algorithm::Convolution(FilterType::Lanczos3),
-        )
-        .unwrap()
+    Resizer::new().resize(source, whole, (side, side), algorithm).unwrap()
 }
 
-/// Noise of all sizes, as photos have it.
-fn photo(mut seed: u32) -> Vec<u8> {
-    let mut noise = |side: u32| {
-        let mut next = |_| {
-            seed = seed.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-            (seed >> 24) as u8
-        };
-        resized(&Vec::from_iter((0..3 * side * side).map(&mut next)), SIDE)
+/// Generates noise at all scales, like the detail of a photo.
+fn photo(seed: u32) -> Vec<u8> {
+    let mut state = seed;
+    let mut random_byte = || {
+        state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        (state >> 24) as u8
     };
-    let layers = [4, 16, 32, 64, 128].map(&mut noise);
-    (0..layers[0].len())
-        .map(|at| (layers.iter().map(|layer| u32::from(layer[at])).sum::<u32>() / 5) as u8)
-        .collect()
+    let layers = [4, 16, 32, 64, 128, SIDE].map(|side| {
+        let noise: Vec<u8> = (0..3 * side * side).map(|_| random_byte()).collect();
+        resize(&noise, SIDE, LANCZOS)
+    });
+
+    let mean = |index: usize| layers.iter().map(|layer| usize::from(layer[index])).sum::<usize>() / layers.len();
+    (0..layers[0].len()).map(|index| mean(index) as u8).collect()
 }
 
-fn saved(bytes: &[u8], quality: u8) -> Vec<u8> {
+/// Encodes the image as a JPEG, and decodes it again.
+fn compress(bytes: &[u8], quality: u8) -> Vec<u8> {
     read_reduced(&jpeg(square(bytes), quality).unwrap(), 1).unwrap().1
 }
 
-/// Strokes on paper. Each number gives one of them another length.
-fn page(number: usize) -> Vec<u8> {
-    let is_ink =
-        |x: usize, y: usize| x.is_multiple_of(9) && y % 24 < if (x, y / 24) == (90, 3) { 4 + 4 * number } else { 10 };
-    (0..(SIDE * SIDE) as usize)
-        .flat_map(|at| [if is_ink(at % 256, at / 256) { 20 } else { 245 }; 3])
-        .collect()
+/// Draws rows of strokes, each 10 pixels long, on paper. The stroke at (90, 72) has the given length instead.
+fn page(stroke_length: u32) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for y in 0..SIDE {
+        for x in 0..SIDE {
+            let length = if (x, y / 24) == (90, 3) { stroke_length } else { 10 };
+            let is_ink = x.is_multiple_of(9) && y % 24 < length;
+            bytes.extend([if is_ink { 20 } else { 245 }; 3]);
+        }
+    }
+    bytes
+}
+
+/// Compares `original` with a JPEG of `copy`.
+fn difference(original: &[u8], copy: &[u8], quality: u8) -> Option<(u32, u32)> {
+    first_difference(
+        square(original),
+        square(&compress(copy, quality)),
+        Tolerance::for_quality(Some(quality)),
+    )
 }
 
 #[test]
-fn an_earlier_quality_shows_in_a_lossless_file_and_in_a_better_jpeg() {
-    let (lossless, of_90) = ([1; 10], [3, 2, 2, 3, 2, 2, 3, 3, 3, 3]);
-    assert_eq!((quality_of(&lossless), quality_of(&of_90)), (100, 90));
-    for seed in 0..4 {
-        let earlier = |bytes: &[u8], steps| Compression::of(square(bytes), steps).earlier_quality;
-        let (fresh, old) = (photo(seed), saved(&photo(seed), 70));
-        assert_eq!(
-            [earlier(&fresh, &lossless), earlier(&saved(&fresh, 90), &of_90)],
-            [None; 2]
-        );
-        assert!(Compression::of(square(&saved(&fresh, 90)), &of_90).ruled_out >= 75);
-        for found in [earlier(&old, &lossless), earlier(&saved(&old, 90), &of_90)] {
-            assert!(found.is_some_and(|quality| quality.abs_diff(70) <= 2), "{found:?}");
+fn an_upscaled_image_lacks_fine_detail() {
+    let fine_detail = |bytes: &[u8]| spectrum(square(bytes), [0, 0, SIDE, SIDE]).unwrap()[5];
+    let original = photo(1);
+    let upscaled = resize(&resize(&original, SIDE / 4, LANCZOS), SIDE, LANCZOS);
+
+    assert!(fine_detail(&original) > fine_detail(&upscaled) + 8);
+    assert_eq!(spectrum(square(&original), [0, 0, 31, SIDE]), None);
+}
+
+#[test]
+fn upscaled_copies_are_recognized_whatever_their_filter_and_quality() {
+    for original_quality in [15, 95] {
+        let original = compress(&photo(1), original_quality);
+
+        for algorithm in [
+            Algorithm::Nearest,
+            Algorithm::Convolution(FilterType::Bilinear),
+            LANCZOS,
+        ] {
+            for side in [320, 384, 512] {
+                let lossless = resize(&original, side, algorithm);
+                for upscaled in [compress(&lossless, 75), lossless] {
+                    let result = may_be_upscaled(square(&upscaled), square(&original));
+                    assert_eq!(result, Ok(true), "{original_quality}, {algorithm:?}, {side}");
+                }
+            }
         }
     }
 }
 
 #[test]
-fn an_enlargement_lacks_the_finest_detail() {
-    let finest = |bytes: &[u8]| spectrum(square(bytes), [0, 0, SIDE, SIDE]).unwrap()[5];
-    assert!(finest(&photo(1)) > finest(&resized(&resized(&photo(1), SIDE / 4), SIDE)) + 8);
-    assert_eq!(spectrum(square(&photo(1)), [0, 0, 31, SIDE]), None);
-}
+fn repeated_pixels_are_recognized_however_ties_were_rounded() {
+    let original = compress(&photo(1), 30);
+    let side = 3 * SIDE as usize / 2;
 
-#[test]
-fn copies_agree_and_one_stroke_does_not() {
-    assert!(is_page_of_text(square(&page(0))) && !is_page_of_text(square(&photo(0))));
-    for quality in [95, 75, 40] {
-        let differs = |one: &[u8], other: &[u8]| {
-            first_difference(
-                square(one),
-                square(&saved(other, quality)),
-                Tolerance::new(Some(quality), false),
-            )
-        };
+    for round_down in [0, 1] {
+        let source_index = |index: usize| (2 * index + 1 - round_down) / 3;
+        let mut upscaled = Vec::new();
+        for y in 0..side {
+            for x in 0..side {
+                upscaled.extend(rgb(square(&original), source_index(x), source_index(y)));
+            }
+        }
+        let upscaled = compress(&upscaled, 90);
         assert_eq!(
-            [differs(&photo(2), &photo(2)), differs(&page(0), &page(0))],
-            [None; 2],
-            "{quality}"
-        );
-        assert!(
-            differs(&page(0), &page(1)).is_some_and(|(x, y)| x.abs_diff(90) < 4 && y.abs_diff(78) < 4),
-            "{quality}"
+            may_be_upscaled(square(&upscaled), square(&original)),
+            Ok(true),
+            "{round_down}"
         );
     }
 }
 
 #[test]
-fn a_warmer_picture_is_no_copy_and_a_detour_no_original() {
-    let (original, of_90) = (photo(4), [3, 2, 2, 3, 2, 2, 3, 3, 3, 3]);
-    let warmer = Vec::from_iter(
-        original
-            .iter()
-            .enumerate()
-            .map(|(at, level)| level + 4 * u8::from(at.is_multiple_of(3))),
-    );
-    assert!(
-        first_difference(
-            square(&original),
-            square(&saved(&warmer, 75)),
-            Tolerance::new(Some(75), false)
-        )
-        .is_some()
-    );
-    assert!((tint(&warmer)[0] - tint(&original)[0]).abs_diff(4 * 64) <= 1);
-    let copy = saved(&original, 90);
-    let detour = resized(&resized(&copy, SIDE / 3), SIDE);
-    assert!(
-        is_compressed_from(square(&copy), &of_90, square(&original))
-            && !is_compressed_from(square(&copy), &of_90, square(&detour))
-    );
+fn an_original_is_not_mistaken_for_an_upscaled_copy() {
+    let original = compress(&photo(1), 90);
+
+    for side in [64, 128, 192] {
+        let downscaled = compress(&resize(&original, side, LANCZOS), 90);
+        assert_eq!(
+            may_be_upscaled(square(&original), square(&downscaled)),
+            Ok(false),
+            "{side}"
+        );
+    }
 }
 
 #[test]
-fn tiny_pictures_are_measured_too() {
+fn compression_is_tolerated_but_one_changed_stroke_is_not() {
+    for quality in [95, 75, 40] {
+        assert_eq!(difference(&photo(2), &photo(2), quality), None, "{quality}");
+        assert_eq!(difference(&page(4), &page(4), quality), None, "{quality}");
+
+        let (x, y) = difference(&page(4), &page(8), quality).unwrap();
+        assert!(x.abs_diff(90) < 4 && y.abs_diff(78) < 4, "{quality}: {x}, {y}");
+    }
+}
+
+#[test]
+fn a_change_of_white_balance_is_detected() {
+    let original = photo(4);
+    let mut warmer = original.clone();
+    for red in warmer.iter_mut().step_by(3) {
+        *red += 4;
+    }
+
+    assert!(difference(&original, &warmer, 75).is_some());
+    assert!((mean_color(&warmer)[0] - mean_color(&original)[0]).abs_diff(4 * 64) <= 1);
+}
+
+#[test]
+fn a_page_is_text_and_a_photo_is_not() {
+    assert!(is_page_of_text(square(&page(4))));
+    assert!(!is_page_of_text(square(&photo(0))));
+}
+
+#[test]
+fn tiny_images_can_be_measured() {
+    let original = photo(3);
+
     for side in [1, 2, 8, 9, 33] {
-        let tiny = resized(&photo(3), side);
-        assert_eq!(Compression::of(square(&tiny), &[0; 10]).earlier_quality, None);
+        let tiny = resize(&original, side, LANCZOS);
         assert!(!is_page_of_text(square(&tiny)));
         assert_eq!(
-            first_difference(square(&tiny), square(&tiny), Tolerance::new(None, false)),
+            first_difference(square(&tiny), square(&tiny), Tolerance::for_quality(None)),
             None
         );
+        assert!(may_be_upscaled(square(&original), square(&tiny)).is_ok(), "{side}");
     }
 }

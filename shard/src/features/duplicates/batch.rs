@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
 
 use futures::future::try_join_all;
-use omma_common::duplicates::{Merits, state};
+use omma_common::duplicates::{FileQuality, state};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
 use omma_common::limits::{MAX_COPIES, MAX_SEPARATIONS};
@@ -198,7 +198,7 @@ pub(super) async fn entries(finder: &Finder<'_>, found: Vec<GroupImage>) -> Resu
     found.extend(finder.collection.get(ids, &[&FIELDS[..], &[field]].concat()).await?);
     let entry = move |image: GroupImage| {
         let (Subject { identity, .. }, GroupImage { id, etag, values, .. }) = (Subject::of(&image, field), image);
-        let merits = Merits::of(&id, &values::attributes_value(&values, FILE).attributes);
+        let quality = FileQuality::new(&id, &values::attributes_value(&values, FILE).attributes);
         let (mut matches, mut state) = (state::read_matches(&values), state::read(&values));
         // Only a forged backup has more, which would take far more memory than bytes.
         matches.matches.truncate(4 * MAX_COPIES);
@@ -207,7 +207,7 @@ pub(super) async fn entries(finder: &Finder<'_>, found: Vec<GroupImage>) -> Resu
             id,
             etag,
             identity,
-            merits,
+            quality,
             matches: detached(&matches),
             state: detached(&state),
         }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
-use omma_common::duplicates::Merits;
+use omma_common::duplicates::FileQuality;
 use omma_common::duplicates::relation::{identical, is_close, is_copy, is_plain, reversed};
 use omma_common::limits::MAX_GROUP_IMAGES;
 use omma_proto::internal::v1::{DuplicateState, Matches};
@@ -24,7 +24,7 @@ pub(super) struct Entry {
     pub(super) id: String,
     pub(super) etag: String,
     pub(super) identity: Identity,
-    pub(super) merits: Merits,
+    pub(super) quality: FileQuality,
     pub(super) matches: Matches,
     pub(super) state: DuplicateState,
 }
@@ -64,26 +64,32 @@ pub(super) struct Groups {
 
 impl Graph {
     pub(super) fn new(mut images: Vec<Entry>) -> Self {
-        let mut merits = HashMap::<_, Merits>::new();
+        let mut best_quality = HashMap::<_, FileQuality>::new();
         for image in &images {
-            merits
+            best_quality
                 .entry(image.identity)
-                .and_modify(|best| *best = image.merits.max(*best))
-                .or_insert(image.merits);
+                .and_modify(|best| *best = image.quality.max(*best))
+                .or_insert(image.quality);
         }
-        let mut pictures: HashMap<_, _> = merits.keys().map(|identity| (*identity, Picture::default())).collect();
+        let mut pictures: HashMap<_, _> = best_quality
+            .keys()
+            .map(|identity| (*identity, Picture::default()))
+            .collect();
         let (mut relations, mut marks) = (HashMap::new(), HashMap::<_, Marks>::new());
         for image in &mut images {
             for found in std::mem::take(&mut image.matches).matches {
                 let other = Identity::try_from(&found.identity[..])
                     .ok()
-                    .filter(|other| merits.contains_key(other));
+                    .filter(|other| best_quality.contains_key(other));
                 let (Some(other), Some(relation)) = (other, found.relation) else {
                     continue;
                 };
                 let (low, high) = pair(image.identity, other);
                 for (own, other, seen) in [(low, high, relation.clone()), (high, low, reversed(&relation))] {
-                    marks.entry(own).or_default().add(&merits[&own], &merits[&other], &seen);
+                    marks
+                        .entry(own)
+                        .or_default()
+                        .add(&best_quality[&own], &best_quality[&other], &seen);
                 }
                 pictures.entry(low).or_default().linked.insert(high);
                 pictures.entry(high).or_default().linked.insert(low);
@@ -95,7 +101,7 @@ impl Graph {
                 .get(&image.identity)
                 .copied()
                 .unwrap_or_default()
-                .rank(image.merits)
+                .rank(image.quality)
         };
         images.sort_by_cached_key(|image| (rank(image), image.id.len(), image.id.clone()));
         images

@@ -1,4 +1,4 @@
-//! Whether anything is lost with a copy that differs from a kept image in nothing but size and compression. Pure.
+//! Decides whether anything is lost with a copy that differs from a kept image only in size and compression.
 
 use omma_common::duplicates::{File, description_count, extras};
 use omma_common::file_attributes::{FILE_DIGEST, LINK, MISSING};
@@ -6,116 +6,128 @@ use omma_proto::v1::{Decision, Doubt, DuplicateImage, KeepReason, Verdict};
 
 use super::Candidate;
 
-/// Attributes that only say where a frame or a member is.
-const ADDRESSES: [&str; 3] = ["film", "second", "archive"];
+/// The attributes that only locate a frame in its video, or a file in its archive.
+const LOCATOR_ATTRIBUTES: [&str; 3] = ["film", "second", "archive"];
 
-pub(super) fn look(kept: &Candidate<'_>, doubt: Doubt) -> DuplicateImage {
-    let kept_id = kept.member.id.clone();
+/// Returns the verdict that a copy of `kept` needs a review.
+pub(super) fn review(kept: &Candidate<'_>, reason: Doubt) -> DuplicateImage {
     DuplicateImage {
         verdict: Verdict::Look.into(),
-        doubt: doubt.into(),
-        kept_id,
+        doubt: reason.into(),
+        kept_id: kept.member.id.clone(),
         ..DuplicateImage::default()
     }
 }
 
-pub(super) fn weigh(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateImage {
-    let is_identical = is_same_file_content(copy, kept);
-    let is_as_good = is_identical || kept.merits.is_as_good_as(&copy.merits);
-    let reason = if is_as_good {
-        Some(among_equals(copy, kept))
-    } else {
-        kept.merits.reason_over(&copy.merits)
-    };
-    let extras = lost(copy, kept, is_identical);
-    let files = [copy.file(), kept.file()];
-    let has_fine_detail = files
-        .iter()
-        .any(|file| file.has("text") || file.text("format") == Some("DICOM"));
-    let doubt = match reason {
-        _ if (copy.has_other_name || files[0].flag(LINK)) && !files[0].flag(MISSING) => Doubt::SameFile,
-        _ if !is_as_good && (is_edit_and_original(files) || copy.merits.has_other_tint_than(&kept.merits)) => {
-            Doubt::Edited
+/// Returns the verdict on `copy`, given that `kept` stays.
+pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateImage {
+    let is_identical = has_identical_content(copy, kept);
+    let has_same_pixels = is_identical || kept.quality.has_same_pixels(&copy.quality);
+    let losses = losses(copy, kept, is_identical);
+
+    let is_link = copy.shares_file || copy.file().flag(LINK);
+    let mut image = if is_link && !copy.file().flag(MISSING) {
+        review(kept, Doubt::SameFile)
+    } else if !has_same_pixels && may_be_edited(copy, kept) {
+        review(kept, Doubt::Edited)
+    } else if !losses.is_empty() {
+        DuplicateImage {
+            extras: losses,
+            ..review(kept, Doubt::HasMore)
         }
-        _ if !extras.is_empty() => Doubt::HasMore,
-        _ if !is_as_good && has_fine_detail => Doubt::FineDetail,
-        _ if !is_identical && !kept.merits.is_sound => Doubt::OnlyOneLeft,
-        None => Doubt::Even,
-        Some(_) => Doubt::Unspecified,
+    } else if !has_same_pixels && (has_fine_detail(copy.file()) || has_fine_detail(kept.file())) {
+        review(kept, Doubt::FineDetail)
+    } else if !is_identical && !kept.quality.is_intact {
+        review(kept, Doubt::OnlyOneLeft)
+    } else if !is_identical && !kept.quality.replaces(&copy.quality) {
+        review(kept, Doubt::Even)
+    } else {
+        DuplicateImage {
+            verdict: Verdict::Spare.into(),
+            kept_id: kept.member.id.clone(),
+            ..DuplicateImage::default()
+        }
     };
-    let mut image = DuplicateImage {
-        reason: reason.unwrap_or_default().into(),
-        ..look(kept, doubt)
-    };
-    match doubt {
-        Doubt::Unspecified => image.set_verdict(Verdict::Spare),
-        Doubt::HasMore => image.extras = extras,
-        _ => {}
-    }
+
+    image.set_reason(if has_same_pixels {
+        preference_among_equals(copy, kept)
+    } else {
+        kept.quality.advantage_over(&copy.quality).unwrap_or_default()
+    });
     image
 }
 
-/// A file that has been through an editor and still has its time is somebody's work. Not all editors are known, so a dated copy counts
-/// as such if it names any program that the kept file does not.
-fn is_edit_and_original([copy, kept]: [File<'_>; 2]) -> bool {
-    copy.has_date()
-        && copy.text("software") != kept.text("software")
-        && (copy.text("software").is_some() || kept.names_editor())
+/// Whether one of the two may be somebody's edit of the other.
+///
+/// Not all editors are known, so a copy that still has its capture time counts as edited if it names any other software.
+fn may_be_edited(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
+    let software = copy.file().text("software");
+    let has_other_software =
+        software != kept.file().text("software") && (software.is_some() || kept.file().names_editor());
+
+    (copy.file().has_date() && has_other_software) || copy.quality.has_different_colors(&kept.quality)
 }
 
-/// Whether the two are the same part of files with the same bytes. The picture of a frame or of a very large file is not its file.
-fn is_same_file_content(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
-    let [own, theirs] = [copy, kept].map(|one| {
-        let file = one.file();
-        (
-            one.membership.picture,
-            &one.member.digest,
-            file.text(FILE_DIGEST),
-            file.integer("bytes"),
-            file.integer("page"),
-        )
-    });
-    let is_part = |one: &Candidate<'_>| one.file().is_further_part() || one.member.id.contains("#t=");
-    own == theirs && (own.2.is_some() || !(is_part(copy) || is_part(kept)))
+/// Whether differences that are too small for a thumbnail may matter.
+fn has_fine_detail(file: File<'_>) -> bool {
+    file.has("text") || file.text("format") == Some("DICOM")
 }
 
-fn among_equals(copy: &Candidate<'_>, kept: &Candidate<'_>) -> KeepReason {
+/// Whether both images are the same part of files with the same bytes.
+fn has_identical_content(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
+    let is_equal = |name: &str| copy.member.file_attributes.get(name) == kept.member.file_attributes.get(name);
+    let is_part = |candidate: &Candidate<'_>| candidate.file().is_further_part() || candidate.member.id.contains("#t=");
+    // The digest of a frame or a page does not cover the rest of its file.
+    let is_whole_file_covered = copy.file().text(FILE_DIGEST).is_some() || !(is_part(copy) || is_part(kept));
+
+    copy.content_id() == kept.content_id()
+        && copy.member.digest == kept.member.digest
+        && [FILE_DIGEST, "bytes", "page"].into_iter().all(is_equal)
+        && is_whole_file_covered
+}
+
+/// Returns why `kept` is preferred to a copy with the same pixels.
+fn preference_among_equals(copy: &Candidate<'_>, kept: &Candidate<'_>) -> KeepReason {
     if copy.file().flag(MISSING) {
         KeepReason::NotMissing
     } else if kept.decision == Decision::Kept {
         KeepReason::Decided
-    } else if description_count(kept.file()) > description_count(copy.file()) {
+    } else if description_count(kept.file()) > description_count(copy.file()) || kept.name.says_more_than(&copy.name) {
         KeepReason::MoreDescribed
     } else {
         KeepReason::FirstId
     }
 }
 
-/// The names of what the copy has, and the kept image lacks.
-fn lost(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identical: bool) -> Vec<String> {
-    let is_raw = copy.file().text("format") == Some("RAW");
-    // The evidence for an enlargement is not good enough to remove the larger file.
-    let of_content = [
-        ("pixels", copy.merits.pixels > kept.merits.pixels),
-        ("pages", !copy.merits.is_whole_file),
-        ("sensor_data", is_raw),
+/// Returns the sorted names of everything that `copy` has and `kept` lacks.
+fn losses(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identical: bool) -> Vec<String> {
+    let mut losses = extras(copy.file(), kept.file(), is_identical);
+
+    let checks = [
+        // This holds even for a copy that seems to be upscaled: that estimate is not reliable enough to remove a file.
+        ("pixels", !is_identical && copy.quality.pixels > kept.quality.pixels),
+        ("pages", !is_identical && !copy.quality.is_whole_file),
+        (
+            "sensor_data",
+            !is_identical && copy.file().text("format") == Some("RAW"),
+        ),
+        // The name of a missing file is usually the old name of a renamed one.
+        (
+            "name",
+            !copy.file().flag(MISSING) && copy.name.says_more_than(&kept.name),
+        ),
+        ("lifetime", copy.expiry_seconds() > kept.expiry_seconds()),
     ];
-    let mut all = Vec::from_iter(
-        of_content
-            .into_iter()
-            .filter_map(|(name, is_so)| (is_so && !is_identical).then_some(name)),
-    );
-    all.extend(extras(copy.file(), kept.file(), is_identical));
-    let own = copy
-        .member
-        .attributes
-        .iter()
-        .filter(|(name, value)| kept.member.attributes.get(*name) != Some(value));
-    all.extend(
-        own.map(|(name, _)| name.as_str())
-            .filter(|name| !ADDRESSES.contains(name)),
-    );
-    all.sort_unstable();
-    all.dedup();
-    all.into_iter().map(str::to_owned).collect()
+    losses.extend(checks.into_iter().filter_map(|(name, is_lost)| is_lost.then_some(name)));
+
+    for (name, value) in &copy.member.attributes {
+        let is_exempt = name == copy.expiry_attribute || LOCATOR_ATTRIBUTES.contains(&name.as_str());
+        if !is_exempt && kept.member.attributes.get(name) != Some(value) {
+            losses.push(name);
+        }
+    }
+
+    losses.sort_unstable();
+    losses.dedup();
+    losses.into_iter().map(str::to_owned).collect()
 }

@@ -1,21 +1,30 @@
 use omma_common::duplicates::relation::identical;
 use omma_common::file_attributes::from_json;
-use omma_proto::attributes::integer;
+use omma_proto::attributes::{integer, timestamp};
 use omma_proto::internal::v1::DuplicateState;
-use omma_proto::v1::{Difference, Relation};
+use omma_proto::v1::{Difference, DuplicateGroup};
 use proptest::prelude::*;
+use prost_types::Timestamp;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::api::duplicates::proposal::{group, repeats_its_files};
+use crate::api::duplicates::proposal::{self, repeats_its_files};
 
-/// Picture 1 is that of the representative `a`, and the others are its plain copies at lower qualities.
-fn member(id: &str, picture: i64, changes: Value) -> Member {
-    let mut file = json!({ "format": "JPEG", "width": 9, "height": 9, "quality": 100 - 10 * picture, "evidence.ruled_out": 95 - 10 * picture });
-    file.as_object_mut()
-        .unwrap()
-        .extend(changes.as_object().unwrap().clone());
-    let kind = if picture == 1 {
+const EXPIRY_ATTRIBUTE: &str = "expires";
+
+/// Returns an image with these `changes` to its file attributes.
+///
+/// The id `a` is the representative. Content 1 is 1,200 pixels wide, and each further content id is a smaller copy of it.
+fn member(id: &str, content_id: i64, changes: Value) -> Member {
+    let side = 1200 / content_id;
+    let mut file = json!({
+        "format": "JPEG", "width": side, "height": side, "quality": 90,
+        "evidence.pixels": content_id, "evidence.spectrum": "50".repeat(16),
+    });
+    let file = file.as_object_mut().unwrap();
+    file.extend(changes.as_object().unwrap().clone());
+
+    let kind = if content_id == 1 {
         DuplicateKind::Identical
     } else {
         DuplicateKind::SamePicture
@@ -24,50 +33,56 @@ fn member(id: &str, picture: i64, changes: Value) -> Member {
         kind: kind.into(),
         ..identical()
     });
-    let membership = Some(Membership {
+    let membership = Membership {
         group_id: "a".into(),
         relation,
-        picture,
+        picture: content_id,
         ..Default::default()
-    });
-    let (state, file_attributes) = (
-        DuplicateState {
-            membership,
-            ..Default::default()
-        },
-        from_json(file.as_object().unwrap()),
-    );
+    };
+
     Member {
         id: id.into(),
-        digest: picture.to_string().into(),
-        state,
-        file_attributes,
+        digest: content_id.to_string().into(),
+        state: DuplicateState {
+            membership: Some(membership),
+            ..Default::default()
+        },
+        file_attributes: from_json(file),
         ..Member::default()
     }
 }
 
-fn relation(member: &mut Member) -> &mut Relation {
-    member.state.membership.as_mut().unwrap().relation.as_mut().unwrap()
+/// Returns two images with these ids and content ids. The first one is the representative.
+fn pair(first: (&str, i64), second: (&str, i64)) -> [Member; 2] {
+    let representative = Member {
+        id: first.0.into(),
+        ..member("a", first.1, json!({}))
+    };
+    [representative, member(second.0, second.1, json!({}))]
 }
 
-/// Such as "b: Spare for a", by id.
-fn told(members: &[Member]) -> Vec<String> {
-    let words = |image: &DuplicateImage| match image.verdict() {
+fn group(members: &[Member]) -> DuplicateGroup {
+    proposal::group(members, EXPIRY_ATTRIBUTE).unwrap()
+}
+
+/// Returns the verdicts as sorted strings such as "b: Spare for a".
+fn summary(members: &[Member]) -> Vec<String> {
+    let describe = |image: &DuplicateImage| match image.verdict() {
         Verdict::Spare => format!("{}: Spare for {}", image.id, image.kept_id),
         Verdict::Look => format!("{}: {:?} {}", image.id, image.doubt(), image.extras.join(" "))
             .trim()
             .to_owned(),
         other => format!("{}: {other:?}", image.id),
     };
-    let mut all = Vec::from_iter(group(members).unwrap().images.iter().map(words));
-    all.sort();
-    all
+    let mut lines: Vec<String> = group(members).images.iter().map(describe).collect();
+    lines.sort();
+    lines
 }
 
 #[test]
-fn a_copy_is_spare_only_if_nothing_is_lost_with_it() {
+fn a_copy_is_redundant_only_if_nothing_is_lost_with_it() {
     let taken = "2020-01-01";
-    for (picture, changes, expected) in [
+    for (content_id, changes, expected) in [
         (1, json!({ "taken": taken }), "b: Spare for a"),
         (2, json!({ "software": "a script" }), "b: Spare for a"),
         (
@@ -75,99 +90,175 @@ fn a_copy_is_spare_only_if_nothing_is_lost_with_it() {
             json!({ "keywords": ["x"], "rating": 5 }),
             "b: HasMore keywords rating",
         ),
+        (2, json!({ "evidence.notes": ["caption=1"] }), "b: HasMore caption"),
         (2, json!({ "traits": ["animation"] }), "b: HasMore animation"),
         (2, json!({ "page": 1, "pages": 2 }), "b: HasMore pages"),
-        (2, json!({ "width": 20 }), "b: HasMore pixels"),
+        (
+            2,
+            json!({ "width": 2400, "height": 2400, "evidence.spectrum": "10".repeat(16) }),
+            "b: HasMore pixels",
+        ),
         (2, json!({ "taken": taken, "software": "a script" }), "b: Edited"),
         (2, json!({ "traits": ["text"] }), "b: FineDetail"),
-        (2, json!({ "taken": taken, "quality": 89 }), "b: Even"),
+        (2, json!({ "width": 1200, "height": 1200, "quality": 20 }), "b: Even"),
+        (2, json!({ "width": 1200, "height": 1200, "quality": 99 }), "b: Even"),
+        (
+            2,
+            json!({ "width": 1200, "height": 1200, "traits": ["damage"] }),
+            "b: Even",
+        ),
         (1, json!({ "link": true }), "b: SameFile"),
         (1, json!({ "evidence.identity": 7 }), "b: SameFile"),
     ] {
         let original = member("a", 1, json!({ "taken": taken, "evidence.identity": 7 }));
-        assert_eq!(told(&[member("b", picture, changes), original]), ["a: Keep", expected]);
+        assert_eq!(
+            summary(&[member("b", content_id, changes), original]),
+            ["a: Keep", expected]
+        );
     }
+}
+
+#[test]
+fn other_attributes_and_alterations_need_a_review() {
     let mut members = [
         member("a", 1, json!({})),
         member("b", 1, json!({})),
         member("c", 2, json!({})),
     ];
-    (members[0].attributes, members[1].attributes) =
-        ([("sku".into(), integer(1))].into(), [("sku".into(), integer(2))].into());
-    relation(&mut members[2]).push_differences(Difference::Mirrored);
-    assert_eq!(told(&members), ["a: Keep", "b: HasMore sku", "c: Edited"]);
+    members[0].attributes.insert("sku".into(), integer(1));
+    members[1].attributes.insert("sku".into(), integer(2));
+    let membership = members[2].state.membership.as_mut().unwrap();
+    membership
+        .relation
+        .as_mut()
+        .unwrap()
+        .push_differences(Difference::Mirrored);
+
+    assert_eq!(summary(&members), ["a: Keep", "b: HasMore sku", "c: Edited"]);
 }
 
 #[test]
-fn of_identical_files_one_stays_that_is_there_and_has_the_most() {
+fn of_identical_files_an_existing_and_well_described_one_stays() {
     for (first, second) in [
         (json!({ "missing": true }), json!({})),
         (json!({}), json!({ "keywords": ["x"] })),
     ] {
-        assert_eq!(
-            told(&[member("a", 1, first), member("long", 1, second)]),
-            ["a: Spare for long", "long: Keep"]
-        );
+        let members = [member("a", 1, first), member("long", 1, second)];
+        assert_eq!(summary(&members), ["a: Spare for long", "long: Keep"]);
     }
-    let (kept, passing) = ("Photos/2020/IMG_1.jpg", member("Trash/I.jpg", 1, json!({})));
-    assert!(told(&[member("a", 3, json!({})), member(kept, 1, json!({})), passing]).contains(&format!("{kept}: Keep")));
-    let (file, link) = (
-        json!({ "evidence.identity": 7 }),
-        json!({ "evidence.identity": 7, "link": true }),
-    );
+
     let members = [
         member("a", 1, json!({})),
-        member("b", 1, link),
-        member("target", 1, file),
+        member("b", 1, json!({ "evidence.identity": 7, "link": true })),
+        member("target", 1, json!({ "evidence.identity": 7 })),
     ];
-    assert_eq!(told(&members), ["a: Spare for target", "b: SameFile", "target: Keep"]);
+    assert_eq!(
+        summary(&members),
+        ["a: Spare for target", "b: SameFile", "target: Keep"]
+    );
 }
 
 #[test]
-fn a_choice_does_not_make_the_original_spare() {
-    let mut members = [member("a", 1, json!({})), member("b", 2, json!({}))];
-    members[1].state.set_decision(Decision::Kept);
-    assert!(group(&members).unwrap().images.iter().all(|image| image.keep));
-    members[0].state.set_decision(Decision::Hidden);
-    for (stand_in, expected) in [(2, (false, "b")), (9, (true, ""))] {
-        members[0].state.stand_in = stand_in;
-        let first = group(&members).unwrap().images.remove(0);
-        assert_eq!((first.keep, first.stand_in_id.as_str()), expected);
+fn of_identical_files_the_best_named_one_stays() {
+    for (better, worse) in [
+        ("Shoes for the wedding.jpg", "IMG_1.jpg"),
+        ("The old mill.jpg", "mill.jpg"),
+        ("2020/海辺の結婚式.jpg", "1.jpg"),
+        ("albums/2020/IMG_1.jpg", "IMG_1 (1).jpg"),
+        ("albums/2020/Mill.jpg", "Copy of Mill.jpg"),
+        ("Photos/2020/IMG_1.jpg", "Trash/I.jpg"),
+    ] {
+        for members in [pair((better, 1), (worse, 1)), pair((worse, 1), (better, 1))] {
+            let summary = summary(&members);
+            assert!(summary.contains(&format!("{worse}: Spare for {better}")), "{summary:?}");
+        }
     }
 }
 
 #[test]
-fn frames_are_spare_only_with_their_whole_films() {
-    for (page, digest, is_spare) in [(1, "x", true), (2, "x", true), (1, "y", false), (2, "y", false)] {
-        let frame = |id, digest| member(id, 1, json!({ "page": page, "file_digest": digest }));
-        let group = group(&[frame("a", "x"), frame("b", digest)]).unwrap();
-        assert_eq!(
-            (!group.images[1].keep, repeats_its_files(&group)),
-            (is_spare, is_spare && page > 1)
-        );
+fn a_name_that_the_kept_file_lacks_needs_a_review() {
+    for (kept, copy, content_id) in [
+        ("Anna.jpg", "Wedding.jpg", 1),
+        ("IMG_1.jpg", "Wedding.jpg", 2),
+        ("IMG_1.jpg", "Trash/Wedding.jpg", 1),
+    ] {
+        let expected = [format!("{kept}: Keep"), format!("{copy}: HasMore name")];
+        assert_eq!(summary(&pair((kept, 1), (copy, content_id))), expected);
+    }
+}
+
+#[test]
+fn a_copy_is_never_redundant_beside_one_that_expires_earlier() {
+    let expiry_times = [Some(100), Some(200), None];
+    for (earlier, later) in [(0, 1), (0, 2), (1, 2)] {
+        for (content_id, expected) in [
+            (1, ["a: Spare for b", "b: Keep"]),
+            (2, ["a: Keep", "b: HasMore lifetime"]),
+        ] {
+            let mut members = pair(("a", 1), ("b", content_id));
+            for (member, index) in members.iter_mut().zip([earlier, later]) {
+                if let Some(seconds) = expiry_times[index] {
+                    member
+                        .attributes
+                        .insert(EXPIRY_ATTRIBUTE.into(), timestamp(Timestamp { seconds, nanos: 0 }));
+                }
+            }
+            assert_eq!(summary(&members), expected);
+        }
+    }
+}
+
+#[test]
+fn choosing_a_copy_does_not_make_the_original_redundant() {
+    let mut members = pair(("a", 1), ("b", 2));
+    members[1].state.set_decision(Decision::Kept);
+    assert!(group(&members).images.iter().all(|image| image.keep));
+
+    members[0].state.set_decision(Decision::Hidden);
+    for (kept_content_id, expected) in [(2, (false, "b")), (9, (true, ""))] {
+        members[0].state.stand_in = kept_content_id;
+        let original = group(&members).images.remove(0);
+        assert_eq!((original.keep, original.stand_in_id.as_str()), expected);
+    }
+}
+
+#[test]
+fn pages_are_redundant_only_if_their_whole_files_are_identical() {
+    for (page, digest, is_redundant) in [(1, "x", true), (2, "x", true), (1, "y", false), (2, "y", false)] {
+        let page_of = |id, digest| member(id, 1, json!({ "page": page, "file_digest": digest }));
+        let group = group(&[page_of("a", "x"), page_of("b", digest)]);
+
+        assert_eq!(group.images[1].keep, !is_redundant);
+        assert_eq!(repeats_its_files(&group), is_redundant && page > 1);
     }
 }
 
 proptest! {
     #[test]
-    fn each_spare_image_has_one_that_stays_and_is_no_worse(
-        others in prop::collection::vec((1_i64..4, any::<bool>(), any::<bool>(), 0..3), 1..8),
+    fn each_redundant_image_has_a_kept_one_that_is_no_worse(
+        copies in prop::collection::vec((1_i64..4, any::<bool>(), any::<bool>(), 0..3), 1..8),
     ) {
-        let of = |(at, &(picture, missing, has_keyword, decision)): (usize, &(i64, bool, bool, i32))| {
-            let mut one = member(&at.to_string(), picture, json!({ "missing": missing, "keywords": has_keyword.then_some(["x"]) }));
-            (one.state.decision, one.state.stand_in) = (decision, 1);
-            one
-        };
-        let mut members = Vec::from_iter(others.iter().enumerate().map(of).chain([member("a", 1, json!({}))]));
-        let images = group(&members).unwrap().images;
-        let file = |id: &str| File(&members.iter().find(|one| one.id == id).unwrap().file_attributes);
-        for spare in images.iter().filter(|image| image.verdict() == Verdict::Spare) {
-            let (own, kept) = (file(&spare.id), file(&spare.kept_id));
-            prop_assert!(images.iter().any(|image| image.id == spare.kept_id && image.keep) && !kept.flag(MISSING));
-            prop_assert!(own.flag(MISSING) || kept.integer("quality") >= own.integer("quality"));
-            prop_assert!(kept.texts("keywords").len() >= own.texts("keywords").len());
+        let mut members = vec![member("a", 1, json!({}))];
+        for (index, (content_id, is_missing, has_keyword, decision)) in copies.into_iter().enumerate() {
+            let changes = json!({ "missing": is_missing, "keywords": has_keyword.then_some(["x"]) });
+            let mut copy = member(&index.to_string(), content_id, changes);
+            copy.state.decision = decision;
+            copy.state.stand_in = 1;
+            members.push(copy);
         }
+
+        let images = group(&members).images;
+        let file = |id: &str| File(&members.iter().find(|member| member.id == id).unwrap().file_attributes);
+        for redundant in images.iter().filter(|image| image.verdict() == Verdict::Spare) {
+            let copy = file(&redundant.id);
+            let kept = file(&redundant.kept_id);
+            prop_assert!(images.iter().any(|image| image.id == redundant.kept_id && image.keep));
+            prop_assert!(!kept.flag(MISSING));
+            prop_assert!(kept.integer("width") >= copy.integer("width"));
+            prop_assert!(kept.texts("keywords").len() >= copy.texts("keywords").len());
+        }
+
         members.reverse();
-        prop_assert_eq!(images, group(&members).unwrap().images);
+        prop_assert_eq!(images, group(&members).images);
     }
 }

@@ -17,7 +17,7 @@ use crate::home::PATIENCE;
 const SCENES: u64 = 3;
 const FILES: usize = 18;
 
-/// The versions of a scene: the original, an edit, and two that the original makes needless.
+/// The versions of a scene: the original, an edit, a re-saved copy and a downscaled one.
 fn versions(number: u64) -> Result<[bytes::Bytes; 4]> {
     let picture = scene(number);
     let small = resize(&picture, 200, 150, FilterType::Lanczos3);
@@ -65,7 +65,7 @@ impl World {
         Ok(())
     }
 
-    /// What must not be lost: for each scene, its edit, its best other version, and whether a file of it has the keyword.
+    /// What must not be lost: for each scene, each version that is not a downscaled copy of another one, and its keyword.
     fn treasures(&self, folder: &Path) -> Result<HashSet<String>> {
         let (all, mut found) = (content(folder)?, HashSet::new());
         let read = Vec::from_iter(all.keys().filter_map(|path| Some((path, std::fs::read(path).ok()?))));
@@ -81,7 +81,8 @@ impl World {
                     .map(|(path, _)| path)
             };
             let has = |version: &usize| files(*version).next().is_some();
-            let kept = [0, 2, 3].into_iter().find(has).into_iter().chain(Some(1).filter(has));
+            let is_valuable = |version: &usize| *version != 3 || !(has(&0) || has(&2));
+            let kept = (0..4).filter(has).filter(is_valuable);
             found.extend(kept.map(|version| format!("version {version} of {number}")));
             let is_tagged = (0..4)
                 .flat_map(files)

@@ -6,6 +6,7 @@
 mod bare;
 mod decoder;
 mod end_marker;
+mod quality;
 mod read;
 mod restarts;
 
@@ -13,6 +14,7 @@ pub use bare::strip_metadata;
 pub(crate) use decoder::JpegDecoder;
 pub(crate) use end_marker::End;
 use end_marker::Scans;
+use quality::LumaSteps;
 
 /// Size of a coefficient in bytes. The decoder may keep one per pixel and component until the last scan.
 const COEFFICIENT_BYTES: u64 = 2;
@@ -88,9 +90,10 @@ pub(crate) fn size(jpeg: &[u8]) -> Option<(u32, u32)> {
         .filter(|(width, height)| *width > 0 && *height > 0)
 }
 
-/// The quantisation steps of the lowest frequencies, from the table that the luma has in all usual files.
-pub(crate) fn luma_steps(jpeg: &[u8]) -> Option<omma_forensics::Steps> {
-    Header::of(jpeg)?.0.luma_steps
+/// Estimates the quality from 1 to 100 with which a JPEG was written. Returns `None` if its header cannot be read.
+pub(crate) fn estimate_quality(jpeg: &[u8]) -> Option<u8> {
+    let (header, ..) = Header::of(jpeg)?;
+    header.luma_steps.as_ref().map(quality::estimate)
 }
 
 /// A JPEG that claims to have only its first `rows`, so that a decoder ends there.
@@ -115,7 +118,7 @@ struct Header {
     size: (u32, u32),
     /// Bytes from the frame's height to the end of the file.
     behind_height: usize,
-    luma_steps: Option<omma_forensics::Steps>,
+    luma_steps: Option<LumaSteps>,
 }
 
 impl Header {
@@ -155,7 +158,7 @@ impl Header {
 }
 
 /// The first steps of the table 0 in a segment of quantisation tables.
-fn first_table(mut tables: &[u8]) -> Option<omma_forensics::Steps> {
+fn first_table(mut tables: &[u8]) -> Option<LumaSteps> {
     loop {
         let (kind, rest) = tables.split_first()?;
         let width = 1 + usize::from(kind >> 4 != 0);

@@ -6,7 +6,7 @@ use jxl_oxide::{AuxBoxData, EnumColourEncoding, JxlImage, PixelFormat, Rendering
 use crate::colours::{SrgbConversion, cmyk_to_srgb};
 use crate::decode::{Decode, Decoded, TRUNCATED, area, opaque};
 use crate::error::{DecodeError, damaged, unreadable, unsupported};
-use crate::facts::read_xmp;
+use crate::facts::parse_xmp;
 use crate::format::Format;
 
 /// Memory per pixel, in bytes: the decoder keeps several planes of floats.
@@ -57,7 +57,7 @@ impl Decode<'_> {
             _ => None,
         };
         // It may be compressed, so that a search of the file's bytes would miss it.
-        let mut facts = read_xmp(image.aux_boxes().first_xml().unwrap_or(&[]));
+        let mut facts = parse_xmp(image.aux_boxes().first_xml().unwrap_or(&[]));
         facts.retain(|name, _| exif.is_none() || ["keywords", "rating", "title", "caption"].contains(&name.as_str()));
         let colours = SrgbConversion::of(&profile, format.is_grayscale());
         let decoded = Decoded {

@@ -6,9 +6,9 @@ use std::io::Read;
 use crate::colours::MAX_PROFILE_BYTES;
 
 /// Bytes of the signature, before the first chunk.
-const SIGNATURE_BYTES: usize = 8;
+pub(crate) const SIGNATURE_BYTES: usize = 8;
 /// Bytes of a chunk beside its data: length, type and checksum.
-const CHUNK_OVERHEAD: usize = 12;
+pub(crate) const CHUNK_OVERHEAD: usize = 12;
 /// The final chunk, which some programs omit. It has no data, so its checksum is always the same.
 const FINAL_CHUNK: &[u8] = b"\0\0\0\0IEND\xAE\x42\x60\x82";
 const UNWANTED: [&[u8]; 4] = [b"iCCP", b"zTXt", b"iTXt", b"tEXt"];

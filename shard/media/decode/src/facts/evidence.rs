@@ -1,161 +1,156 @@
-//! Collects what tells an original from its copies, which `omma_common::duplicates::Merits` weighs.
+//! Collects the measurements by which `omma_common::duplicates` decides whether a copy is redundant.
 
 use image::RgbImage;
 use image::metadata::Orientation;
 use memchr::memmem;
-use omma_forensics::{Compression, Steps, is_of_libjpeg, is_page_of_text, quality_of, spectrum, tint};
+use omma_forensics::{is_page_of_text, mean_color, spectrum};
 use omma_resize::{Pixels, read_part};
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::{Facts, named};
+use super::{Facts, digests, named};
 use crate::decode::{Decoded, WORKING_MEMORY, area};
 use crate::decoders::jpeg::{self, Markers};
 use crate::format::Format;
 
-/// 1 if the picture has the size that its camera has noted, and 0 if it has another.
+/// The name of the attribute that is 1 if the image has the size that its camera recorded, and 0 if it has another one.
 pub(super) const NATIVE: &str = "evidence.native";
-/// Rows that are read of a camera's own file. They cost little, and show whether it was saved again.
-const TOP_ROWS: u32 = 128;
-/// How the films begin that phones append to their photos.
-const FILMS: [&[u8]; 3] = [b"ftypmp4", b"ftypisom", b"ftypqt  "];
+/// The first bytes of the videos that phones append to motion photos, after the length of the box.
+const VIDEO_SIGNATURES: [&[u8]; 3] = [b"ftypmp4", b"ftypisom", b"ftypqt  "];
 
-/// `decoded`: not yet upright. `known`: what the metadata say.
-pub(crate) fn of(file: &[u8], format: Format, decoded: &Decoded, known: &Facts) -> Facts {
-    let steps = if format == Format::Jpeg {
-        jpeg::luma_steps(file)
-    } else {
-        None
-    };
-    let is_lossless = matches!(format, Format::Png | Format::Bmp | Format::Tiff);
-    let content = if format == Format::Jpeg {
-        &file[Markers::header_bytes(file)..]
-    } else {
-        decoded.pixels.as_raw()
+/// Measures a file. `decoded` is not rotated upright yet, and `metadata` is the result of [`super::read`].
+pub(crate) fn collect(file: &[u8], format: Format, decoded: &Decoded, metadata: &Facts) -> Facts {
+    let quality = match format {
+        Format::Jpeg => jpeg::estimate_quality(file),
+        Format::Png | Format::Bmp | Format::Tiff => Some(100),
+        _ => None,
     };
     let traits = traits(file, format, decoded);
+    let is_rotated = decoded.orientation != Orientation::NoTransforms;
+
+    let spectrum = match decoded.reduced {
+        None => spectrum(view(&decoded.pixels), center(decoded.pixels.dimensions())),
+        // Measuring would take a second decoding, and the recorded size already shows that the image was not upscaled.
+        Some(_) if metadata.get(NATIVE) == Some(&1.into()) => None,
+        Some((full_size, _)) => large_jpeg_spectrum(file, full_size),
+    };
+    let spectrum_hex = spectrum.map(|levels| format!("{:032x}", u128::from_be_bytes(levels)));
+
     let mut facts = named([
-        (
-            "quality",
-            steps
-                .map(|steps| quality_of(&steps))
-                .or(is_lossless.then_some(100))
-                .map(Into::into),
-        ),
+        ("quality", quality.map(Into::into)),
         ("traits", (!traits.is_empty()).then(|| traits.into())),
-        ("evidence.pixels", Some((xxh3_64(content) as i64).into())),
-        (
-            "evidence.own_steps",
-            steps.filter(|steps| !is_of_libjpeg(steps)).map(|_| 1.into()),
-        ),
-        ("evidence.tint", Some(tint_of(decoded).into())),
-        (
-            "evidence.upright",
-            (decoded.orientation != Orientation::NoTransforms).then(|| 1.into()),
-        ),
+        ("evidence.pixels", Some(pixel_hash(file, format, decoded).into())),
+        ("evidence.spectrum", spectrum_hex.map(Into::into)),
+        ("evidence.tint", Some(packed_mean_color(decoded).into())),
+        ("evidence.upright", is_rotated.then(|| 1.into())),
     ]);
-    let steps = steps.unwrap_or([1; 10]);
-    facts.extend(match decoded.reduced {
-        None => measures(view(&decoded.pixels), Some(centre(decoded.pixels.dimensions())), &steps),
-        Some((size, _)) => of_large_jpeg(file, size, known.get(NATIVE) == Some(&1.into()), &steps).unwrap_or_default(),
-    });
+    facts.extend(digests::digest_file(file, format));
     facts
 }
 
-/// What a file has beside the pixels that are compared.
-fn traits(file: &[u8], format: Format, decoded: &Decoded) -> Vec<&'static str> {
-    let (header, rest) = file.split_at(if format == Format::Jpeg {
-        Markers::header_bytes(file)
-    } else {
-        file.len().min(64)
-    });
-    let has = |bytes: &[u8], mark: &[u8]| memmem::find(bytes, mark).is_some();
-    let is_of_phone = matches!(format, Format::Jpeg | Format::Heic | Format::Avif);
-    let is_sequence =
-        is_of_phone && format != Format::Jpeg && [b"avis", b"msf1"].iter().any(|brand| has(header, *brand));
-    let found = [
-        ("animation", is_sequence),
-        (
-            "film",
-            is_of_phone
-                && memmem::find_iter(rest, b"ftyp").any(|at| FILMS.iter().any(|film| rest[at..].starts_with(film))),
-        ),
-        // A second view, a depth map or a gain map, by CIPA DC-007.
-        ("attachments", format == Format::Jpeg && has(header, b"MPF\0")),
-        ("text", is_page_of_text(view(&decoded.pixels))),
-    ];
-    decoded
-        .traits
-        .iter()
-        .copied()
-        .chain(found.into_iter().filter_map(|(name, is_so)| is_so.then_some(name)))
-        .collect()
-}
-
-/// Of a grid of pixels in sRGB, in one number.
-fn tint_of(Decoded { pixels, colours, .. }: &Decoded) -> i64 {
-    const GRID: u32 = 96;
-    let at = |n: u32, side: u32| (u64::from(2 * n + 1) * u64::from(side) / u64::from(2 * GRID)) as u32;
-    let mut grid = RgbImage::from_fn(GRID, GRID, |x, y| {
-        pixels[(at(x, pixels.width()), at(y, pixels.height()))]
-    });
-    colours.iter().for_each(|colours| colours.apply(&mut grid));
-    tint(&grid).iter().fold(0, |all, mean| all << 16 | i64::from(*mean))
-}
-
-pub(crate) fn view(pixels: &RgbImage) -> Pixels<'_> {
+/// Borrows the pixels of an image.
+pub(crate) fn view(image: &RgbImage) -> Pixels<'_> {
     Pixels {
-        width: pixels.width(),
-        height: pixels.height(),
-        bytes: pixels.as_raw(),
+        width: image.width(),
+        height: image.height(),
+        bytes: image.as_raw(),
     }
 }
 
-/// The middle half of each side, which shows the same in all copies, however they are turned or scaled.
-fn centre((width, height): (u32, u32)) -> [u32; 4] {
+/// Hashes the format and the pixels. A JPEG may have been decoded at a reduced size, so its compressed data is hashed instead.
+fn pixel_hash(file: &[u8], format: Format, decoded: &Decoded) -> i64 {
+    let content: &[u8] = match format {
+        Format::Jpeg => &file[Markers::header_bytes(file)..],
+        _ => decoded.pixels.as_raw(),
+    };
+    xxh3_64_with_seed(content, xxh3_64(format.name().as_bytes())) as i64
+}
+
+/// Returns the values of the attribute `traits`: what a file contains that a comparison of thumbnails does not cover.
+fn traits(file: &[u8], format: Format, decoded: &Decoded) -> Vec<&'static str> {
+    let header_length = if format == Format::Jpeg {
+        Markers::header_bytes(file)
+    } else {
+        file.len().min(64)
+    };
+    let (header, body) = file.split_at(header_length);
+    let header_contains = |marker: &[u8]| memmem::find(header, marker).is_some();
+    let is_heif = matches!(format, Format::Heic | Format::Avif);
+
+    let mut traits = decoded.traits.clone();
+    if is_heif && (header_contains(b"avis") || header_contains(b"msf1")) {
+        traits.push("animation");
+    }
+    if (is_heif || format == Format::Jpeg) && contains_video(body) {
+        traits.push("film");
+    }
+    // The Multi-Picture Format (CIPA DC-007) holds a second view, a depth map or a gain map.
+    if format == Format::Jpeg && header_contains(b"MPF\0") {
+        traits.push("attachments");
+    }
+    if is_page_of_text(view(&decoded.pixels)) {
+        traits.push("text");
+    }
+    traits
+}
+
+fn contains_video(bytes: &[u8]) -> bool {
+    let is_video = |offset: usize| {
+        VIDEO_SIGNATURES
+            .iter()
+            .any(|signature| bytes[offset..].starts_with(signature))
+    };
+    memmem::find_iter(bytes, b"ftyp").any(is_video)
+}
+
+/// Returns the four means of [`mean_color`] for a grid of sample pixels in sRGB, packed into one integer.
+fn packed_mean_color(decoded: &Decoded) -> i64 {
+    const GRID_SIDE: u32 = 96;
+    let image = &decoded.pixels;
+    let position = |cell: u32, side: u32| (u64::from(2 * cell + 1) * u64::from(side) / u64::from(2 * GRID_SIDE)) as u32;
+
+    let mut grid = RgbImage::from_fn(GRID_SIDE, GRID_SIDE, |x, y| {
+        image[(position(x, image.width()), position(y, image.height()))]
+    });
+    if let Some(conversion) = &decoded.colours {
+        conversion.apply(&mut grid);
+    }
+
+    mean_color(&grid)
+        .iter()
+        .fold(0, |packed, mean| packed << 16 | i64::from(*mean))
+}
+
+/// Returns the left, top, width and height of the central region, which shows the same content in rotated and scaled copies.
+fn center((width, height): (u32, u32)) -> [u32; 4] {
     [width / 4, height / 4, width / 2, height / 2]
 }
 
-fn measures(pixels: Pixels<'_>, centre: Option<[u32; 4]>, steps: &Steps) -> Facts {
-    let Compression {
-        earlier_quality,
-        ruled_out,
-        parities,
-        chroma_energy,
-    } = Compression::of(pixels, steps);
-    let levels = centre.and_then(|centre| spectrum(pixels, centre));
-    named([
-        ("evidence.earlier_quality", earlier_quality.map(Into::into)),
-        ("evidence.ruled_out", Some(ruled_out.into())),
-        ("evidence.parities", Some((parities as i64).into())),
-        ("evidence.chroma", Some(chroma_energy.into())),
-        (
-            "evidence.spectrum",
-            levels.map(|levels| format!("{:032x}", u128::from_be_bytes(levels)).into()),
-        ),
-    ])
-}
+/// Decodes the center of a JPEG at full size, and measures it. Returns `None` if that exceeds the decoder's working memory.
+fn large_jpeg_spectrum(file: &[u8], size: (u32, u32)) -> Option<[u8; 16]> {
+    let [left, top, width, height] = center(size);
+    let decoded_size = (size.0, top + height);
+    if 4 * area(decoded_size) + Markers::of(file).extra_bytes(decoded_size) > WORKING_MEMORY {
+        return None;
+    }
 
-/// Measures a part of a JPEG that was decoded at a reduced size. `None` if that would take more than a decoder's working memory.
-fn of_large_jpeg(file: &[u8], size: (u32, u32), is_native: bool, steps: &Steps) -> Option<Facts> {
-    let ([left, top, width, height], markers) = (centre(size), Markers::of(file));
-    let memory = |rows: u32| 4 * area((size.0, rows)) + markers.extra_bytes((size.0, rows));
-    let has_centre = !is_native && memory(top + height) <= WORKING_MEMORY;
-    // The part begins at a corner of the blocks.
-    let (aside, above) = (left % 32, top % 32);
-    let part = if has_centre {
-        [left - aside, top - above, width + aside, height + above]
-    } else {
-        [0, 0, size.0, TOP_ROWS]
+    // The decoded region must begin at a multiple of 32 pixels.
+    let left_margin = left % 32;
+    let top_margin = top % 32;
+    let region = [
+        left - left_margin,
+        top - top_margin,
+        width + left_margin,
+        height + top_margin,
+    ];
+    let (region_size, bytes) = read_part(&jpeg::top(file, top + height)?, region)?;
+    if region_size != (region[2], region[3]) {
+        return None;
+    }
+
+    let image = Pixels {
+        width: region_size.0,
+        height: region_size.1,
+        bytes: &bytes,
     };
-    let rows = Some(part[1] + part[3]).filter(|rows| memory(*rows) <= WORKING_MEMORY)?;
-    let ((w, h), bytes) = read_part(&jpeg::top(file, rows)?, part).filter(|(read, _)| *read == (part[2], part[3]))?;
-    Some(measures(
-        Pixels {
-            width: w,
-            height: h,
-            bytes: &bytes,
-        },
-        has_centre.then_some([aside, above, width, height]),
-        steps,
-    ))
+    spectrum(image, [left_margin, top_margin, width, height])
 }

@@ -1,6 +1,6 @@
 //! Reads Exif data, which have the form of a TIFF. CIPA DC-008.
 
-use super::{Facts, MAX_TEXT_BYTES, Notes, camera, decoded, degrees, named, place, taken, time};
+use super::{Facts, MAX_TEXT_BYTES, camera, decoded, degrees, named, place, taken, time};
 use crate::decoders::raw::canon_directory;
 use crate::decoders::tiff_directory::{Directory, Tiff};
 
@@ -8,8 +8,8 @@ const DESCRIPTION: u16 = 270;
 const MAKE: u16 = 271;
 const MODEL: u16 = 272;
 const SOFTWARE: u16 = 305;
-const EXIF_DIRECTORY: u16 = 0x8769;
-const GPS_DIRECTORY: u16 = 0x8825;
+pub(super) const EXIF_DIRECTORY: u16 = 0x8769;
+pub(super) const GPS_DIRECTORY: u16 = 0x8825;
 /// When the picture was taken, and when it was digitised; each with the tag of its fraction of a second.
 const TIMES: [(u16, u16); 2] = [(0x9003, 0x9291), (0x9004, 0x9292)];
 /// The time, the aperture, and the bias.
@@ -20,14 +20,6 @@ const SIDES: [u16; 2] = [0xA002, 0xA003];
 /// The title, the comment and the keywords of Windows, and its rating.
 const WINDOWS: [u16; 3] = [0x9C9B, 0x9C9C, 0x9C9E];
 const RATING: u16 = 0x4746;
-/// What else people write, in either directory. A comment begins with eight bytes that name its encoding.
-const WRITTEN: [(&str, u16, usize); 5] = [
-    ("artist", 315, 0),
-    ("copyright", 33432, 0),
-    ("comment", 0x9286, 8),
-    ("author", 0x9C9D, 0),
-    ("subject", 0x9C9F, 0),
-];
 /// Each has its direction in the tag before it.
 const LATITUDE: u16 = 2;
 const LONGITUDE: u16 = 4;
@@ -102,7 +94,7 @@ fn exposure(exif: Directory<'_>) -> Option<String> {
 
 /// What people have written.
 pub(super) fn words(file: &[u8]) -> Facts {
-    let [Some(first), exif, _] = directories(file) else {
+    let [Some(first), ..] = directories(file) else {
         return Facts::new();
     };
     let [title, comment, keywords] = WINDOWS.map(|tag| {
@@ -125,40 +117,7 @@ pub(super) fn words(file: &[u8]) -> Facts {
         "rating",
         first.number(RATING).filter(|stars| *stars <= 5).map(Into::into),
     )]));
-    let mut notes = Notes::default();
-    for (name, tag, start) in WRITTEN {
-        let text = first
-            .bytes(tag)
-            .or_else(|| exif?.bytes(tag))
-            .and_then(|bytes| bytes.get(start..))
-            .unwrap_or_default();
-        let letters = Vec::from_iter(text.iter().copied().filter(|byte| *byte > b' '));
-        Some(letters)
-            .iter()
-            .filter(|letters| !letters.is_empty())
-            .for_each(|letters| notes.add(name, letters));
-    }
-    facts.extend(notes.into_facts());
     facts
-}
-
-/// The private tags of a TIFF, such as the layers of Photoshop or the position of a map.
-pub(super) fn private_tags(tiff: &[u8]) -> Facts {
-    /// IPTC, the resources of Photoshop, the colour profile, and pointers.
-    const NO_NOTES: [u16; 5] = [33723, 34377, 34675, EXIF_DIRECTORY, GPS_DIRECTORY];
-    let (first, mut notes) = (directories(tiff)[0], Notes::default());
-    for tag in first
-        .iter()
-        .flat_map(Directory::tags)
-        .filter(|tag| *tag >= 1 << 15 && !NO_NOTES.contains(tag))
-        .take(32)
-    {
-        notes.add(
-            &format!("TIFF tag {tag}"),
-            first.and_then(|first| first.bytes(tag)).unwrap_or_default(),
-        );
-    }
-    notes.into_facts()
 }
 
 fn text<'a>(directory: Option<Directory<'a>>, tag: u16) -> Option<&'a str> {

@@ -1,14 +1,12 @@
 //! Reads keywords, title, caption and time from the record that press agencies, archives and Picasa write. IPTC IIM 4.2.
 
-use super::{Facts, Notes, decoded, taken, time, words};
+use super::{Facts, decoded, taken, time, words};
 
 const TITLE: u8 = 5;
 const KEYWORD: u8 = 25;
 const CAPTION: u8 = 120;
 /// The day and the time of taking, and those of digitising.
 const TIMES: [(u8, u8); 2] = [(55, 60), (62, 63)];
-/// Those that are read here, the record's version, and the program that wrote it.
-const NO_NOTES: [u8; 10] = [TITLE, KEYWORD, CAPTION, 55, 60, 62, 63, 0, 65, 70];
 const MAX_DATA_SETS: usize = 1024;
 
 /// The record among the resources of Photoshop somewhere in `bytes`.
@@ -48,11 +46,6 @@ pub(super) fn read(mut record: &[u8]) -> Facts {
     });
     let mut facts = words(all(TITLE).next(), all(CAPTION).next(), all(KEYWORD));
     facts.extend(taken(taking, creating));
-    let mut notes = Notes::default();
-    sets.iter()
-        .filter(|(tag, text)| !NO_NOTES.contains(tag) && !text.trim().is_empty())
-        .for_each(|(_, text)| notes.add("IPTC", text.as_bytes()));
-    facts.extend(notes.into_facts());
     facts
 }
 

@@ -1,41 +1,53 @@
-//! Remembers that a file has metadata which Omma does not read, such as the names of people, so that no copy goes that alone has them.
+//! Accumulates digests of metadata under names that users can recognize.
 
 use std::collections::BTreeMap;
 
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::{Facts, named};
 
-/// The name of the list in a file's facts. Each item is a name, `=`, and a digest of the values.
+/// The name of the attribute that lists the digests. Each item has the form `NAME=DIGEST`.
 pub const NOTES: &str = "evidence.notes";
-/// Further names share one item, so that the list is never cut.
+/// The name for metadata that has no name of its own.
+pub(super) const OTHER: &str = "other_metadata";
+/// The name for GPS data. Collections that keep no locations drop the digests with this name.
+pub(super) const PLACE: &str = "place";
+
+/// Further names share the item [`OTHER`], so that the list always fits into an attribute.
 const MAX_NAMES: usize = 16;
 const MAX_NAME_BYTES: usize = 32;
 
-/// Digests of values by their names.
+/// Digests of metadata by name. A digest does not depend on the order in which its values were added.
 #[derive(Debug, Default)]
 pub struct Notes(BTreeMap<String, u64>);
 
 impl Notes {
-    /// The order of the values does not count.
+    /// Adds `value` to the digest called `name`.
     pub fn add(&mut self, name: &str, value: &[u8]) {
-        let name = &name[..name.floor_char_boundary(MAX_NAME_BYTES)];
-        let name = if self.0.len() < MAX_NAMES || self.0.contains_key(name) {
-            name
-        } else {
-            "metadata"
-        };
-        let digest = self.0.entry(name.to_owned()).or_default();
-        *digest = digest.wrapping_add(xxh3_64(value));
+        self.add_field(name, name.as_bytes(), value);
     }
 
-    /// Empty if there are none.
-    pub fn into_facts(self) -> Facts {
-        let items = Vec::from_iter(
-            self.0
-                .iter()
-                .map(|(name, digest)| format!("{name}={:08x}", *digest as u32)),
-        );
-        named([(NOTES, (!items.is_empty()).then(|| items.into()))])
+    /// Adds the field `key` with this `value` to the digest called `name`.
+    pub(super) fn add_field(&mut self, name: &str, key: &[u8], value: &[u8]) {
+        let name = &name[..name.floor_char_boundary(MAX_NAME_BYTES)];
+        let has_room = self.0.len() < MAX_NAMES || self.0.contains_key(name) || name == PLACE;
+        let name = if has_room { name } else { OTHER };
+
+        let digest = self.0.entry(name.to_owned()).or_default();
+        *digest = digest.wrapping_add(xxh3_64_with_seed(value, xxh3_64(key)));
     }
+
+    /// Returns the attribute [`NOTES`], or nothing if no value was added.
+    pub fn into_facts(self) -> Facts {
+        to_facts([self])
+    }
+}
+
+/// Lists the digests of several sources in one attribute [`NOTES`].
+pub(super) fn to_facts(sources: impl IntoIterator<Item = Notes>) -> Facts {
+    let digests = sources.into_iter().flat_map(|notes| notes.0);
+    let items: Vec<String> = digests
+        .map(|(name, digest)| format!("{name}={:08x}", digest as u32))
+        .collect();
+    named([(NOTES, (!items.is_empty()).then(|| items.into()))])
 }

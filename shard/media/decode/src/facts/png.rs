@@ -2,7 +2,6 @@
 
 use std::io::Read;
 
-use super::{Facts, Notes};
 use crate::decoders::png::chunks;
 
 /// Most texts that are unpacked, and most bytes of each.
@@ -29,28 +28,6 @@ pub(super) fn unpacked(png: &[u8]) -> Vec<u8> {
         .filter_map(of)
         .flatten()
         .collect()
-}
-
-/// The other texts, such as the author, or the prompt of a generated picture.
-pub(super) fn notes(png: &[u8]) -> Facts {
-    const NO_NOTES: [&[u8]; 7] = [
-        b"XML:",
-        DUMP,
-        b"Software",
-        b"Creation Time",
-        b"date:",
-        b"exif:",
-        b"Thumb::",
-    ];
-    let (texts, mut notes) = (chunks(png).filter(|(kind, _)| kind.ends_with(b"Xt")), Notes::default());
-    for (kind, data) in texts
-        .filter(|(_, data)| !NO_NOTES.iter().any(|start| data.starts_with(start)))
-        .take(MAX_TEXTS)
-    {
-        let name = data.split(|byte| *byte == 0).next().unwrap_or_default();
-        notes.add(&String::from_utf8_lossy(name), &text(kind, data).unwrap_or_default());
-    }
-    notes.into_facts()
 }
 
 /// The text of that name, if it has the form of Exif or of RFC 3339.

@@ -7,7 +7,7 @@ use quick_xml::Reader;
 use quick_xml::escape::unescape;
 use quick_xml::events::Event;
 
-use super::{Facts, MAX_TEXT_BYTES, Notes, camera, degrees, named, place, taken, time, words};
+use super::{Facts, MAX_TEXT_BYTES, Notes, camera, degrees, digests, named, place, taken, time, words};
 
 const TAKEN: [&str; 2] = ["exif:DateTimeOriginal", "photoshop:DateCreated"];
 const CREATED: [&str; 3] = ["xmp:CreateDate", "xap:CreateDate", "exif:DateTimeDigitized"];
@@ -17,55 +17,27 @@ const HIERARCHIES: [(&str, char); 3] = [
     ("lr:hierarchicalSubject", '|'),
     ("MicrosoftPhoto:LastKeywordXMP", '/'),
 ];
-/// Beginnings of the names of properties that are read here, or that say nothing which anybody would miss.
-const NO_NOTES: [&str; 30] = [
-    "xmlns",
-    "xml:",
-    "rdf:",
-    "x:",
-    "xmpMM:",
-    "xapMM:",
-    "stEvt:",
-    "stRef:",
-    "xmpNote:",
-    "xmpGImg:",
-    "tiff:",
-    "exif:",
-    "exifEX:",
-    "aux:",
-    "xap:",
-    "xmp:Create",
-    "xmp:Creator",
-    "xmp:M",
-    "xmp:Rating",
-    "dc:format",
-    "dc:subject",
-    "dc:title",
-    "dc:description",
-    "photoshop:Date",
-    "photoshop:ColorMode",
-    "photoshop:ICC",
-    "photoshop:Legacy",
-    "photoshop:Sidecar",
-    "photoshop:Embedded",
-    "MicrosoftPhoto:",
-];
-/// Prefixes whose many properties are one thing: the settings for developing, or regions such as faces.
-const WHOLES: [&str; 6] = ["crs", "darktable", "mwg-rs", "stArea", "stDim", "MPReg"];
 const MAX_PACKETS: usize = 16;
 const MAX_ITEMS: usize = 1024;
 
-/// Reads the XMP packets that are somewhere in `bytes`. Of several, the first one wins. Damaged parts are ignored.
-pub fn read_xmp(bytes: &[u8]) -> Facts {
-    let (mut values, mut keywords, mut notes) = (HashMap::new(), Vec::new(), Notes::default());
+/// Reads an XMP sidecar file: its searchable values, and the digests of all its properties under [`super::NOTES`].
+pub fn read_xmp(sidecar: &[u8]) -> Facts {
+    let mut notes = Notes::default();
+    digests::xmp::add_packet(&mut notes, sidecar);
+
+    let mut facts = parse_xmp(sidecar);
+    facts.extend(notes.into_facts());
+    facts
+}
+
+/// Parses the searchable values of all XMP packets in `bytes`. The first value of a property wins, and damaged parts are ignored.
+pub(crate) fn parse_xmp(bytes: &[u8]) -> Facts {
+    let mut values = HashMap::new();
+    let mut keywords = Vec::new();
     for start in memmem::find_iter(bytes, b"<rdf:RDF").take(MAX_PACKETS) {
         let packet = &bytes[start..];
         let packet = &packet[..memmem::find(packet, b"</rdf:RDF>").unwrap_or(packet.len())];
         each_property(&String::from_utf8_lossy(packet), |name, value| {
-            if name == "exif:UserComment" || !NO_NOTES.iter().any(|start| name.starts_with(start)) {
-                let whole = WHOLES.iter().find(|prefix| name.starts_with(**prefix));
-                notes.add(whole.unwrap_or(&name), format!("{name}={value}").as_bytes());
-            }
             match HIERARCHIES.iter().find(|(list, _)| *list == name) {
                 _ if keywords.len().max(values.len()) >= MAX_ITEMS => {}
                 Some((_, separator)) => keywords.extend(value.rsplit(*separator).next().map(str::to_owned)),
@@ -108,7 +80,6 @@ pub fn read_xmp(bytes: &[u8]) -> Facts {
     let first = |names: &[&str]| names.iter().find_map(|name| time(get(name)?));
     facts.extend(taken(first(&TAKEN), first(&CREATED)));
     facts.extend(words(long("dc:title"), long("dc:description"), keywords));
-    facts.extend(notes.into_facts());
     facts.extend(place(angle("exif:GPSLatitude"), angle("exif:GPSLongitude")));
     facts
 }
@@ -172,7 +143,7 @@ mod tests {
         let expected = json!({ "rating": 4, "taken": "2020-02-03T04:05:06Z", "keywords": ["cat", "Tom & Jerry"],
             "taken_source": "created", "title": "No keyword", "has_place": true,
             "place.latitude": -48.5, "place.longitude": 11.25 });
-        assert_eq!(json!(read_xmp(packet)), expected);
+        assert_eq!(json!(parse_xmp(packet)), expected);
         (0..packet.len()).for_each(|end| drop(read_xmp(&packet[..end])));
     }
 
@@ -182,12 +153,6 @@ mod tests {
             exif:GPSLongitudeRef="W"><lr:hierarchicalSubject><rdf:li>Places|New York</rdf:li></lr:hierarchicalSubject>"#;
         let expected =
             json!({ "keywords": ["New York"], "has_place": true, "place.latitude": 40.75, "place.longitude": -73.5 });
-        let mut facts = read_xmp(packet);
-        assert!(
-            facts
-                .remove(crate::NOTES)
-                .is_some_and(|notes| notes[0].as_str().unwrap().starts_with("lr:hierarchicalSubject="))
-        );
-        assert_eq!(json!(facts), expected);
+        assert_eq!(json!(parse_xmp(packet)), expected);
     }
 }

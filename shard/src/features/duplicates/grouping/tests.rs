@@ -30,8 +30,8 @@ fn image(id: usize, place: u8, pixels: u64, linked: impl Iterator<Item = u8>) ->
         identity: [place; 16],
         ..Entry::default()
     };
-    entry.merits.is_sound = true;
-    (entry.merits.pixels, entry.matches) = (
+    entry.quality.is_intact = true;
+    (entry.quality.pixels, entry.matches) = (
         pixels,
         Matches {
             matches: linked.map(found).collect(),

@@ -1,0 +1,129 @@
+//! Decides whether one file makes the pixels of another one redundant.
+//!
+//! That is the case only if both have the same pixels, or if the other file is clearly a downscaled copy. Of two different
+//! encodings of the same size, neither is redundant. Quality settings, file sizes and formats do not reveal which one is the
+//! original, because a copy can be re-saved at any quality, and the original may itself have been compressed twice.
+
+mod detail;
+#[cfg(test)]
+mod tests;
+
+use omma_proto::v1::KeepReason;
+
+use self::detail::Detail;
+use super::File;
+use crate::file_attributes::{Attributes, MISSING};
+
+/// The JPEG quality that is assumed for lossy formats that do not record one.
+const ASSUMED_QUALITY: u8 = 60;
+
+/// The properties of a file that decide which of several copies to keep.
+///
+/// The derived order is only a preference for sorting: greater is better, and earlier fields count first. It never makes a file
+/// redundant; see [`FileQuality::replaces`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FileQuality {
+    /// The file is neither missing nor damaged.
+    pub is_intact: bool,
+    /// The image is not a page of a document or a frame of a video.
+    pub is_whole_file: bool,
+    /// Width times height, or 0 if unknown.
+    pub pixels: u64,
+    /// The file records a capture time or a camera.
+    pub has_camera_data: bool,
+    /// The file does not name an image editor.
+    pub is_unedited: bool,
+    /// The file has an orientation tag. Programs that rotate the pixels remove it.
+    pub has_orientation: bool,
+    /// The JPEG quality from 1 to 100. It is 100 for lossless formats, and `None` for other lossy formats.
+    pub jpeg_quality: Option<u8>,
+    /// A hash of the format and the pixels.
+    pixel_hash: Option<i64>,
+    detail: Detail,
+    /// The four means of `omma_forensics::mean_color`, 16 bits each.
+    mean_color: Option<i64>,
+}
+
+impl FileQuality {
+    /// Reads the quality of the image `id` from its file attributes.
+    pub fn new(id: &str, attributes: &Attributes) -> Self {
+        let file = File(attributes);
+        let side = |name| file.integer(name).map_or(0, i64::unsigned_abs);
+        let is_video_frame = id.contains("#t=");
+
+        Self {
+            is_intact: !file.flag(MISSING) && !file.has("damage"),
+            is_whole_file: file.integer("page").is_none() && !is_video_frame,
+            pixels: side("width").saturating_mul(side("height")),
+            has_camera_data: file.has_date() || file.text("camera").is_some(),
+            is_unedited: !file.names_editor(),
+            has_orientation: file.integer("evidence.upright").is_some(),
+            jpeg_quality: file.integer("quality").and_then(|quality| quality.try_into().ok()),
+            pixel_hash: file.integer("evidence.pixels"),
+            detail: Detail::from_file(file),
+            mean_color: file.integer("evidence.tint"),
+        }
+    }
+
+    /// Whether this file makes the pixels of `copy` redundant. The caller must have verified that both show the same image.
+    pub fn replaces(&self, copy: &Self) -> bool {
+        self.has_same_pixels(copy) || self.advantage_over(copy) == Some(KeepReason::MorePixels)
+    }
+
+    /// Whether both files have the same format and pixels, so that they can differ only in their metadata.
+    pub fn has_same_pixels(&self, other: &Self) -> bool {
+        self.pixel_hash.is_some()
+            && self.pixel_hash == other.pixel_hash
+            && self.pixels == other.pixels
+            && self.jpeg_quality == other.jpeg_quality
+            // The same stored values show different colors under different color profiles.
+            && self.mean_color == other.mean_color
+    }
+
+    /// Returns why this file is preferred to `other`, which shows the same image, or `None` if there is no clear reason.
+    ///
+    /// Only [`KeepReason::MorePixels`] makes `other` redundant. The other reasons choose which file to suggest in a review.
+    pub fn advantage_over(&self, other: &Self) -> Option<KeepReason> {
+        if self.is_intact != other.is_intact {
+            return self.is_intact.then_some(KeepReason::NotDamaged);
+        }
+        if [self, other]
+            .iter()
+            .any(|file| file.pixels == 0 || file.pixel_hash.is_none())
+        {
+            return None;
+        }
+
+        let scale = (self.pixels as f32 / other.pixels as f32).sqrt();
+        if self.pixels > other.pixels && self.detail.is_source_of(&other.detail, scale) {
+            Some(KeepReason::MorePixels)
+        } else if self.pixels < other.pixels && other.detail.is_upscaled_from(&self.detail, 1.0 / scale) {
+            Some(KeepReason::NotEnlarged)
+        } else {
+            None
+        }
+    }
+
+    /// Whether the mean colors of both files differ by more than compression explains.
+    ///
+    /// This detects changes of brightness, white balance and saturation that are too slight for the comparison of thumbnails.
+    pub fn has_different_colors(&self, other: &Self) -> bool {
+        let (Some(left), Some(right)) = (self.mean_color, other.mean_color) else {
+            return false;
+        };
+        let [left_rgb @ .., left_saturation] = unpack_means(left);
+        let [right_rgb @ .., right_saturation] = unpack_means(right);
+
+        let quality = |file: &Self| file.jpeg_quality.unwrap_or(ASSUMED_QUALITY).max(1);
+        let tolerance = 1.0 + 75.0 / f32::from(quality(self).min(quality(other)));
+        let saturation_tolerance = tolerance + 0.06 * left_saturation.max(right_saturation);
+
+        let channel_differs = (0..3).any(|channel| (left_rgb[channel] - right_rgb[channel]).abs() > tolerance);
+        channel_differs || (left_saturation - right_saturation).abs() > saturation_tolerance
+    }
+}
+
+/// Unpacks the means of red, green, blue and saturation into levels from 0 to 255.
+fn unpack_means(packed: i64) -> [f32; 4] {
+    [48, 32, 16, 0].map(|shift| f32::from((packed >> shift) as u16) / 64.0)
+}

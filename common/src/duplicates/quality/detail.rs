@@ -1,0 +1,87 @@
+//! Estimates from the power spectra of two copies whether the smaller one was downscaled, or the larger one upscaled.
+
+use super::File;
+
+/// The smallest ratio of the widths at which a copy can count as downscaled. Below it, the spectra of downscaled and upscaled
+/// copies overlap.
+const MIN_SCALE: f32 = 1.2;
+/// From this score on, in decibels, the larger image counts as the source of the smaller one.
+const MIN_SOURCE_SCORE: f32 = 0.0;
+/// Up to this score, in decibels, the larger image counts as upscaled.
+const MAX_UPSCALED_SCORE: f32 = -1.6;
+/// The weight in the score of the frequencies that only the larger image can show.
+const EXTRA_BAND_WEIGHT: f32 = 0.25;
+
+/// The power at 1 to 16 cycles per 32 pixels, in units of 0.5 dB. See `omma_forensics::spectrum`.
+type Spectrum = [u8; 16];
+
+/// What is known about the fine detail of an image.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Detail {
+    /// The image has the size that its camera recorded in the Exif data.
+    has_camera_size: bool,
+    /// Absent for tiny images, and for large JPEGs that are too expensive to measure.
+    spectrum: Option<Spectrum>,
+}
+
+impl Detail {
+    pub(super) fn from_file(file: File<'_>) -> Self {
+        let spectrum = file
+            .text("evidence.spectrum")
+            .and_then(|hex| u128::from_str_radix(hex, 16).ok());
+
+        Self {
+            has_camera_size: file.integer("evidence.native") == Some(1),
+            spectrum: spectrum.map(u128::to_be_bytes),
+        }
+    }
+
+    /// Whether all evidence says that `smaller` was downscaled from this image, which is `scale` times as wide.
+    pub(super) fn is_source_of(&self, smaller: &Self, scale: f32) -> bool {
+        if scale < MIN_SCALE || (smaller.has_camera_size && !self.has_camera_size) {
+            return false;
+        }
+
+        match self.score(smaller, scale) {
+            Some(score) => score >= MIN_SOURCE_SCORE,
+            None => self.has_camera_size && !smaller.has_camera_size,
+        }
+    }
+
+    /// Whether this image was probably upscaled from `smaller`, by the factor `scale`.
+    pub(super) fn is_upscaled_from(&self, smaller: &Self, scale: f32) -> bool {
+        match self.score(smaller, scale) {
+            Some(score) => score <= MAX_UPSCALED_SCORE,
+            None => smaller.has_camera_size && !self.has_camera_size,
+        }
+    }
+
+    /// Returns how much more fine detail this image has than `smaller`, in decibels, or `None` if a spectrum is unknown.
+    fn score(&self, smaller: &Self, scale: f32) -> Option<f32> {
+        let large = self.spectrum?;
+        let small = smaller.spectrum?;
+        // The same detail has `scale` times fewer cycles per pixel in the larger image.
+        let in_large = |cycles: [f32; 3]| mean_power(&large, cycles.map(|cycles| cycles / scale));
+
+        // Resampling weakens the finest detail that both sizes can show, so the derived image has less of it.
+        let finest_shared = [12.0, 14.0, 16.0];
+        let shared_band = in_large(finest_shared) + 10.0 * scale.log10() - mean_power(&small, finest_shared);
+
+        // Just above those frequencies, an upscaled image has no more than the compression noise in its own finest band.
+        let extra_band = in_large([17.6, 19.2, 20.8]) - mean_power(&large, [13.0, 14.5, 16.0]);
+
+        Some(shared_band + EXTRA_BAND_WEIGHT * extra_band)
+    }
+}
+
+/// Returns the mean power in decibels at three frequencies, which are given in cycles per 32 pixels.
+fn mean_power(spectrum: &Spectrum, frequencies: [f32; 3]) -> f32 {
+    let decibels = |index: usize| f32::from(spectrum[index.min(spectrum.len() - 1)]) / 2.0;
+    let interpolate = |cycles: f32| {
+        let position = cycles.clamp(3.0, 16.0) - 1.0;
+        let index = position as usize;
+        decibels(index) * (1.0 - position.fract()) + decibels(index + 1) * position.fract()
+    };
+
+    frequencies.into_iter().map(interpolate).sum::<f32>() / 3.0
+}

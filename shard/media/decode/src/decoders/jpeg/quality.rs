@@ -1,0 +1,46 @@
+//! Estimates the quality setting of a JPEG from its quantization table.
+
+/// The quantization steps of the ten lowest frequencies of the luma, in zigzag order.
+pub(super) type LumaSteps = [u16; 10];
+
+/// The steps at quality 50 (ITU-T T.81, table K.1).
+const STANDARD_STEPS: LumaSteps = [16, 11, 12, 14, 12, 10, 16, 14, 13, 14];
+
+/// Returns the quality from 1 to 100 at which libjpeg's steps are closest to `steps`.
+pub(super) fn estimate(steps: &LumaSteps) -> u8 {
+    let distance = |quality: &u8| -> u32 {
+        let pairs = libjpeg_steps(*quality).into_iter().zip(steps);
+        pairs
+            .map(|(expected, actual)| u32::from(expected.abs_diff(*actual)))
+            .sum()
+    };
+    (1..=100).rev().min_by_key(distance).unwrap_or(100)
+}
+
+fn libjpeg_steps(quality: u8) -> LumaSteps {
+    let quality = u32::from(quality);
+    let percent = if quality < 50 {
+        5000 / quality
+    } else {
+        200 - 2 * quality
+    };
+    STANDARD_STEPS.map(|step| ((u32::from(step) * percent + 50) / 100).clamp(1, 255) as u16)
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_resize::{Pixels, jpeg};
+
+    #[test]
+    fn the_quality_of_an_encoded_file_is_recovered() {
+        let image = Pixels {
+            width: 1,
+            height: 1,
+            bytes: &[0; 3],
+        };
+        for quality in [13, 50, 75, 90] {
+            let file = jpeg(image, quality).unwrap();
+            assert_eq!(crate::decoders::jpeg::estimate_quality(&file), Some(quality));
+        }
+    }
+}

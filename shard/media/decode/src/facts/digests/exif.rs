@@ -1,0 +1,79 @@
+//! Digests the tags of an Exif block or a TIFF (CIPA DC-008, TIFF 6.0).
+
+use super::{Digests, xmp};
+use crate::decoders::tiff_directory::{Directory, Tiff};
+use crate::facts::XMP;
+use crate::facts::exif::{EXIF_DIRECTORY, GPS_DIRECTORY};
+use crate::facts::notes::PLACE;
+
+/// Looking up a tag takes linear time, so a block with a larger directory is digested as a whole.
+const MAX_TAGS: usize = 256;
+
+/// Adds each tag of `block` to the digests. Returns `None` if a part of the block cannot be read.
+pub(super) fn add_tags(digests: &mut Digests, block: &[u8]) -> Option<()> {
+    if !block.starts_with(b"II*\0") && !block.starts_with(b"MM\0*") {
+        return None;
+    }
+    // The directories after the first one describe the thumbnail or further pages.
+    let root = *Tiff::of(block)?.directories().first()?;
+
+    add_directory(digests, root, digest_name)?;
+    for tag in root.tags() {
+        match tag {
+            EXIF_DIRECTORY => add_directory(digests, root.below(tag)?, digest_name)?,
+            GPS_DIRECTORY => add_directory(digests, root.below(tag)?, |_| PLACE)?,
+            _ => {}
+        }
+    }
+    Some(())
+}
+
+fn add_directory(digests: &mut Digests, directory: Directory<'_>, name: fn(u16) -> &'static str) -> Option<()> {
+    let mut seen = Vec::new();
+    for tag in directory.tags() {
+        if seen.len() == MAX_TAGS || seen.contains(&tag) {
+            return None;
+        }
+        seen.push(tag);
+
+        if tag == XMP {
+            xmp::add_packet(&mut digests.xmp, directory.bytes(tag)?);
+        } else if !describes_encoding(tag) {
+            digests
+                .exif
+                .add_field(name(tag), &tag.to_be_bytes(), directory.bytes(tag)?);
+        }
+    }
+    Some(())
+}
+
+/// Whether a tag only says how and when the file was written, so that a resized copy has another value.
+fn describes_encoding(tag: u16) -> bool {
+    matches!(
+        tag,
+        // The size, layout and resolution of the pixels, and their orientation.
+        254..=259 | 262 | 266 | 273 | 274 | 277..=279 | 282..=284 | 296 | 317..=325 | 338 | 339 | 347 | 512..=532
+        // The software and the modification time.
+        | 305 | 306 | 0x9010 | 0x9290
+        // Format versions, the color space and profile, and the size again.
+        | 0x8773 | 0x9000 | 0x9101 | 0x9102 | 0xA000..=0xA003
+        // Offsets of other directories, and padding.
+        | EXIF_DIRECTORY | GPS_DIRECTORY | 0xA005 | 0xEA1C
+    )
+}
+
+/// Returns the name under which a user learns that the kept file lacks this tag.
+fn digest_name(tag: u16) -> &'static str {
+    match tag {
+        270 => "caption",
+        315 | 0x9C9D => "artist",
+        0x4746 => "rating",
+        0x8298 => "copyright",
+        0x83BB => "IPTC",
+        0x927C => "maker_note",
+        0x9286 | 0x9C9C => "comment",
+        0x9C9B => "title",
+        0x9C9E => "keywords",
+        _ => "Exif_data",
+    }
+}

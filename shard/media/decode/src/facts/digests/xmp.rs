@@ -1,0 +1,104 @@
+//! Digests the properties of an XMP packet (ISO 16684-1).
+//!
+//! A property is digested with its markup, so its languages, its order and its nested fields all count. The same value that another
+//! program has formatted differently gets another digest, which only sends the copy to review.
+
+use quick_xml::Reader;
+use quick_xml::events::{BytesStart, Event};
+
+use crate::facts::notes::{Notes, OTHER, PLACE};
+
+/// The elements that enclose the properties.
+const CONTAINERS: [&[u8]; 4] = [b"x:xmpmeta", b"x:xapmeta", b"rdf:RDF", b"rdf:Description"];
+/// The prefixes of namespace declarations, and of the identifiers and the history that editors maintain by themselves.
+const BOOKKEEPING_PREFIXES: [&str; 4] = ["xmlns", "x:", "xmpMM:", "xapMM:"];
+/// The properties that only say how and when the file was written.
+const ENCODING_PROPERTIES: [&str; 18] = [
+    "dc:format",
+    "exif:ColorSpace",
+    "exif:PixelXDimension",
+    "exif:PixelYDimension",
+    "photoshop:ColorMode",
+    "photoshop:ICCProfile",
+    "photoshop:LegacyIPTCDigest",
+    "rdf:about",
+    "tiff:ImageLength",
+    "tiff:ImageWidth",
+    "tiff:Orientation",
+    "tiff:ResolutionUnit",
+    "tiff:XResolution",
+    "tiff:YResolution",
+    "xmp:CreatorTool",
+    "xmp:MetadataDate",
+    "xmp:ModifyDate",
+    "xmp:Thumbnails",
+];
+/// The namespaces with many properties that belong together, such as camera data or develop settings. Each has one digest.
+const GROUPED_NAMESPACES: [&str; 6] = ["aux", "crs", "darktable", "exif", "exifEX", "tiff"];
+
+/// Adds each property of `packet` to `notes`. A packet that is not well-formed is also added as a whole.
+pub(in crate::facts) fn add_packet(notes: &mut Notes, packet: &[u8]) {
+    if add_properties(notes, packet).is_none() {
+        notes.add(OTHER, packet);
+    }
+}
+
+/// Returns `None` if the packet contains anything other than properties.
+fn add_properties(notes: &mut Notes, packet: &[u8]) -> Option<()> {
+    // The reader would skip a byte order mark without counting it in its positions.
+    let packet = packet.strip_prefix("\u{feff}".as_bytes()).unwrap_or(packet);
+    let mut reader = Reader::from_reader(packet);
+
+    loop {
+        let start = reader.buffer_position() as usize;
+        let element = match reader.read_event().ok()? {
+            Event::Start(element) | Event::Empty(element) if CONTAINERS.contains(&element.name().as_ref()) => {
+                add_attributes(notes, &element)?;
+                continue;
+            }
+            Event::Start(element) => {
+                reader.read_to_end(element.name()).ok()?;
+                element
+            }
+            Event::Empty(element) => element,
+            Event::Text(padding) if padding.iter().all(|byte| *byte <= b' ') => continue,
+            Event::End(_) | Event::Decl(_) | Event::PI(_) => continue,
+            Event::Eof => return Some(()),
+            _ => return None,
+        };
+
+        let markup = packet.get(start..reader.buffer_position() as usize)?;
+        add_property(notes, element.name().as_ref(), markup);
+    }
+}
+
+/// Adds the properties that are written as attributes of a container.
+fn add_attributes(notes: &mut Notes, container: &BytesStart<'_>) -> Option<()> {
+    for attribute in container.attributes().with_checks(false) {
+        let attribute = attribute.ok()?;
+        add_property(notes, attribute.key.as_ref(), &attribute.value);
+    }
+    Some(())
+}
+
+fn add_property(notes: &mut Notes, key: &[u8], value: &[u8]) {
+    let property = String::from_utf8_lossy(key);
+    let is_bookkeeping = BOOKKEEPING_PREFIXES.iter().any(|prefix| property.starts_with(prefix));
+    if !is_bookkeeping && !ENCODING_PROPERTIES.contains(&&*property) {
+        notes.add_field(digest_name(&property), key, value);
+    }
+}
+
+/// Returns the name under which a user learns that the kept file lacks this property.
+fn digest_name(property: &str) -> &str {
+    let namespace = property.split(':').next().unwrap_or_default();
+    match property {
+        "dc:description" => "caption",
+        "dc:subject" => "keywords",
+        "dc:title" => "title",
+        "xmp:Rating" => "rating",
+        _ if property.starts_with("exif:GPS") => PLACE,
+        _ if GROUPED_NAMESPACES.contains(&namespace) => namespace,
+        _ => property,
+    }
+}
