@@ -3,6 +3,7 @@
 //! Each route is one RPC; `api/calls.rs` lists them. It passes the same checks as on the gRPC port, with the caller's
 //! credentials and address, and has no rights of its own. Most routes need no code: see [`Endpoint::plain`].
 
+mod assets;
 mod boxes;
 mod call;
 pub(crate) mod cluster;

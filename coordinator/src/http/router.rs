@@ -19,7 +19,7 @@ use super::failure::{RestError, not_found};
 use super::page::PageConfig;
 use super::request::{Known, RestRequest};
 use super::response::{Answer, json_response};
-use super::{conditions, openapi, page};
+use super::{assets, conditions, openapi};
 
 /// Builds the router for everything that the port serves.
 pub(super) fn router(routes: &'static [Route], gateway: &Gateway, page_config: PageConfig) -> Router {
@@ -45,7 +45,7 @@ pub(super) fn router(routes: &'static [Route], gateway: &Gateway, page_config: P
         .route("/", get(async move || page_config.page()))
         .route(
             "/page/{name}",
-            get(async |Path(name): Path<String>, request: Request<Body>| page::answer(&name, request.headers())),
+            get(async |Path(name): Path<String>, request: Request<Body>| assets::serve(&name, request.headers())),
         )
         .fallback(async || {
             not_found(

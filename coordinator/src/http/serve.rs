@@ -87,9 +87,9 @@ async fn answer(mut request: Request<Body>, router: Router, allowed: &HttpArgs) 
             .oneshot(request)
             .await
             .unwrap_or_else(|never: Infallible| match never {}),
-        Err(failure) => page::instead_of(failure.answer(""), &request),
+        Err(failure) => page::for_rejected_origin(failure.answer(""), &request),
     };
-    page::protect(&mut response);
+    page::add_security_headers(&mut response);
     origin::share(&mut response, origin.ok().flatten());
     response
 }

@@ -40,7 +40,7 @@ const FIRST: &str =
 
 /// The page's first requests. Each one costs a browser about ten milliseconds.
 const ASKED: &str = "performance.getEntriesByType('resource').map(({ name }) => new URL(name).pathname)
-    .filter((path) => path.startsWith('/')).slice(0, 8).join()";
+    .filter((path) => path.startsWith('/v1/')).slice(0, 6).join()";
 
 /// Restores images with thumbnails, as from a backup, so that no picture is encoded.
 async fn store(omma: &Omma) -> Result<()> {
@@ -83,7 +83,7 @@ pub(crate) async fn check(browser: &mut Browser, port: u16, omma: &Omma) -> Resu
         took.as_f64().unwrap_or_default().round()
     );
     let asked = browser.evaluate(ASKED).await?;
-    const EXPECTED: &str = "/page/style.css,/page/app.js,/v1/collections/thousand/images,\
+    const EXPECTED: &str = "/v1/collections/thousand/images,\
                             /v1/collections/thousand/count,/v1/collections,\
                             /v1/collections/thousand,/v1/collections/thousand/get,/v1/collections/thousand/get";
     ensure!(asked == EXPECTED, "before the first pictures: {asked}");

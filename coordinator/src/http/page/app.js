@@ -15,7 +15,7 @@ import { ALIKE, answerTo, factsOf, hasQuery, pictureOf, stateFrom } from './quer
 import { addressOf, readAddress } from './route.js';
 import { offerSelection } from './selection.js';
 import { knowSource } from './thumbnails.js';
-import { $, bundle, sure, travel } from './ui.js';
+import { $, loadView, sure, travel } from './ui.js';
 import { addPictures } from './upload.js';
 import { Viewer } from './viewer.js';
 import { expect } from './wall.js';
@@ -248,7 +248,7 @@ async function showLater(name, { view, map, kind, state }) {
   if ((map ? 'map' : view) !== name) return later[name]?.then((loaded) => loaded?.leave());
   // Earlier answers may have pictures that are hidden now.
   const changed = () => states.forEach((one) => { one.stale = hasQuery(one); });
-  later[name] ??= /** @type {Promise<Opener<View>>} */ (bundle(name)).then(({ open }) => open($(`#${name}`), changed, { open: openHit, clear: () => newSearch(), drew: (points) => { mapped = points; } })).catch(() => {
+  later[name] ??= /** @type {Promise<Opener<View>>} */ (loadView(name)).then(({ open }) => open($(`#${name}`), changed, { open: openHit, clear: () => newSearch(), drew: (points) => { mapped = points; } })).catch(() => {
     $(`#${name}`).textContent = 'This view could not be loaded. Please reload the page.';
     return undefined;
   });

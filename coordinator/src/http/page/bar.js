@@ -1,7 +1,7 @@
 // The bar at the top: the collection, the words, the filter.
 import { withPeriods } from './dates.js';
 import { selection } from './selection.js';
-import { $, bundle, byTouch, count, el, plural, withCommands } from './ui.js';
+import { $, byTouch, count, el, loadView, plural, withCommands } from './ui.js';
 
 /** Collections whose models have refused a search by words. One with other models may take them. @type {Set<string>} */
 const wordless = new Set();
@@ -11,7 +11,7 @@ const withModels = ({ name, fields = [] } = {}) => `${name} ${fields.map(({ id, 
 /** The suggestions for the filter, once their script is loaded. @type {ReturnType<typeof import('./facets.js').open> | undefined} */
 let menu;
 async function loadMenu() {
-  menu = /** @type {typeof import('./facets.js')} */ (await bundle('facets')).open();
+  menu = /** @type {typeof import('./facets.js')} */ (await loadView('facets')).open();
   return menu;
 }
 

@@ -1,5 +1,5 @@
 // The pictures of a state: on the wall, or in the timeline, whose script is loaded when it is first needed.
-import { $, bundle, sure } from './ui.js';
+import { $, loadView, sure } from './ui.js';
 import { Wall } from './wall.js';
 
 export class Pictures {
@@ -17,7 +17,7 @@ export class Pictures {
    * @param {Answered} state */
   async prepare(state) {
     if (!state.answer.dates) return this.wall.prepare(state.answer.hits, sure(state.collection));
-    const { open } = /** @type {typeof import('./timeline.js')} */ (await bundle('timeline'));
+    const { open } = /** @type {typeof import('./timeline.js')} */ (await loadView('timeline'));
     this.timeline ??= open($('#timeline'), this.actions);
     await this.timeline.prepare(state);
     return true;

@@ -1,5 +1,5 @@
 // The selected pictures of the shown collection. Every view may change them; selected.js offers what can be done with them.
-import { $, bundle, count, say } from './ui.js';
+import { $, count, loadView, say } from './ui.js';
 
 /** Bounds the memory, and the requests that one action takes. */
 export const MAX_SELECTED = 100000;
@@ -69,7 +69,7 @@ export const tooMany = () => say(`At most ${count(MAX_SELECTED)} pictures can be
 export function offerSelection(actions) {
   const stop = selection.listen(() => {
     stop();
-    const loading = /** @type {Promise<typeof import('./selected.js')>} */ (bundle('selected'));
+    const loading = /** @type {Promise<typeof import('./selected.js')>} */ (loadView('selected'));
     loading.then(({ open }) => open($('#selected'), actions), ({ message }) => say(message, { shown: true }));
   });
 }

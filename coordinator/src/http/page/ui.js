@@ -34,15 +34,19 @@ export function el(name, properties = {}, ...children) {
 /** @param {number} ms */
 export const pause = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
 
-/** @type {Record<string, Promise<unknown>>} */ const bundles = {};
-/** Loads a script and its style sheet, once, and promises what the script exports.
+/** The views that were requested so far, by name. @type {Record<string, Promise<unknown>>} */
+const loadedViews = {};
+
+/** Loads the module and the style sheet of a view on first use. Resolves to the module's exports.
  * @param {string} name */
-export function bundle(name) {
-  const styled = () => new Promise((onload, onerror) => { document.head.append(el('link', { rel: 'stylesheet', href: `page/${name}.css`, onload, onerror })); });
-  bundles[name] ??= Promise.all([import(`./${name}.js`), styled()]).then(([script]) => script, () => {
+export function loadView(name) {
+  const loadStyleSheet = () => new Promise((onload, onerror) => {
+    document.head.append(el('link', { rel: 'stylesheet', href: `page/${name}.css`, onload, onerror }));
+  });
+  loadedViews[name] ??= Promise.all([import(`./${name}.js`), loadStyleSheet()]).then(([module]) => module, () => {
     throw new Error('A part of this page could not be loaded. Please reload it.');
   });
-  return bundles[name];
+  return loadedViews[name];
 }
 
 /** The parts of a message, with its commands, such as `omma status`, as code.

@@ -19,7 +19,7 @@ const LASSO: &str = "(() => {
 
 /// Whether the selection has exactly the pictures that the server has in the left half of the map.
 const IS_LEFT_HALF: &str = "(async () => {
-    const { selection } = (await import('./page/app.js')).of_selection;
+    const { selection } = await import('./page/selection.js');
     const { images } = await (await fetch('v1/collections/thousand/images?page_size=1000')).json();
     const xs = images.map(({ fields }) => fields['map.x']);
     const middle = (Math.min(...xs) + Math.max(...xs)) / 2;

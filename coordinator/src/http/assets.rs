@@ -1,0 +1,257 @@
+//! The static files of the web UI. They are compiled into the program, and served as they were written, compressed with gzip.
+
+use std::collections::HashMap;
+use std::io::Write;
+use std::sync::{LazyLock, OnceLock};
+
+use axum::body::Body;
+use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+
+use super::failure::not_found;
+use super::response::cached_response;
+
+macro_rules! embed {
+    ($($name:literal),* $(,)?) => { &[$(($name, include_str!(concat!("page/", $name)))),*] };
+}
+
+/// The name and content of `app.js`, and of every ES module that it imports statically.
+const STARTUP_MODULES: &[(&str, &str)] = embed![
+    "api.js",
+    "app.js",
+    "arrow_keys.js",
+    "bar.js",
+    "cluster.js",
+    "crop.js",
+    "dates.js",
+    "dialogs.js",
+    "health.js",
+    "jobs.js",
+    "latest_search.js",
+    "models.js",
+    "order.js",
+    "originals.js",
+    "panel.js",
+    "picture_input.js",
+    "pictures.js",
+    "problems.js",
+    "query.js",
+    "route.js",
+    "rows.js",
+    "selection.js",
+    "spot.js",
+    "texts.js",
+    "thumbnails.js",
+    "tiles.js",
+    "ui.js",
+    "upload.js",
+    "viewer.js",
+    "wall.js",
+];
+
+/// The name and content of the style sheets, and of the modules that are loaded when a view is first opened.
+const OTHER_FILES: &[(&str, &str)] = embed![
+    "duplicate_cards.js",
+    "duplicate_flip.js",
+    "duplicate_freeing.js",
+    "duplicate_group.js",
+    "duplicate_job.js",
+    "duplicate_list.js",
+    "duplicate_picture.js",
+    "duplicate_review.js",
+    "duplicates.css",
+    "duplicates.js",
+    "events.css",
+    "events.js",
+    "facets.css",
+    "facets.js",
+    "map.css",
+    "map.js",
+    "map_callouts.js",
+    "map_camera.js",
+    "map_canvas.js",
+    "map_colours.js",
+    "map_gestures.js",
+    "map_lasso.js",
+    "map_making.js",
+    "map_paint.js",
+    "map_places.js",
+    "map_samples.js",
+    "map_side.js",
+    "map_source.js",
+    "map_tools.js",
+    "selected.css",
+    "selected.js",
+    "style.css",
+    "timeline.css",
+    "timeline.js",
+    "timeline_layout.js",
+    "timeline_scrubber.js",
+    "timeline_source.js",
+];
+
+static ASSETS: LazyLock<HashMap<&str, Asset>> = LazyLock::new(|| {
+    let files = STARTUP_MODULES.iter().chain(OTHER_FILES);
+    files
+        .map(|(name, content)| (*name, Asset::new(name, content)))
+        .collect()
+});
+
+struct Asset {
+    content_type: &'static str,
+    content: &'static str,
+    /// Compressed on first use. `None` if that failed.
+    gzipped: OnceLock<Option<Bytes>>,
+}
+
+impl Asset {
+    fn new(name: &str, content: &'static str) -> Self {
+        let content_type = if name.ends_with(".css") {
+            "text/css; charset=utf-8"
+        } else {
+            "text/javascript; charset=utf-8"
+        };
+        Self {
+            content_type,
+            content,
+            gzipped: OnceLock::new(),
+        }
+    }
+
+    fn gzipped(&self) -> Option<Bytes> {
+        self.gzipped.get_or_init(|| gzip(self.content).ok()).clone()
+    }
+}
+
+/// Returns the response for the file `name`: 200, 304 if the request's `If-None-Match` has its ETag, or 404.
+pub(super) fn serve(name: &str, request_headers: &HeaderMap) -> Response<Body> {
+    let Some(asset) = ASSETS.get(name) else {
+        return not_found("the web UI has no such file");
+    };
+    let gzipped = if accepts_gzip(request_headers) {
+        asset.gzipped()
+    } else {
+        None
+    };
+    let is_gzipped = gzipped.is_some();
+    let body = gzipped.unwrap_or(Bytes::from_static(asset.content.as_bytes()));
+
+    let mut response = cached_response(body, asset.content_type, request_headers.get(header::IF_NONE_MATCH));
+    let has_body = response.status() == StatusCode::OK;
+    let headers = response.headers_mut();
+    headers.insert(header::VARY, HeaderValue::from_static("accept-encoding"));
+    if is_gzipped && has_body {
+        headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    }
+    response
+}
+
+/// Returns the HTML that makes a browser fetch all startup modules in parallel, instead of discovering them import by import.
+pub(super) fn preload_links() -> String {
+    let link = |(name, _): &(&str, &str)| format!("<link rel=\"modulepreload\" href=\"page/{name}\">\n");
+    STARTUP_MODULES.iter().map(link).collect()
+}
+
+/// Whether `Accept-Encoding` lists gzip with a quality above 0 (RFC 9110, section 12.5.3).
+fn accepts_gzip(request_headers: &HeaderMap) -> bool {
+    let is_acceptable_gzip = |entry: &str| {
+        let (coding, quality) = entry.split_once(';').unwrap_or((entry, "q=1"));
+        let quality = quality.trim().trim_start_matches(['q', 'Q', '=']).parse::<f32>();
+        coding.trim().eq_ignore_ascii_case("gzip") && quality.is_ok_and(|quality| quality > 0.0)
+    };
+    request_headers
+        .get_all(header::ACCEPT_ENCODING)
+        .iter()
+        .filter_map(|value| value.to_str().ok())
+        .flat_map(|value| value.split(','))
+        .any(is_acceptable_gzip)
+}
+
+fn gzip(content: &str) -> std::io::Result<Bytes> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    encoder.write_all(content.as_bytes())?;
+    Ok(encoder.finish()?.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::io::Read;
+
+    use super::*;
+
+    fn accepting(encodings: &'static str) -> HeaderMap {
+        HeaderMap::from_iter([(header::ACCEPT_ENCODING, HeaderValue::from_static(encodings))])
+    }
+
+    async fn body_of(response: Response<Body>) -> Bytes {
+        axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap()
+    }
+
+    #[test]
+    fn every_script_and_style_sheet_of_the_folder_is_served() {
+        let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/page")).unwrap();
+        let on_disk: BTreeSet<String> = folder
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+            .filter(|name| name.ends_with(".js") || name.ends_with(".css"))
+            .collect();
+
+        let served: BTreeSet<String> = ASSETS.keys().map(|name| (*name).to_owned()).collect();
+        assert_eq!(served, on_disk);
+    }
+
+    #[test]
+    fn exactly_the_static_imports_of_the_app_are_preloaded() {
+        let mut reachable = BTreeSet::new();
+        let mut pending = vec!["app.js"];
+        while let Some(name) = pending.pop() {
+            if reachable.insert(name) {
+                let imports = ASSETS[name]
+                    .content
+                    .lines()
+                    .filter_map(|line| line.split_once(" from './"));
+                pending.extend(imports.map(|(_, path)| path.trim_end_matches("';")));
+            }
+        }
+
+        let preloaded: BTreeSet<&str> = STARTUP_MODULES.iter().map(|(name, _)| *name).collect();
+        assert_eq!(preloaded, reachable);
+    }
+
+    #[tokio::test]
+    async fn a_file_is_compressed_only_for_clients_that_accept_gzip() {
+        let source = ASSETS["app.js"].content;
+        for encodings in ["gzip", "br, GZIP;q=0.5, zstd"] {
+            let response = serve("app.js", &accepting(encodings));
+            assert_eq!(response.headers()[header::CONTENT_ENCODING], "gzip");
+
+            let body = body_of(response).await;
+            let mut decompressed = String::new();
+            flate2::read::GzDecoder::new(&body[..])
+                .read_to_string(&mut decompressed)
+                .unwrap();
+            assert_eq!(decompressed, source);
+        }
+        for encodings in ["", "br", "gzip;q=0", "gzipped"] {
+            let response = serve("app.js", &accepting(encodings));
+            assert!(
+                !response.headers().contains_key(header::CONTENT_ENCODING),
+                "{encodings}"
+            );
+            assert_eq!(body_of(response).await, source);
+        }
+    }
+
+    #[test]
+    fn a_cached_file_is_not_sent_again() {
+        let mut headers = accepting("gzip");
+        let first = serve("style.css", &headers);
+        assert_eq!(first.headers()[header::CONTENT_TYPE], "text/css; charset=utf-8");
+
+        headers.insert(header::IF_NONE_MATCH, first.headers()[header::ETAG].clone());
+        assert_eq!(serve("style.css", &headers).status(), StatusCode::NOT_MODIFIED);
+        assert_eq!(serve("../mod.rs", &headers).status(), StatusCode::NOT_FOUND);
+    }
+}
