@@ -40,7 +40,7 @@ impl StateMachine for Nothing {
 
 async fn leader(host: &GroupHost, address: &str) -> Replica {
     let replica = host.start(1, Arc::new(Nothing)).await.expect("a replica");
-    replica.initialise(&[(1, address.to_owned())]).await.expect("a group");
+    replica.initialize(&[(1, address.to_owned())]).await.expect("a group");
     while replica.status().role != Role::Leader {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }

@@ -1,4 +1,4 @@
-//! Read barriers: waiting until a replica's state is fresh enough for a read.
+//! Read barriers, which make a read wait until the replica's state is fresh enough for the requested consistency.
 
 use std::time::Duration;
 
@@ -11,23 +11,30 @@ use openraft::{Instant as _, LinearizerOption, LogIdOptionExt, RaftMetrics};
 
 use super::error::GroupError;
 use super::replica::Replica;
-use super::status::{Role, group_state};
-use super::types::{Config, Instant, Leader};
+use super::status::{GroupState, Role};
+use super::types::{Instant, LeaderId, TypeConfig};
 use crate::broken;
 
-/// What a read must see.
+/// The writes that a read must observe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Barrier {
-    /// Everything acknowledged before the read began. Only on the leader.
+    /// Every write that was acknowledged before the read started. Only the leader can serve such a read.
     Linearizable,
-    /// Everything up to this index. On any replica.
+    /// Every write up to this log index, which comes from a session token (read-your-writes). Any replica can serve
+    /// such a read.
     AtLeast(u64),
-    /// The state as it is.
+    /// No requirement: the read may be stale.
     Any,
 }
 
 impl Replica {
-    /// Waits until this replica's state is as fresh as `barrier` asks; returns the applied index.
+    /// Waits until this replica's state satisfies `barrier`, and returns the applied index.
+    ///
+    /// # Errors
+    /// - `NOT_LEADER` for a linearizable read on a follower.
+    /// - `INVALID_ARGUMENT` if the group cannot have written the index in [`Barrier::AtLeast`].
+    /// - `GROUP_UNAVAILABLE` if the leader cannot reach a quorum, or a follower does not learn of the index in time.
+    /// - `DEADLINE_EXCEEDED` if `deadline` passes first.
     pub async fn read_barrier(&self, barrier: Barrier, deadline: Deadline) -> Result<u64, GroupError> {
         match barrier {
             Barrier::Linearizable if !broken::serves_stale_reads() => self.confirm_leadership(deadline).await,
@@ -36,99 +43,138 @@ impl Replica {
         }
     }
 
-    /// Waits for `index`, which a session token asks for. A client may have made up the index. A leader can tell: once
-    /// it has confirmed that it leads, it knows everything that was committed before. Another replica refuses what is
-    /// far beyond its log. If it does not hear of the index, it gives up soon, so that the caller asks the leader.
+    /// Waits until the entry at `index` is applied, and returns the applied index.
+    ///
+    /// The index comes from a client's session token, and may be forged. To avoid waiting for an entry that will never
+    /// exist, this first establishes that the entry has been written.
     async fn wait_until_applied(&self, index: u64, deadline: Deadline) -> Result<u64, GroupError> {
-        let (group, state) = (self.group(), self.status());
-        let mut beyond = state.newest_if_beyond(index);
-        if beyond.is_none() && state.newest() < index {
+        let state = self.status();
+        if state.is_implausible_index(index) {
+            return Err(self.invalid_token_error(index, state.last_known_index()));
+        }
+
+        if state.last_known_index() < index {
             if state.role == Role::Leader {
-                self.confirm_with_raft(deadline).await?;
-                beyond = Some(self.status().newest()).filter(|newest| *newest < index);
-            } else {
-                let knows = move |now: &RaftMetrics<Config>| group_state(group, now).newest() >= index;
-                if !self
-                    .wait_for(deadline.within(self.0.max_election_time).left(), knows)
-                    .await?
-                {
-                    let why = "this replica has not heard of the index that the session asks for";
-                    return Err(if deadline.passed() {
-                        GroupError::late(group)
-                    } else {
-                        self.unavailable(why)
-                    });
+                // Once its leadership is confirmed, the leader knows of every entry that has been committed.
+                self.confirm_leadership_with_raft(deadline).await?;
+                let last_known_index = self.status().last_known_index();
+                if last_known_index < index {
+                    return Err(self.invalid_token_error(index, last_known_index));
                 }
+            } else {
+                self.wait_until_index_is_known(index, deadline).await?;
             }
         }
-        if let Some(newest) = beyond {
-            let problem = format!(
-                "asks for index {index} of group {group}, whose newest index is {newest}: send tokens as writes to \
-                 this cluster returned them, or none"
-            );
-            return Err(ApiError::field("session_tokens", problem).into());
-        }
-        match self
-            .wait_for(deadline.left(), move |now| now.last_applied.index() >= Some(index))
-            .await?
-        {
-            true => Ok(self.status().applied),
-            false => Err(GroupError::late(group)),
+
+        let is_applied = move |metrics: &RaftMetrics<TypeConfig>| metrics.last_applied.index() >= Some(index);
+        if self.wait_for(deadline.left(), is_applied).await? {
+            Ok(self.status().applied)
+        } else {
+            Err(GroupError::deadline_exceeded(self.group()))
         }
     }
 
-    /// Confirms that this replica leads; returns the applied index, which covers everything acknowledged before.
+    /// Waits until this follower learns that the entry at `index` exists. Gives up after two election timeouts, so that
+    /// the caller still has time to try the leader.
+    async fn wait_until_index_is_known(&self, index: u64, deadline: Deadline) -> Result<(), GroupError> {
+        let group = self.group();
+        let timeout = deadline.within(self.inner.max_election_time).left();
+        let is_known = move |metrics: &RaftMetrics<TypeConfig>| {
+            GroupState::from_metrics(group, metrics).last_known_index() >= index
+        };
+
+        if self.wait_for(timeout, is_known).await? {
+            Ok(())
+        } else if deadline.passed() {
+            Err(GroupError::deadline_exceeded(group))
+        } else {
+            Err(self.unavailable_error("this replica has not received the write that the session token refers to"))
+        }
+    }
+
+    /// Returns the error for a session token whose `index` the group has never written.
+    fn invalid_token_error(&self, index: u64, last_known_index: u64) -> GroupError {
+        let problem = format!(
+            "refers to index {index} of group {}, whose latest index is {last_known_index}: send session tokens exactly as \
+             this cluster returned them, or omit them",
+            self.group()
+        );
+        ApiError::field("session_tokens", problem).into()
+    }
+
+    /// Confirms that this replica is the leader, and returns an applied index that covers every write acknowledged so
+    /// far. Uses the lease if it is valid.
     async fn confirm_leadership(&self, deadline: Deadline) -> Result<u64, GroupError> {
         let now = Instant::now();
-        let proved = self.0.lease.read_index(&self.0.raft.metrics().borrow_watched(), now);
-        match proved {
-            Some(applied) => Ok(applied),
-            None => self.confirm_with_raft(deadline).await,
+        let lease = &self.inner.lease;
+        let read_index = lease.read_index(&self.inner.raft.metrics().borrow_watched(), now);
+
+        match read_index {
+            Some(index) => Ok(index),
+            None => self.confirm_leadership_with_raft(deadline).await,
         }
     }
 
-    /// As [`Self::confirm_leadership`], but asks the Raft task, which renews an expired lease by a round of heartbeats.
-    /// After a hand-over only a new round proves that no other replica leads.
-    async fn confirm_with_raft(&self, deadline: Deadline) -> Result<u64, GroupError> {
-        let (lease, begun, mut backoff) = (&self.0.lease, Instant::now(), Backoff::in_cluster());
-        let handed_over = lease.is_revoked(self.status().term);
-        let mut age = if handed_over { Duration::ZERO } else { lease.duration };
+    /// The slow path of [`Self::confirm_leadership`]. It goes through the Raft task, which renews an expired lease with
+    /// a round of heartbeats (Raft's ReadIndex protocol).
+    async fn confirm_leadership_with_raft(&self, deadline: Deadline) -> Result<u64, GroupError> {
+        let lease = &self.inner.lease;
+        let started_at = Instant::now();
+        let mut backoff = Backoff::in_cluster();
+
+        // After the lease has been revoked, only heartbeats that are sent from now on prove that there is no other
+        // leader.
+        let is_revoked = lease.is_revoked(self.status().term);
+        let mut max_ack_age = if is_revoked { Duration::ZERO } else { lease.duration };
         loop {
-            let applied = self.quorum_read_index(age, deadline).await?;
+            let read_index = self.request_read_index(max_ack_age, deadline).await?;
+
+            // Check openraft's result against the exact send times that the lease has recorded.
             let now = Instant::now();
-            let within = if handed_over { now - begun } else { lease.duration };
-            if lease.has_quorum_contact(&self.0.raft.metrics().borrow_watched(), now, within) {
-                return Ok(applied);
+            let max_contact_age = if is_revoked { now - started_at } else { lease.duration };
+            if lease.has_quorum_contact(&self.inner.raft.metrics().borrow_watched(), now, max_contact_age) {
+                return Ok(read_index);
             }
-            // The Raft task counted an answer to an earlier message than it assumed.
-            age = Duration::ZERO;
+
+            // openraft credited a response to a later message than the one it belongs to. Force a new round of
+            // heartbeats.
+            max_ack_age = Duration::ZERO;
             if !backoff.sleep(deadline).await {
-                return Err(GroupError::late(self.group()));
+                return Err(GroupError::deadline_exceeded(self.group()));
             }
         }
     }
 
-    /// Asks the Raft task whether it leads, by what it heard from a majority at most `age` ago.
-    async fn quorum_read_index(&self, age: Duration, deadline: Deadline) -> Result<u64, GroupError> {
-        let how = LinearizerOption::new(Some(age), true).with_wait_timeout(deadline.left());
-        let read = tokio::time::timeout_at(deadline.instant(), self.0.raft.ensure_linearizable(how)).await;
-        match read.map_err(|_| GroupError::late(self.group()))? {
-            Ok(at) => Ok(self.status().applied.max(at.index())),
-            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to))) => Err(self.forward(&to)),
+    /// Requests a read index from the Raft task, and waits until it is applied. The task sends a round of heartbeats
+    /// unless a quorum has acknowledged this leader within `max_ack_age`.
+    async fn request_read_index(&self, max_ack_age: Duration, deadline: Deadline) -> Result<u64, GroupError> {
+        let options = LinearizerOption::new(Some(max_ack_age), true).with_wait_timeout(deadline.left());
+        let result = tokio::time::timeout_at(deadline.instant(), self.inner.raft.ensure_linearizable(options))
+            .await
+            .map_err(|_| GroupError::deadline_exceeded(self.group()))?;
+
+        match result {
+            Ok(read_log_id) => Ok(self.status().applied.max(read_log_id.index())),
+            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(error))) => Err(self.forward_error(&error)),
             Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
-                Err(self.unavailable("no majority answers its leader"))
+                Err(self.unavailable_error("its leader cannot reach a quorum"))
             }
-            Err(RaftError::Fatal(e)) => Err(self.fatal(&e)),
+            Err(RaftError::Fatal(error)) => Err(self.fatal_error(&error)),
         }
     }
 
-    /// Waits until this replica has noticed that it no longer leads, if it voted for `candidate`. The vote must not leave
-    /// this node while the replica still answers reads as the leader.
-    pub(super) async fn wait_until_stepped_down(&self, candidate: Leader) -> Result<(), GroupError> {
-        let stepped_down = move |now: &RaftMetrics<Config>| !now.state.is_leader() || now.vote.leader_id >= candidate;
-        match self.wait_for(self.0.max_election_time, stepped_down).await? {
-            true => Ok(()),
-            false => Err(self.unavailable("it has not noticed yet that it no longer leads")),
+    /// Waits until the metrics show that this replica has stepped down after voting for `candidate`.
+    ///
+    /// Lease reads rely on the metrics, so the vote must not be sent before then. Otherwise this replica could still
+    /// serve reads as the leader after the candidate has been elected.
+    pub(super) async fn wait_until_stepped_down(&self, candidate: LeaderId) -> Result<(), GroupError> {
+        let has_stepped_down =
+            move |metrics: &RaftMetrics<TypeConfig>| !metrics.state.is_leader() || metrics.vote.leader_id >= candidate;
+
+        if self.wait_for(self.inner.max_election_time, has_stepped_down).await? {
+            Ok(())
+        } else {
+            Err(self.unavailable_error("its previous leader has not stepped down yet"))
         }
     }
 }

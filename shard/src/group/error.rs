@@ -1,4 +1,4 @@
-//! Errors of a group, and how the API reports them.
+//! The error type of Raft groups, and its conversion to API errors.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
@@ -8,16 +8,16 @@ use crate::disk_space::DiskFull;
 use crate::log::damage::Damage;
 use crate::store::StoreError;
 
-/// A request to a replica failed, or the log cannot be used.
+/// A request to a replica failed, or the Raft log is unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum GroupError {
-    /// As the API reports it.
+    /// The request failed. The API returns this error unchanged.
     #[error(transparent)]
     Request(#[from] ApiError),
-    /// The log's store failed.
+    /// The write-ahead log failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// A stored record of the log is damaged.
+    /// A record in this group's log is damaged.
     #[error(transparent)]
     Damaged(#[from] Damage),
 }
@@ -27,42 +27,42 @@ impl GroupError {
         Self::Request(ApiError::new(reason, message))
     }
 
-    /// The group cannot do this at the moment. Nothing was proposed.
-    pub(crate) fn unavailable(group: GroupId, why: &str) -> Self {
+    /// The group is temporarily unable to serve the request. Nothing was proposed, so it is safe to retry.
+    pub(crate) fn unavailable(group: GroupId, cause: &str) -> Self {
         Self::new(
             Reason::GroupUnavailable,
-            format!("group {group} is not available: {why}"),
+            format!("group {group} is not available: {cause}"),
         )
     }
 
-    /// The request did not finish in time. A proposal may still take effect.
-    pub(super) fn late(group: GroupId) -> Self {
+    /// The deadline passed before the request completed. A proposal may still take effect.
+    pub(super) fn deadline_exceeded(group: GroupId) -> Self {
         Self::new(
             Reason::DeadlineExceeded,
-            format!("group {group} did not finish before the deadline"),
+            format!("group {group} did not complete the request before the deadline"),
         )
     }
 
-    /// The replica accepted the proposal, then stopped or lost its leadership.
+    /// The replica accepted a proposal, but stopped or lost its leadership before the proposal was committed.
     pub(super) fn outcome_unknown(group: GroupId) -> Self {
-        let message = format!("group {group} lost its leader while the proposal waited; it may or may not take effect");
+        let message = format!("group {group} lost its leader during the write, which may or may not take effect");
         Self::new(Reason::OutcomeUnknown, message)
     }
 
-    /// The replica is shut down.
+    /// The replica has been shut down.
     pub(super) fn stopped(group: GroupId) -> Self {
         Self::new(Reason::ShuttingDown, format!("the replica of group {group} is stopped"))
     }
 
-    /// The replica stopped for good because of an earlier error.
-    pub(crate) fn fatal(group: GroupId, reason: impl std::fmt::Display) -> Self {
+    /// The replica has stopped permanently because of an error.
+    pub(crate) fn fatal(group: GroupId, cause: impl std::fmt::Display) -> Self {
         Self::new(
             Reason::Internal,
-            format!("the replica of group {group} failed: {reason}"),
+            format!("the replica of group {group} failed: {cause}"),
         )
     }
 
-    /// The reason that the API reports.
+    /// Returns the error reason that the API reports.
     pub(super) fn reason(&self) -> Reason {
         match self {
             Self::Request(error) => error.reason,
@@ -72,8 +72,8 @@ impl GroupError {
 }
 
 impl From<DiskFull> for GroupError {
-    fn from(why: DiskFull) -> Self {
-        Self::new(Reason::DiskFull, why.to_string())
+    fn from(error: DiskFull) -> Self {
+        Self::new(Reason::DiskFull, error.to_string())
     }
 }
 

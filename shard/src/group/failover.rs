@@ -1,7 +1,10 @@
-//! A follower stands for election as soon as the lease of its silent leader has ended.
+//! Fast failover: a follower starts an election as soon as the lease of an unresponsive leader has expired.
 //!
-//! openraft alone would wait for up to another election timeout. Halving that timeout instead would also halve the silence that a
-//! busy leader may keep, and the time that a vote has for its fsync.
+//! On its own, openraft would wait for up to another election timeout. Halving that timeout would speed up failover
+//! too, but it would also halve how long a busy leader may stay silent, and how long a voter may take to fsync its
+//! vote.
+//!
+//! Safety does not depend on this module, because no replica grants a pre-vote or a vote while a lease is valid.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +18,12 @@ use super::storage::log_store::LogStore;
 use super::timings::RaftTimings;
 use super::types::Raft;
 
-/// Pre-votes after one silence. The first ones fail if other followers have heard from the leader later than this one.
-const ATTEMPTS: u32 = 5;
+/// Number of pre-vote rounds to try after losing contact with the leader. The first ones fail if other followers heard
+/// from the leader more recently, because they still honor its lease.
+const MAX_PRE_VOTE_ATTEMPTS: u32 = 5;
 
-/// When the latest message of a leader arrived, or else when the replica started. Clones share it.
+/// The time when the replica last received a message from a leader; initially, the time when it started. Clones share
+/// the value.
 #[derive(Clone)]
 pub(super) struct LeaderContact(Arc<Mutex<Instant>>);
 
@@ -27,6 +32,7 @@ impl LeaderContact {
         Self(Arc::new(Mutex::new(Instant::now())))
     }
 
+    /// Records that a message from a leader has just arrived.
     pub(super) fn renew(&self) {
         *self.0.lock() = Instant::now();
     }
@@ -36,41 +42,72 @@ impl LeaderContact {
     }
 }
 
-/// Runs until the replica ends. Safety does not depend on it: no replica grants a pre-vote or a vote during a lease.
+/// Starts an election whenever this replica is a follower and its leader's lease has expired. Returns when the replica
+/// stops.
 pub(super) async fn watch_leader(raft: Raft, log: LogStore, contact: LeaderContact, timings: RaftTimings) {
     let mut metrics = raft.server_metrics();
-    // The silence whose attempts are used up. openraft's own timer goes on.
-    let mut tried = None;
+    // The contact time for which a campaign has already run. Until a leader is heard again, openraft's own timer takes
+    // over.
+    let mut campaigned_for = None;
     loop {
-        let (before, heard) = (metrics.borrow_and_update().clone(), contact.latest());
-        let follows = before.state == ServerState::Follower && before.vote.committed;
-        let campaign = async {
-            if tried == Some(heard) {
-                return sleep(timings.election_max / 2).await;
+        let current = metrics.borrow_and_update().clone();
+        let last_contact = contact.latest();
+        let follows_a_leader = current.state == ServerState::Follower && current.vote.committed;
+
+        let wait_and_campaign = async {
+            if campaigned_for == Some(last_contact) {
+                sleep(timings.election_max / 2).await;
+            } else {
+                campaign_when_lease_expires(&raft, &log, &contact, last_contact, &timings).await;
+                campaigned_for = Some(last_contact);
             }
-            sleep_until(heard + timings.election_max).await;
-            // If this process was held up, the leader's messages may still be unread.
-            let mut grace = heard
-                .elapsed()
-                .saturating_sub(timings.election_max)
-                .min(timings.election_max);
-            for _ in 0..ATTEMPTS {
-                sleep(std::mem::take(&mut grace) + jitter(&timings)).await;
-                if contact.latest() != heard || !log.may_vote_for(None) || raft.trigger().elect(true).await.is_err() {
-                    break;
-                }
-            }
-            tried = Some(heard);
         };
+        // Start over whenever the role, the vote or the membership changes.
         tokio::select! {
             biased;
-            changed = metrics.changed() => if changed.is_err() { return },
-            () = campaign, if follows => {}
+            changed = metrics.changed() => {
+                if changed.is_err() {
+                    return;
+                }
+            }
+            () = wait_and_campaign, if follows_a_leader => {}
         }
     }
 }
 
-/// Random, so that two followers seldom stand at once.
+/// Waits until the lease that was granted at `last_contact` expires, and then triggers pre-votes until a leader is
+/// heard from or the attempts are used up.
+async fn campaign_when_lease_expires(
+    raft: &Raft,
+    log: &LogStore,
+    contact: &LeaderContact,
+    last_contact: Instant,
+    timings: &RaftTimings,
+) {
+    sleep_until(last_contact + timings.election_max).await;
+
+    // If the timer fired late, this process was stalled, and the leader's messages may still be unread. Allow time to
+    // read them before the first attempt.
+    let timer_delay = last_contact.elapsed().saturating_sub(timings.election_max);
+    let mut grace_period = timer_delay.min(timings.election_max);
+
+    for _ in 0..MAX_PRE_VOTE_ATTEMPTS {
+        sleep(grace_period + jitter(timings)).await;
+        grace_period = Duration::ZERO;
+
+        let heard_from_leader = contact.latest() != last_contact;
+        if heard_from_leader || !log.may_vote_for(None) {
+            return;
+        }
+
+        let with_pre_vote = true;
+        if raft.trigger().elect(with_pre_vote).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Returns a random delay, so that two followers rarely campaign at the same time.
 fn jitter(timings: &RaftTimings) -> Duration {
     timings.heartbeat.mul_f64(rand::random_range(0.1..0.7))
 }

@@ -1,74 +1,104 @@
-//! The fuzz target for Raft messages, as peers send them and as the log stores them.
+//! The fuzz target for Raft messages, both as peers send them and as the log stores them.
 
 use std::fmt::Debug;
 
 use omma_proto::internal::v1 as proto;
 use prost::Message;
 
-use super::wire;
+use super::wire::{self, VoteKind};
 use crate::log::record::{RecordKind, decode_record, encode_record};
 
-/// Checks that a message can be written and read again. `None`: the bytes are no valid message.
-fn both_ways<M: Message + Default + Debug + PartialEq, T>(
-    bytes: &[u8],
-    read: impl Fn(&M) -> Option<T>,
-    write: impl Fn(&T) -> M,
-) -> Option<()> {
-    let known = write(&read(&M::decode(bytes).ok()?)?);
-    let again = read(&known).map(|read| write(&read));
-    assert!(again.as_ref() == Some(&known), "{known:?} became {again:?}");
-    Some(())
-}
-
-/// The first byte chooses the kind of message, and the rest is the message.
+/// Fuzzes the decoding of Raft messages. The first byte of `input` selects the message type, and the rest is the
+/// encoded message.
 ///
 /// # Panics
-/// If a valid message cannot be written and read again.
-pub fn raft(bytes: &[u8]) {
-    let Some((kind, bytes)) = bytes.split_first() else {
+/// Panics if a valid message does not survive a round trip.
+pub fn raft(input: &[u8]) {
+    let Some((message_type, bytes)) = input.split_first() else {
         return;
     };
-    let _ = match kind % 12 {
-        0 => both_ways(
+
+    // The numbering must stay the same, because the inputs in the corpus depend on it.
+    match message_type % 12 {
+        0 => check_round_trip(
             bytes,
-            |m| wire::read_vote_request(m).ok(),
-            |m| wire::vote_request(1, 2, m, false),
+            |message| wire::decode_vote_request(message).ok(),
+            |request| wire::encode_vote_request(1, 2, request, VoteKind::Vote),
         ),
-        1 => both_ways(bytes, |m| wire::read_vote_response(m).ok(), wire::vote_response),
-        2 => both_ways(
+        1 => check_round_trip(
             bytes,
-            |m: &proto::AppendRequest| wire::read_append_request(m.clone()).ok(),
-            |m| wire::append_request(1, 2, m),
+            |message| wire::decode_vote_response(message).ok(),
+            wire::encode_vote_response,
         ),
-        3 | 4 => both_ways(bytes, |m| wire::read_append_response(m).ok(), wire::append_response),
-        5 => both_ways(
+        2 => check_round_trip(
             bytes,
-            |m| wire::read_snapshot_header(m).ok(),
-            |(vote, meta)| wire::snapshot_header(1, 2, vote, meta),
+            |message: &proto::AppendRequest| wire::decode_append_request(message.clone()).ok(),
+            |request| wire::encode_append_request(1, 2, request),
         ),
-        6 => both_ways(bytes, |m| wire::read_snapshot_response(m).ok(), wire::snapshot_response),
-        7 => both_ways(
+        3 | 4 => check_round_trip(
             bytes,
-            |m| wire::read_transfer_request(m).ok(),
-            |m| wire::transfer_request(1, m),
+            |message| wire::decode_append_response(message).ok(),
+            wire::encode_append_response,
         ),
-        8 => both_ways(bytes, |m| wire::read_transfer_response(m).ok(), wire::transfer_response),
-        9 => both_ways(
+        5 => check_round_trip(
             bytes,
-            |m: &proto::RaftEntry| wire::read_entry(m.clone()).ok(),
-            wire::entry,
+            |message| wire::decode_snapshot_header(message).ok(),
+            |(vote, meta)| wire::encode_snapshot_header(1, 2, vote, meta),
         ),
-        10 => proto::InstallSnapshotRequest::decode(bytes).ok().map(drop),
-        _ => record(bytes),
-    };
+        6 => check_round_trip(
+            bytes,
+            |message| wire::decode_snapshot_response(message).ok(),
+            wire::encode_snapshot_response,
+        ),
+        7 => check_round_trip(
+            bytes,
+            |message| wire::decode_transfer_request(message).ok(),
+            |request| wire::encode_transfer_request(1, request),
+        ),
+        8 => check_round_trip(
+            bytes,
+            |message| wire::decode_transfer_response(message).ok(),
+            wire::encode_transfer_response,
+        ),
+        9 => check_round_trip(
+            bytes,
+            |message: &proto::RaftEntry| wire::decode_entry(message.clone()).ok(),
+            wire::encode_entry,
+        ),
+        10 => {
+            let _ = proto::InstallSnapshotRequest::decode(bytes);
+        }
+        _ => check_log_record(bytes),
+    }
 }
 
-/// Reads a log record: as it is, and with a valid header in front.
-fn record(bytes: &[u8]) -> Option<()> {
+/// If `bytes` is a valid message of type `M`, checks that converting it to openraft's type and back is stable.
+///
+/// The first round trip may normalize the message, so its result is compared with the result of a second one.
+fn check_round_trip<M: Message + Default + Debug + PartialEq, T>(
+    bytes: &[u8],
+    decode: impl Fn(&M) -> Option<T>,
+    encode: impl Fn(&T) -> M,
+) {
+    let round_trip = |message: &M| decode(message).map(|value| encode(&value));
+
+    let Ok(message) = M::decode(bytes) else { return };
+    let Some(first) = round_trip(&message) else { return };
+    let second = round_trip(&first);
+    assert!(second.as_ref() == Some(&first), "{first:?} became {second:?}");
+}
+
+/// Decodes `bytes` as a raw log record. If they are a valid log entry, also checks that the entry round-trips through a
+/// record.
+fn check_log_record(bytes: &[u8]) {
     let _ = decode_record::<proto::RaftVote>(1, RecordKind::Vote, 0, bytes);
-    let entry = proto::RaftEntry::decode(bytes).ok()?;
-    let encoded = encode_record(1, RecordKind::Entry, 7, &entry);
-    let opened = decode_record::<proto::RaftEntry>(1, RecordKind::Entry, 7, &encoded);
-    assert!(opened.as_ref() == Ok(&entry), "{entry:?} became {opened:?}");
-    wire::read_entry(entry).ok().map(drop)
+
+    let Ok(entry) = proto::RaftEntry::decode(bytes) else {
+        return;
+    };
+    let record = encode_record(1, RecordKind::Entry, 7, &entry);
+    let decoded = decode_record::<proto::RaftEntry>(1, RecordKind::Entry, 7, &record);
+    assert!(decoded.as_ref() == Ok(&entry), "{entry:?} became {decoded:?}");
+
+    let _ = wire::decode_entry(entry);
 }

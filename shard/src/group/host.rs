@@ -1,4 +1,5 @@
-//! All replicas of this process, and what they share: the log store and the connections.
+//! Starts and stops the replicas of a node, and owns what they share: the write-ahead log and the connections to other
+//! nodes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -17,14 +18,14 @@ use super::failover::{LeaderContact, watch_leader};
 use super::lease::Lease;
 use super::network::Network;
 use super::peers::{AddressBook, Peers};
-use super::proposals::Proposals;
-use super::replica::{Inner, Replica};
+use super::proposals::ProposalQueue;
+use super::replica::{Replica, ReplicaInner};
 use super::state_machine::StateMachine;
 use super::state_machine_adapter::StateMachineAdapter;
-use super::storage::log_db::LogDb;
 use super::storage::log_store::LogStore;
-use super::storage::purging::{SnapshotTransfers, purge_log};
-use super::ticks::tick_unless_alone;
+use super::storage::purging::{SnapshotTransfers, run_purge_loop};
+use super::storage::shared_log::SharedLog;
+use super::ticks::pause_ticks_while_alone;
 use super::timings::RaftTimings;
 use super::types::Raft;
 use super::vote_blackout;
@@ -33,24 +34,27 @@ use crate::log::damage::Damage;
 use crate::runtime::blocking;
 use crate::store::StoreError;
 
-/// Runs all replicas of a process.
+/// Runs all Raft replicas of a node.
 pub struct GroupHost {
-    pub(super) node: NodeId,
-    /// Received snapshots are files without a name in this folder.
+    pub(super) node_id: NodeId,
+    /// The node's data directory. Incoming snapshots are spooled to unnamed temporary files in it.
     pub(super) data_dir: PathBuf,
-    /// Limits what other replicas may send.
+    /// Used to reject incoming entries and snapshots when the disk is nearly full.
     pub(super) disk_space: DiskSpace,
     timings: RaftTimings,
     peers: Arc<Peers>,
-    log: Arc<LogDb>,
+    shared_log: Arc<SharedLog>,
     running: Mutex<HashMap<GroupId, Replica>>,
-    /// Each log is opened once, even if its replica stops and starts again. The lock is held while a replica starts or
-    /// stops; `None` after the shutdown.
-    logs: tokio::sync::Mutex<Option<HashMap<GroupId, LogStore>>>,
+    /// The log of each group that has been opened, or `None` after shutdown. A log stays here when its replica stops,
+    /// because it must be opened only once. The lock also serializes starting and stopping replicas.
+    log_stores: tokio::sync::Mutex<Option<HashMap<GroupId, LogStore>>>,
 }
 
 impl GroupHost {
-    /// Opens or creates `data_dir/raft`. Blocks.
+    /// Opens or creates the write-ahead log in `data_dir/raft`. Starts no replica yet. Performs blocking I/O.
+    ///
+    /// # Errors
+    /// Fails if the log is damaged, is in use by another process, or cannot be read.
     pub fn open(
         data_dir: &Path,
         node_id: NodeId,
@@ -59,86 +63,106 @@ impl GroupHost {
         dialer: Dialer,
         disk_space: DiskSpace,
     ) -> Result<Arc<Self>, GroupError> {
+        let shared_log = SharedLog::open(&data_dir.join("raft"), disk_space.clone())?;
         Ok(Arc::new(Self {
-            node: node_id,
+            node_id,
             data_dir: data_dir.to_owned(),
-            log: LogDb::open(&data_dir.join("raft"), disk_space.clone())?,
             disk_space,
             timings,
             peers: Arc::new(Peers::new(addresses, dialer)),
+            shared_log,
             running: Mutex::default(),
-            logs: tokio::sync::Mutex::new(Some(HashMap::new())),
+            log_stores: tokio::sync::Mutex::new(Some(HashMap::new())),
         }))
     }
 
-    /// Opens this node's replica of `group`, or creates one. A new replica waits to be initialised, or to be added by a
-    /// leader. `state` must be the replica's earlier state; openraft takes its snapshot twice, but does not read it. Returns
-    /// the running replica if there is one.
-    pub async fn start(&self, group: GroupId, state: Arc<dyn StateMachine>) -> Result<Replica, GroupError> {
-        let mut logs = self.logs.lock().await;
-        let logs = logs.as_mut().ok_or_else(|| GroupError::stopped(group))?;
-        if let Some(running) = self.get(group) {
-            return Ok(running);
+    /// Starts this node's replica of `group`, or returns it if it is already running.
+    ///
+    /// A new replica does nothing until it is initialized with [`Replica::initialize`], or a leader adds it to the
+    /// group. For an existing replica, `state_machine` must hold its earlier state. During startup, openraft calls
+    /// [`StateMachine::snapshot`] twice without reading the chunks.
+    ///
+    /// # Errors
+    /// Fails if the host has been shut down, if the group's log is damaged, or if the state machine is unreadable or is
+    /// missing entries that have been purged from the log.
+    pub async fn start(&self, group: GroupId, state_machine: Arc<dyn StateMachine>) -> Result<Replica, GroupError> {
+        let mut guard = self.log_stores.lock().await;
+        let log_stores = guard.as_mut().ok_or_else(|| GroupError::stopped(group))?;
+        if let Some(replica) = self.get(group) {
+            return Ok(replica);
         }
+
         let log = self
-            .log_of(logs, group)
+            .get_or_open_log(log_stores, group)
             .await
-            .inspect_err(|error| self.log.note_damage(group, error))?;
-        let replica = self.start_new(group, state, log).await?;
+            .inspect_err(|error| self.shared_log.record_if_damage(group, error))?;
+        let replica = self.start_replica(group, state_machine, log).await?;
         self.running.lock().insert(group, replica.clone());
         Ok(replica)
     }
 
-    async fn start_new(
+    /// Creates the Raft instance of a replica and spawns its background tasks.
+    async fn start_replica(
         &self,
         group: GroupId,
-        state: Arc<dyn StateMachine>,
+        state_machine: Arc<dyn StateMachine>,
         log: LogStore,
     ) -> Result<Replica, GroupError> {
-        let (may_have_voted, purged) = {
-            let log = log.log.lock();
-            (log.vote.is_some(), log.purged.index().unwrap_or(0))
-        };
+        let may_have_voted = log.state.lock().vote.is_some();
+        let purged_index = log.state.lock().purged.index().unwrap_or(0);
+
         let lease = Arc::new(Lease::new(&self.timings));
-        let machine = StateMachineAdapter::new(group, state.clone(), self.log.damage.clone(), lease.clone()).await;
-        let machine = machine.map_err(|e| GroupError::fatal(group, e))?;
-        let applied = machine.applied.last_log_id.index().unwrap_or(0);
-        if applied < purged {
-            // This node has lost data that another replica has.
-            let reason = format!("damaged state: it ends at index {applied}, and the log before {purged} is gone");
-            self.note_damage(group, reason.clone());
+        let damage = self.shared_log.damage.clone();
+        let adapter = StateMachineAdapter::new(group, state_machine.clone(), damage, lease.clone())
+            .await
+            .map_err(|error| GroupError::fatal(group, error))?;
+
+        let applied_index = adapter.applied.last_log_id.index().unwrap_or(0);
+        if applied_index < purged_index {
+            // The entries in between are lost on this node, so the replica has to be rebuilt from another one.
+            let reason = format!(
+                "damaged state machine: it ends at index {applied_index}, but the log is purged up to index {purged_index}"
+            );
+            self.record_damage(group, reason.clone());
             return Err(GroupError::new(Reason::DataLoss, reason));
         }
-        let (peers, sending) = (self.peers.clone(), SnapshotTransfers::default());
+
+        let snapshot_transfers = SnapshotTransfers::default();
         let network = Network {
             group,
-            me: self.node,
-            peers,
-            sending: sending.clone(),
+            local_node: self.node_id,
+            peers: self.peers.clone(),
+            snapshot_transfers: snapshot_transfers.clone(),
             lease: lease.clone(),
         };
         let config = openraft::Config {
+            // For a restarted replica, `vote_blackout` enables elections later.
             enable_elect: !may_have_voted,
-            ..self.timings.config(group)
+            ..self.timings.raft_config(group)
         };
-        let raft = Raft::new(self.node, Arc::new(config), network, log.clone(), machine).await;
-        let raft = raft.map_err(|e| GroupError::fatal(group, e))?;
-        let mut votes_from = Instant::now();
-        if may_have_voted {
-            let blackout = vote_blackout::begin(&raft, &log, self.node, &self.timings).await;
-            votes_from = blackout.map_err(|e| GroupError::fatal(group, e))?;
-        }
-        let (timings, disk_space) = (self.timings.clone(), self.disk_space.clone());
-        tokio::spawn(purge_log(
+        let raft = Raft::new(self.node_id, Arc::new(config), network, log.clone(), adapter)
+            .await
+            .map_err(|error| GroupError::fatal(group, error))?;
+
+        let vote_blackout_end = if may_have_voted {
+            vote_blackout::start(&raft, &log, self.node_id, &self.timings)
+                .await
+                .map_err(|error| GroupError::fatal(group, error))?
+        } else {
+            Instant::now()
+        };
+
+        // These tasks end when the Raft instance stops.
+        tokio::spawn(run_purge_loop(
             group,
             raft.clone(),
-            state.clone(),
-            self.log.log.clone(),
-            sending,
-            timings,
-            disk_space,
+            state_machine.clone(),
+            self.shared_log.reader.clone(),
+            snapshot_transfers,
+            self.timings.clone(),
+            self.disk_space.clone(),
         ));
-        tokio::spawn(tick_unless_alone(raft.clone()));
+        tokio::spawn(pause_ticks_while_alone(raft.clone()));
         let leader_contact = LeaderContact::now();
         tokio::spawn(watch_leader(
             raft.clone(),
@@ -146,109 +170,124 @@ impl GroupHost {
             leader_contact.clone(),
             self.timings.clone(),
         ));
-        Ok(Replica(Arc::new(Inner {
+
+        let inner = ReplicaInner {
             group,
-            proposals: Proposals::start(raft.clone(), self.timings.heartbeat * 2),
+            proposals: ProposalQueue::start(raft.clone(), self.timings.heartbeat * 2),
             raft,
             log,
-            state,
+            state_machine,
             peers: self.peers.clone(),
             lease,
             leader_contact,
             snapshot_lock: Default::default(),
-            votes_from,
-            caught_up: Default::default(),
+            vote_blackout_end,
+            has_caught_up: Default::default(),
             max_election_time: self.timings.election_max * 2,
-        })))
+        };
+        Ok(Replica { inner: Arc::new(inner) })
     }
 
-    async fn log_of(&self, logs: &mut HashMap<GroupId, LogStore>, group: GroupId) -> Result<LogStore, GroupError> {
-        if let Some(log) = logs.get(&group) {
+    async fn get_or_open_log(
+        &self,
+        log_stores: &mut HashMap<GroupId, LogStore>,
+        group: GroupId,
+    ) -> Result<LogStore, GroupError> {
+        if let Some(log) = log_stores.get(&group) {
             return Ok(log.clone());
         }
-        let db = self.log.clone();
-        let log = blocking(move || LogStore::open(&db, group)).await?;
-        Ok(logs.entry(group).or_insert(log).clone())
+
+        let shared_log = self.shared_log.clone();
+        let log = blocking(move || LogStore::open(&shared_log, group)).await?;
+        log_stores.insert(group, log.clone());
+        Ok(log)
     }
 
-    /// This node's replica of `group`.
+    /// Returns this node's replica of `group`, if it is running.
     pub fn get(&self, group: GroupId) -> Option<Replica> {
         self.running.lock().get(&group).cloned()
     }
 
-    /// Operations that wait for the log writer, and their limit.
+    /// Returns the length and the capacity of the write-ahead log's queue, in operations.
     pub fn log_queue(&self) -> (usize, usize) {
-        let limit = self.log.jobs.max_capacity();
-        (limit - self.log.jobs.capacity(), limit)
+        let queue = &self.shared_log.writer_queue;
+        let free_slots = queue.capacity();
+        (queue.max_capacity() - free_slots, queue.max_capacity())
     }
 
-    /// Stops one replica, if it runs, and flushes its state. Its log and vote stay, so that it can start again.
+    /// Stops the replica of `group`, if it is running, and flushes its state machine. Its log and vote are kept, so it
+    /// can be started again.
     pub async fn stop(&self, group: GroupId) {
-        let _lock = self.logs.lock().await;
+        let _guard = self.log_stores.lock().await;
         let replica = self.running.lock().remove(&group);
         if let Some(replica) = replica {
             replica.stop().await;
         }
     }
 
-    /// Erases the log of `group`, whose replica must be stopped and no longer a member. The vote stays, and the id of the last
-    /// entry: a replica that joins again votes only if it or the candidate has that entry.
+    /// Erases the log of `group`, even if it is damaged. The replica must be stopped, and must no longer be a member.
+    ///
+    /// The vote and the last log id are kept. If the replica later rejoins the group, it votes only if its own log or
+    /// the candidate's has reached that log id.
+    ///
+    /// # Errors
+    /// Fails if the replica is still running, if its vote is damaged, if the host has been shut down, or if the write
+    /// fails.
     pub async fn erase(&self, group: GroupId) -> Result<(), GroupError> {
-        let mut logs = self.logs.lock().await;
-        let logs = logs.as_mut().ok_or_else(|| GroupError::stopped(group))?;
+        let mut guard = self.log_stores.lock().await;
+        let log_stores = guard.as_mut().ok_or_else(|| GroupError::stopped(group))?;
         if self.get(group).is_some() {
-            return Err(GroupError::unavailable(group, "its replica still runs"));
+            return Err(GroupError::unavailable(group, "its replica is still running"));
         }
-        let log = match self.log_of(logs, group).await {
-            Err(GroupError::Damaged(_)) => LogStore::damaged_log(&self.log, group)?,
-            log => log?,
+
+        let log = match self.get_or_open_log(log_stores, group).await {
+            Ok(log) => log,
+            Err(GroupError::Damaged(_)) => LogStore::open_damaged(&self.shared_log, group)?,
+            Err(error) => return Err(error),
         };
-        let failed = |error| {
-            GroupError::new(
-                Reason::Internal,
-                format!("cannot erase the log of group {group}: {error}"),
-            )
-        };
-        log.erase().await.map_err(failed)
+        log.erase().await.map_err(|error| {
+            let message = format!("cannot erase the log of group {group}: {error}");
+            GroupError::new(Reason::Internal, message)
+        })
     }
 
-    /// Damage in logs and states that is not repaired yet, by group.
+    /// Returns the damage that has not been repaired yet, by group.
     pub fn damaged(&self) -> BTreeMap<GroupId, Damage> {
-        self.log.damage.0.lock().clone()
+        self.shared_log.damage.0.lock().clone()
     }
 
-    /// Whether this node's copy of a group is damaged.
+    /// Returns whether this node's replica of `group` is known to be damaged.
     pub fn is_damaged(&self, group: GroupId) -> bool {
-        self.log.damage.0.lock().contains_key(&group)
+        self.shared_log.damage.0.lock().contains_key(&group)
     }
 
-    /// Notes damage that another part of the node found.
-    pub fn note_damage(&self, group: GroupId, reason: String) {
-        self.log.damage.record(
-            group,
-            Damage {
-                reason,
-                vote_lost: false,
-            },
-        );
+    /// Marks the replica of `group` as damaged, so that the node rebuilds it.
+    pub fn record_damage(&self, group: GroupId, reason: String) {
+        let damage = Damage {
+            reason,
+            vote_lost: false,
+        };
+        self.shared_log.damage.record(group, damage);
     }
 
-    /// Call this once a damaged copy is no longer in use.
-    pub fn forget_damage(&self, group: GroupId) {
-        self.log.damage.0.lock().remove(&group);
+    /// Clears the damage of `group`. Call this once the damaged replica is no longer in use.
+    pub fn clear_damage(&self, group: GroupId) {
+        self.shared_log.damage.0.lock().remove(&group);
     }
 
-    /// The error that ended the use of the log store, if any.
+    /// Returns the error that made the write-ahead log unusable, if there was one.
     pub fn log_fatal_error(&self) -> Option<StoreError> {
-        self.log.log.fatal_error()
+        self.shared_log.reader.fatal_error()
     }
 
-    /// Stops all replicas, flushes their states and the logs, and closes the store. Does not hand over leaderships: see
-    /// [`Replica::hand_over`].
+    /// Stops all replicas, flushes their state machines, and then flushes and closes the write-ahead log.
+    ///
+    /// This does not transfer leadership; call [`Replica::hand_over_leadership`] first.
     pub async fn shutdown(&self) {
-        *self.logs.lock().await = None;
+        *self.log_stores.lock().await = None;
+
         let replicas: Vec<Replica> = self.running.lock().drain().map(|(_, replica)| replica).collect();
         join_all(replicas.iter().map(Replica::stop)).await;
-        self.log.close().await;
+        self.shared_log.close().await;
     }
 }

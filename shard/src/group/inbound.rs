@@ -1,4 +1,4 @@
-//! `RaftService`: handles the Raft requests of other replicas.
+//! The server side of `RaftService`: routes the Raft RPCs of other nodes to this node's replicas.
 
 use std::io;
 use std::path::Path;
@@ -20,13 +20,15 @@ use tonic::{Request, Response, Status, Streaming};
 use super::error::GroupError;
 use super::host::GroupHost;
 use super::replica::Replica;
-use super::snapshot::{SNAPSHOT_STALL, Spool};
+use super::snapshot::{SNAPSHOT_STALL_TIMEOUT, SnapshotSpool};
 use super::state_machine::SnapshotChunks;
-use super::types::{Config, Snapshot};
+use super::types::{Snapshot, TypeConfig};
 use super::wire::{self, Malformed};
 use crate::runtime::blocking;
 
 type RpcResult<T> = Result<Response<T>, Status>;
+/// The messages of one snapshot transfer: a header, any number of chunks, and a trailer.
+type SnapshotMessages = BoxStream<'static, Result<InstallSnapshotRequest, Status>>;
 
 impl From<Malformed> for Status {
     fn from(error: Malformed) -> Self {
@@ -34,179 +36,206 @@ impl From<Malformed> for Status {
     }
 }
 
-/// Serves the replicas of one host.
+/// The gRPC service for all replicas of a [`GroupHost`].
 pub(crate) struct RaftApi(pub(crate) Arc<GroupHost>);
 
 #[tonic::async_trait]
 impl RaftService for RaftApi {
     type StreamAppendStream = BoxStream<'static, Result<AppendResponse, Status>>;
 
-    /// Answers a candidate that asks for this replica's vote, or whether it would get it.
+    /// Handles a candidate's vote or pre-vote request.
     async fn vote(&self, request: Request<VoteRequest>) -> RpcResult<VoteResponse> {
         let request = request.into_inner();
-        let replica = self.0.find(request.group_id, request.to)?;
-        let vote = wire::read_vote_request(&request)?;
-        // A leader that transfers its leadership has given up its own lease, but not that of a later leader.
-        if Instant::now() < replica.0.votes_from && vote.leadership_transfer_from != Some(replica.metrics().vote) {
-            let why = "this replica has just restarted, and waits until the old leader's lease has expired";
-            return Err(replica.unavailable(why).into());
+        let replica = self.0.find_replica(request.group_id, request.to)?;
+        let vote_request = wire::decode_vote_request(&request)?;
+
+        // A leadership transfer is exempt from the blackout only if it comes from the leader that this replica follows.
+        // An earlier leader can give up its own lease, but not that of its successor.
+        let is_in_blackout = Instant::now() < replica.inner.vote_blackout_end;
+        if is_in_blackout && vote_request.leadership_transfer_from != Some(replica.metrics().vote) {
+            let cause =
+                "this replica has just restarted, and does not vote until the previous leader's lease has expired";
+            return Err(replica.unavailable_error(cause).into());
         }
-        if !replica.0.log.may_vote_for(vote.last_log_id) {
-            let why = "neither this replica nor the candidate has all entries that this one had when it left the group";
-            return Err(replica.unavailable(why).into());
+        if !replica.inner.log.may_vote_for(vote_request.last_log_id) {
+            let cause =
+                "this replica's log was erased, and neither it nor the candidate has all entries that it had before";
+            return Err(replica.unavailable_error(cause).into());
         }
-        let answer = match request.pre_vote {
-            true => replica.0.raft.pre_vote(vote).await,
-            false => replica.0.raft.vote(vote).await,
+
+        let result = if request.pre_vote {
+            replica.inner.raft.pre_vote(vote_request).await
+        } else {
+            replica.inner.raft.vote(vote_request).await
         };
-        let answer = answer.map_err(|_| GroupError::stopped(request.group_id))?;
-        if answer.vote_granted && !request.pre_vote {
-            replica.wait_until_stepped_down(answer.vote.leader_id).await?;
+        let response = result.map_err(|_| GroupError::stopped(request.group_id))?;
+
+        if response.vote_granted && !request.pre_vote {
+            replica.wait_until_stepped_down(response.vote.leader_id).await?;
         }
-        Ok(Response::new(wire::vote_response(&answer)))
+        Ok(Response::new(wire::encode_vote_response(&response)))
     }
 
-    /// Handles a heartbeat or a single append.
+    /// Handles a single AppendEntries request, typically a heartbeat.
     async fn append(&self, request: Request<AppendRequest>) -> RpcResult<AppendResponse> {
         let request = request.into_inner();
-        let replica = self.0.find(request.group_id, request.to)?;
-        replica.0.leader_contact.renew();
-        let answer = replica.0.raft.append_entries(self.0.read_append(request)?).await;
-        Ok(Response::new(wire::append_response(
-            &answer.map_err(|_| GroupError::stopped(replica.group()))?,
-        )))
+        let replica = self.0.find_replica(request.group_id, request.to)?;
+        replica.inner.leader_contact.renew();
+
+        let request = self.0.admit_append(request)?;
+        let result = replica.inner.raft.append_entries(request).await;
+        let response = result.map_err(|_| GroupError::stopped(replica.group()))?;
+        Ok(Response::new(wire::encode_append_response(&response)))
     }
 
-    /// Handles a pipelined stream of log entries. The first request names the group, and the first refusal ends the stream.
-    /// The response begins at once, so that the sender can open the stream before it has entries.
+    /// Handles a pipelined stream of AppendEntries requests. The first request determines the group, and the first
+    /// rejection ends the stream.
+    ///
+    /// The response headers are sent immediately, so that the leader can open the stream before it has entries to send.
     async fn stream_append(&self, request: Request<Streaming<AppendRequest>>) -> RpcResult<Self::StreamAppendStream> {
-        // The stream ends when its connection reaches its maximum age. The leader then opens another one on a new connection.
-        let retired = request.extensions().get::<ConnectInfo>().map(ConnectInfo::retired);
-        let retired = retired.map_or(future::Either::Right(future::pending()), future::Either::Left);
-        let (host, mut requests) = (self.0.clone(), request.into_inner().take_until(retired).boxed());
-        let answers = async move {
+        // End the stream when its connection reaches its maximum age. The leader then opens a new stream on a new
+        // connection.
+        let connection_retired = match request.extensions().get::<ConnectInfo>() {
+            Some(connection) => future::Either::Left(connection.retired()),
+            None => future::Either::Right(future::pending()),
+        };
+        let mut requests = request.into_inner().take_until(connection_retired).boxed();
+        let host = self.0.clone();
+
+        let responses = async move {
             let Some(first) = requests.next().await.transpose()? else {
                 return Ok(stream::empty().boxed());
             };
-            let (group, replica) = (first.group_id, host.find(first.group_id, first.to)?);
-            let first = host.read_append(first)?;
-            // A later request that is refused ends the stream. The leader then opens another one, and gets the reason.
+            let group = first.group_id;
+            let replica = host.find_replica(group, first.to)?;
+            let first = host.admit_append(first)?;
+
+            // A later request that is invalid or rejected ends the stream without an error. The leader then sends it
+            // again as the first request of a new stream, and receives the error there.
             let later = requests.scan((), move |(), request| {
-                future::ready(
-                    request
-                        .ok()
-                        .filter(|r| r.group_id == group)
-                        .and_then(|r| host.read_append(r).ok()),
-                )
+                let admitted = match request {
+                    Ok(request) if request.group_id == group => host.admit_append(request).ok(),
+                    _ => None,
+                };
+                future::ready(admitted)
             });
-            let contact = replica.0.leader_contact.clone();
-            let requests = stream::iter([first]).chain(later).inspect(move |_| contact.renew());
-            let answers = replica.0.raft.stream_append(requests.boxed());
-            let answers = answers.map(move |answer| match answer {
-                Ok(answer) => Ok(wire::append_response(&answer)),
+            let leader_contact = replica.inner.leader_contact.clone();
+            let requests = stream::iter([first])
+                .chain(later)
+                .inspect(move |_| leader_contact.renew());
+
+            let results = replica.inner.raft.stream_append(requests.boxed());
+            let responses = results.map(move |result| match result {
+                Ok(response) => Ok(wire::encode_append_response(&response)),
                 Err(_) => Err(Status::from(GroupError::stopped(group))),
             });
-            Ok::<_, Status>(answers.boxed())
+            Ok::<_, Status>(responses.boxed())
         };
-        Ok(Response::new(answers.try_flatten_stream().boxed()))
+        Ok(Response::new(responses.try_flatten_stream().boxed()))
     }
 
+    /// Receives and installs a snapshot from the leader.
     async fn install_snapshot(
         &self,
         request: Request<Streaming<InstallSnapshotRequest>>,
     ) -> RpcResult<InstallSnapshotResponse> {
-        self.0
-            .handle_snapshot(request.into_inner().boxed())
-            .await
-            .map(Response::new)
+        let messages = request.into_inner().boxed();
+        let response = self.0.handle_snapshot(messages).await?;
+        Ok(Response::new(response))
     }
 
-    /// Handles the leader's request to take over.
+    /// Handles the leader's announcement of a leadership transfer (Raft's TimeoutNow).
     async fn transfer_leader(&self, request: Request<TransferLeaderRequest>) -> RpcResult<TransferLeaderResponse> {
         let request = request.into_inner();
-        let replica = self.0.find(request.group_id, request.to)?;
-        let answer = replica
-            .0
-            .raft
-            .handle_transfer_leader(wire::read_transfer_request(&request)?)
-            .await;
-        Ok(Response::new(wire::transfer_response(
-            &answer.map_err(|_| GroupError::stopped(request.group_id))?,
-        )))
+        let replica = self.0.find_replica(request.group_id, request.to)?;
+        let transfer_request = wire::decode_transfer_request(&request)?;
+
+        let result = replica.inner.raft.handle_transfer_leader(transfer_request).await;
+        let response = result.map_err(|_| GroupError::stopped(request.group_id))?;
+        Ok(Response::new(wire::encode_transfer_response(&response)))
     }
 }
 
-/// The messages of a snapshot.
-type Messages = BoxStream<'static, Result<InstallSnapshotRequest, Status>>;
-
 impl GroupHost {
-    /// The replica of `group`, if this node is `to`. After a wipe a node has a new id, but maybe its old address. It must
-    /// not answer for the old node, whose log and votes are lost.
-    fn find(&self, group: GroupId, to: NodeId) -> Result<Replica, GroupError> {
-        if to != self.node {
-            let text = format!("the request is for node {to}, but this is node {}", self.node);
-            return Err(GroupError::new(Reason::UnknownGroup, text));
+    /// Returns the replica of `group`, provided that the request is addressed to this node.
+    ///
+    /// A node whose data was wiped gets a new id, but may keep its address. It must not respond in place of its former
+    /// self, whose log and votes are lost.
+    fn find_replica(&self, group: GroupId, recipient: NodeId) -> Result<Replica, GroupError> {
+        if recipient != self.node_id {
+            let message = format!("the request is for node {recipient}, but this is node {}", self.node_id);
+            return Err(GroupError::new(Reason::UnknownGroup, message));
         }
-        let unknown = || {
-            GroupError::new(
-                Reason::UnknownGroup,
-                format!("this node has no replica of group {group}"),
-            )
-        };
-        self.get(group).ok_or_else(unknown)
+
+        self.get(group).ok_or_else(|| {
+            let message = format!("this node has no replica of group {group}");
+            GroupError::new(Reason::UnknownGroup, message)
+        })
     }
 
-    /// Refuses entries before the disk is full, because the store accepts nothing after a failed write. The leader sends
-    /// them again.
-    fn read_append(&self, request: AppendRequest) -> Result<AppendEntriesRequest<Config>, Status> {
+    /// Decodes an AppendEntries request, or rejects it if it has entries and the disk is nearly full.
+    ///
+    /// A rejection is harmless, because the leader sends the entries again. A failed write, in contrast, makes the log
+    /// unusable.
+    fn admit_append(&self, request: AppendRequest) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
         if !request.entries.is_empty() {
             self.disk_space.check_for_log().map_err(GroupError::from)?;
         }
-        Ok(wire::read_append_request(request)?)
+        Ok(wire::decode_append_request(request)?)
     }
 
-    /// Receives a snapshot into a file, checks it, and installs it.
-    pub(super) async fn handle_snapshot(&self, mut messages: Messages) -> Result<InstallSnapshotResponse, Status> {
-        let Message::Header(header) = next_message(&mut messages).await? else {
-            return Err(Malformed("a snapshot without a header".into()).into());
+    /// Spools a snapshot to a temporary file, verifies its checksum, and installs it.
+    pub(super) async fn handle_snapshot(
+        &self,
+        mut messages: SnapshotMessages,
+    ) -> Result<InstallSnapshotResponse, Status> {
+        let Message::Header(header) = next_snapshot_message(&mut messages).await? else {
+            return Err(Malformed("the snapshot does not start with a header".into()).into());
         };
-        let replica = self.find(header.group_id, header.to)?;
-        let (vote, meta) = wire::read_snapshot_header(&header)?;
-        // One transfer at a time limits the disk space of received snapshots.
-        let lock = replica.0.snapshot_lock.try_lock();
-        let _lock = lock.map_err(|_| replica.unavailable("it is receiving a snapshot already"))?;
+        let replica = self.find_replica(header.group_id, header.to)?;
+        let (vote, meta) = wire::decode_snapshot_header(&header)?;
+
+        // Allow one transfer per replica at a time, to bound the disk space of spooled snapshots.
+        let Ok(_transfer_guard) = replica.inner.snapshot_lock.try_lock() else {
+            let cause = "this replica is already receiving a snapshot";
+            return Err(replica.unavailable_error(cause).into());
+        };
         self.disk_space.check_for_images().map_err(GroupError::from)?;
-        let folder = self.data_dir.clone();
-        let snapshot = blocking(move || receive(&folder, messages)).await?;
-        let answer = replica
-            .0
-            .raft
-            .install_full_snapshot(vote, Snapshot { meta, snapshot })
-            .await;
-        Ok(wire::snapshot_response(
-            &answer.map_err(|_| GroupError::stopped(header.group_id))?.vote,
-        ))
+
+        let data_dir = self.data_dir.clone();
+        let chunks = blocking(move || spool_snapshot(&data_dir, messages)).await?;
+
+        let snapshot = Snapshot { meta, snapshot: chunks };
+        let result = replica.inner.raft.install_full_snapshot(vote, snapshot).await;
+        let response = result.map_err(|_| GroupError::stopped(header.group_id))?;
+        Ok(wire::encode_snapshot_response(&response.vote))
     }
 }
 
-async fn next_message(messages: &mut Messages) -> Result<Message, Status> {
-    let next = tokio::time::timeout(SNAPSHOT_STALL, messages.next()).await;
-    let next = next.map_err(|_| Status::deadline_exceeded("nothing of the snapshot arrived for a while"))?;
-    let message = next.ok_or_else(|| Malformed("the snapshot ends without a trailer".into()))??;
-    Ok(message
+/// Waits for the next message of a snapshot transfer. Fails if the transfer stalls, or if the stream ends.
+async fn next_snapshot_message(messages: &mut SnapshotMessages) -> Result<Message, Status> {
+    let next = tokio::time::timeout(SNAPSHOT_STALL_TIMEOUT, messages.next())
+        .await
+        .map_err(|_| Status::deadline_exceeded("the snapshot transfer has stalled"))?;
+    let request = next.ok_or_else(|| Malformed("the snapshot ends without a trailer".into()))??;
+
+    let message = request
         .message
-        .ok_or_else(|| Malformed("an empty snapshot message".into()))?)
+        .ok_or_else(|| Malformed("empty snapshot message".into()))?;
+    Ok(message)
 }
 
-/// Writes chunks to a file, up to the trailer. Blocks.
-fn receive(folder: &Path, mut messages: Messages) -> Result<SnapshotChunks, Status> {
-    let failed = |e: io::Error| Status::internal(format!("cannot receive the snapshot: {e}"));
-    let mut spool = Spool::create(folder).map_err(failed)?;
+/// Writes the chunks that follow the header to a temporary file in `dir`, and verifies them against the trailer. Blocks
+/// the calling thread.
+fn spool_snapshot(dir: &Path, mut messages: SnapshotMessages) -> Result<SnapshotChunks, Status> {
+    let to_status = |error: io::Error| Status::internal(format!("cannot receive the snapshot: {error}"));
+
+    let mut spool = SnapshotSpool::create(dir).map_err(to_status)?;
     loop {
-        match Handle::current().block_on(next_message(&mut messages))? {
-            Message::Chunk(chunk) => spool.add(&chunk).map_err(failed)?,
-            Message::Trailer(trailer) => return spool.finish(&trailer).map_err(failed),
-            Message::Header(_) => return Err(failed(io::Error::other("a second header"))),
+        match Handle::current().block_on(next_snapshot_message(&mut messages))? {
+            Message::Chunk(chunk) => spool.append(&chunk).map_err(to_status)?,
+            Message::Trailer(trailer) => return spool.finish(&trailer).map_err(to_status),
+            Message::Header(_) => return Err(to_status(io::Error::other("unexpected second header"))),
         }
     }
 }

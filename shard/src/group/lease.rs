@@ -1,12 +1,16 @@
-//! The leader's lease: when a leader may answer a linearizable read without asking other replicas or its own Raft task.
+//! The leader lease, which lets a leader serve linearizable reads without contacting other replicas or its own Raft
+//! task.
 //!
-//! Replicas that accepted a message of the leader elect no other until the lease expires. So everything acknowledged until
-//! then was applied here first. Old metrics do no harm, because the lease counts from when the message was sent. The leader
-//! itself has made no such promise, so it may vote for another replica only once [`Lease::read_index`] returns `None`.
-//! (Raft's dissertation, 6.4.1.)
+//! A follower that accepts a message from the leader promises not to vote for anyone else for one election timeout.
+//! While a quorum is bound by that promise, no other leader can exist, so every acknowledged write has been applied on
+//! this leader. The lease starts when the message was *sent*, so stale metrics can only make it appear shorter. See
+//! section 6.4.1 of Ongaro, "Consensus: Bridging Theory and Practice".
 //!
-//! This file also tracks when messages were sent. The network knows which message an answer belongs to, whereas openraft
-//! infers that from log ids.
+//! The leader has made no such promise to itself. It may vote for another replica only once [`Lease::read_index`]
+//! returns `None`.
+//!
+//! This module tracks the send times itself, in addition to openraft. The network layer knows exactly which request a
+//! response belongs to, whereas openraft infers that from log ids and can credit a response to a later request.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,108 +21,141 @@ use openraft::RaftMetrics;
 use parking_lot::Mutex;
 
 use super::timings::RaftTimings;
-use super::types::{Config, Instant};
+use super::types::{Instant, TypeConfig};
 
-/// The lease that one replica has while it leads.
+/// The lease state of one replica. It matters only while the replica is the leader.
 #[derive(Debug)]
 pub(super) struct Lease {
-    /// How long the lease lasts, counted from a message that a majority accepted.
+    /// How long the lease lasts, counted from the sending of a message that a quorum accepted.
     pub(super) duration: Duration,
-    /// The last term in which this replica began to hand over the leadership; 0: never.
+    /// The highest term in which this replica has given up its lease, or 0 if it never has.
     revoked_term: AtomicU64,
-    /// Whether a change of members ever began here. From then on only the Raft task knows whether the replica is the only
-    /// voter.
-    members_changed: AtomicBool,
-    /// Index of the last entry whose proposer may have its answer. The Raft task learns of this index later.
-    answered: AtomicU64,
-    heard: Mutex<QuorumContacts>,
+    /// Whether this replica has ever started a membership change. From then on, the metrics may be too stale to prove
+    /// that it is the only voter.
+    membership_changed: AtomicBool,
+    /// The highest log index that may have been acknowledged to a client. The applied index in the metrics can lag
+    /// behind it.
+    acknowledged_index: AtomicU64,
+    contacts: Mutex<FollowerContacts>,
 }
 
-/// When the leader sent the newest message that each other replica accepted.
+/// The followers' latest acknowledgments in one term.
 #[derive(Debug, Default)]
-struct QuorumContacts {
+struct FollowerContacts {
     term: u64,
-    sent: BTreeMap<NodeId, Instant>,
+    /// For each follower, the time at which the leader sent the latest message that the follower accepted.
+    sent_at: BTreeMap<NodeId, Instant>,
 }
 
 impl Lease {
-    /// The lease is shorter than the followers' promise, because their clocks may run faster.
     pub(super) fn new(timings: &RaftTimings) -> Self {
+        // The lease is shorter than the followers' promise, because their clocks may run faster than the leader's.
+        let clock_drift_margin = 2 * timings.heartbeat;
         Self {
-            duration: timings.election_max.saturating_sub(2 * timings.heartbeat),
+            duration: timings.election_max.saturating_sub(clock_drift_margin),
             revoked_term: AtomicU64::new(0),
-            members_changed: AtomicBool::new(false),
-            answered: AtomicU64::new(0),
-            heard: Mutex::default(),
+            membership_changed: AtomicBool::new(false),
+            acknowledged_index: AtomicU64::new(0),
+            contacts: Mutex::default(),
         }
     }
 
-    /// Ends the lease of `term`. Call this before asking another replica to take over: it is elected although the lease
-    /// lasts.
+    /// Gives up the lease for the rest of `term`. Call this before a leadership transfer, because the new leader is
+    /// elected without waiting for the lease to expire.
     pub(super) fn revoke(&self, term: u64) {
         self.revoked_term.fetch_max(term, Ordering::SeqCst);
     }
 
-    /// Whether this replica is handing over the leadership of `term`, or has done so.
+    /// Returns whether the lease of `term` has been given up.
     pub(super) fn is_revoked(&self, term: u64) -> bool {
         self.revoked_term.load(Ordering::SeqCst) >= term
     }
 
-    /// Call this before members change.
-    pub(super) fn note_membership_change(&self) {
-        self.members_changed.store(true, Ordering::SeqCst);
+    /// Disables the shortcut for a group with a single voter. Call this before starting a membership change.
+    pub(super) fn record_membership_change(&self) {
+        self.membership_changed.store(true, Ordering::SeqCst);
     }
 
-    /// Call this once entries up to `index` are applied, before their proposers get answers.
-    pub(super) fn record_answered(&self, index: u64) {
-        self.answered.fetch_max(index, Ordering::SeqCst);
+    /// Records that the entries up to `index` have been applied. Call this before acknowledging them to clients.
+    pub(super) fn record_acknowledged(&self, index: u64) {
+        self.acknowledged_index.fetch_max(index, Ordering::SeqCst);
     }
 
-    /// Notes that `node` accepted a message that this replica sent at `sent`, as the leader of `term`.
-    pub(super) fn record_contact(&self, node: NodeId, term: u64, sent: Instant) {
-        let mut heard = self.heard.lock();
-        if term > heard.term {
-            *heard = QuorumContacts {
+    /// Records that `node` accepted a message that this replica sent at `sent_at`, as the leader of `term`.
+    pub(super) fn record_contact(&self, node: NodeId, term: u64, sent_at: Instant) {
+        let mut contacts = self.contacts.lock();
+        if term > contacts.term {
+            *contacts = FollowerContacts {
                 term,
-                ..QuorumContacts::default()
+                ..FollowerContacts::default()
             };
         }
-        if term == heard.term {
-            let newest = heard.sent.entry(node).or_insert(sent);
-            *newest = sent.max(*newest);
+
+        if term == contacts.term {
+            let latest = contacts.sent_at.entry(node).or_insert(sent_at);
+            *latest = sent_at.max(*latest);
         }
     }
 
-    /// Whether a majority accepted a message that was sent at most `within` before `now`. During a change of members, both
-    /// majorities must have.
-    pub(super) fn has_quorum_contact(&self, metrics: &RaftMetrics<Config>, now: Instant, within: Duration) -> bool {
-        let heard = self.heard.lock();
-        let has_accepted = |node: &NodeId| {
-            *node == metrics.id
-                || heard.term == metrics.current_term && heard.sent.get(node).is_some_and(|sent| now <= *sent + within)
+    /// Returns whether a quorum has accepted messages that were sent at most `max_age` before `now`. During joint
+    /// consensus, this requires a majority of both configurations.
+    pub(super) fn has_quorum_contact(
+        &self,
+        metrics: &RaftMetrics<TypeConfig>,
+        now: Instant,
+        max_age: Duration,
+    ) -> bool {
+        let contacts = self.contacts.lock();
+        let is_in_contact = |node: &NodeId| {
+            if *node == metrics.id {
+                return true;
+            }
+            let sent_at = contacts.sent_at.get(node);
+            contacts.term == metrics.current_term && sent_at.is_some_and(|sent_at| now <= *sent_at + max_age)
         };
-        let sets = metrics.membership_config.membership().get_joint_config();
-        sets.iter()
-            .all(|voters| 2 * voters.iter().filter(|node| has_accepted(node)).count() > voters.len())
+
+        let configurations = metrics.membership_config.membership().get_joint_config();
+        configurations.iter().all(|voters| {
+            let in_contact = voters.iter().filter(|node| is_in_contact(node)).count();
+            2 * in_contact > voters.len()
+        })
     }
 
-    /// The applied index, if no other replica led at `now` and everything acknowledged by then is applied. `now` must be
-    /// before `metrics` were read.
-    pub(super) fn read_index(&self, metrics: &RaftMetrics<Config>, now: Instant) -> Option<u64> {
-        let applied = metrics.last_applied.as_ref()?;
-        // Once the first entry of its term is applied, all entries of earlier terms are.
-        let leads = metrics.state.is_leader() && applied.leader_id.term == metrics.current_term;
-        let leased = || {
-            let raft_heard = metrics
-                .last_quorum_acked
-                .is_some_and(|at| now < at.into_inner() + self.duration);
-            raft_heard && self.has_quorum_contact(metrics, now, self.duration)
-        };
-        let alone =
-            || metrics.membership_config.voter_ids().eq([metrics.id]) && !self.members_changed.load(Ordering::SeqCst);
-        let is_proved =
-            leads && metrics.running_state.is_ok() && (leased() || alone()) && !self.is_revoked(metrics.current_term);
-        is_proved.then(|| applied.index.max(self.answered.load(Ordering::SeqCst)))
+    /// Returns the read index, an applied index that covers every write acknowledged before `now`. Returns `None`
+    /// unless the lease proves that this replica was the only leader at `now`.
+    ///
+    /// The caller must take `now` before it reads `metrics`.
+    pub(super) fn read_index(&self, metrics: &RaftMetrics<TypeConfig>, now: Instant) -> Option<u64> {
+        let last_applied = metrics.last_applied.as_ref()?;
+        if !metrics.state.is_leader() || metrics.running_state.is_err() {
+            return None;
+        }
+        // A new leader knows that it has applied all entries of earlier terms only once it has applied one of its own
+        // term.
+        if last_applied.leader_id.term != metrics.current_term {
+            return None;
+        }
+        if !self.is_unexpired(metrics, now) && !self.is_only_voter(metrics) {
+            return None;
+        }
+        if self.is_revoked(metrics.current_term) {
+            return None;
+        }
+
+        Some(last_applied.index.max(self.acknowledged_index.load(Ordering::SeqCst)))
+    }
+
+    /// Returns whether the lease is still running at `now`, according to both openraft and this module's own records.
+    fn is_unexpired(&self, metrics: &RaftMetrics<TypeConfig>, now: Instant) -> bool {
+        let raft_has_quorum = metrics
+            .last_quorum_acked
+            .is_some_and(|acked_at| now < acked_at.into_inner() + self.duration);
+        raft_has_quorum && self.has_quorum_contact(metrics, now, self.duration)
+    }
+
+    /// Returns whether this replica is certainly the only voter, in which case it needs no lease.
+    fn is_only_voter(&self, metrics: &RaftMetrics<TypeConfig>) -> bool {
+        metrics.membership_config.voter_ids().eq([metrics.id]) && !self.membership_changed.load(Ordering::SeqCst)
     }
 }
 
@@ -128,96 +165,111 @@ mod tests {
 
     use openraft::{BasicNode, Instant as _, ServerState};
 
-    use super::super::types::{Leader, LogId, Membership, StoredMembership};
+    use super::super::types::{LeaderId, LogId, Membership, StoredMembership};
     use super::*;
 
-    /// Metrics of node 1, which leads `voters` in term 5 and has applied an entry of term `applied`.
-    fn leading(voters: &[u64], applied: u64, heard: Option<Instant>) -> RaftMetrics<Config> {
-        let nodes = voters
-            .iter()
-            .map(|id| (*id, BasicNode::new("")))
-            .collect::<std::collections::BTreeMap<_, _>>();
-        let members = Membership::new(vec![voters.iter().copied().collect()], nodes).unwrap();
+    /// Returns the metrics of node 1 as the leader of `voters` in term 5. Its last applied entry has index 40 and the
+    /// term `applied_term`.
+    fn leader_metrics(voters: &[u64], applied_term: u64, quorum_acked_at: Option<Instant>) -> RaftMetrics<TypeConfig> {
+        let nodes: BTreeMap<NodeId, BasicNode> = voters.iter().map(|id| (*id, BasicNode::new(""))).collect();
+        let membership = Membership::new(vec![voters.iter().copied().collect()], nodes).unwrap();
+
         let mut metrics = RaftMetrics::new_initial(1);
         metrics.current_term = 5;
         metrics.state = ServerState::Leader;
         metrics.last_applied = Some(LogId {
-            leader_id: Leader {
-                term: applied,
+            leader_id: LeaderId {
+                term: applied_term,
                 node_id: 1,
             },
             index: 40,
         });
-        metrics.membership_config = Arc::new(StoredMembership::new(None, members));
-        metrics.last_quorum_acked = heard.map(Into::into);
+        metrics.membership_config = Arc::new(StoredMembership::new(None, membership));
+        metrics.last_quorum_acked = quorum_acked_at.map(Into::into);
         metrics
     }
 
     #[test]
-    fn a_lease_is_valid_until_it_expires() {
-        let (lease, now) = (Lease::new(&RaftTimings::default()), Instant::now());
-        let heard = leading(&[1, 2, 3], 5, Some(now));
+    fn lease_is_valid_until_it_expires_or_is_revoked() {
+        let lease = Lease::new(&RaftTimings::default());
+        let now = Instant::now();
+        let metrics = leader_metrics(&[1, 2, 3], 5, Some(now));
+
         lease.record_contact(3, 4, now);
-        assert_eq!(lease.read_index(&heard, now), None, "that was in an earlier term");
+        assert_eq!(lease.read_index(&metrics, now), None, "contact in an earlier term");
+
         lease.record_contact(3, 5, now);
-        assert_eq!(lease.read_index(&heard, now), Some(40));
-        assert_eq!(lease.read_index(&heard, now + lease.duration), None);
-        lease.record_answered(41);
-        assert_eq!(lease.read_index(&heard, now), Some(41), "its writer may ask for it");
-        assert_eq!(lease.read_index(&leading(&[1, 2, 3], 5, None), now), None);
-        assert_eq!(
-            lease.read_index(&leading(&[1, 2, 3], 4, Some(now)), now),
-            None,
-            "entries of earlier terms may be missing"
-        );
-        let follows = RaftMetrics {
+        assert_eq!(lease.read_index(&metrics, now), Some(40));
+        assert_eq!(lease.read_index(&metrics, now + lease.duration), None);
+
+        // The read index covers an acknowledged write even before the metrics do.
+        lease.record_acknowledged(41);
+        assert_eq!(lease.read_index(&metrics, now), Some(41));
+
+        let without_quorum = leader_metrics(&[1, 2, 3], 5, None);
+        assert_eq!(lease.read_index(&without_quorum, now), None);
+
+        let nothing_applied_in_this_term = leader_metrics(&[1, 2, 3], 4, Some(now));
+        assert_eq!(lease.read_index(&nothing_applied_in_this_term, now), None);
+
+        let follower = RaftMetrics {
             state: ServerState::Follower,
-            ..heard.clone()
+            ..metrics.clone()
         };
-        assert_eq!(lease.read_index(&follows, now), None);
+        assert_eq!(lease.read_index(&follower, now), None);
+
         lease.revoke(4);
-        assert_eq!(lease.read_index(&heard, now), Some(41), "it was elected again since");
+        assert_eq!(lease.read_index(&metrics, now), Some(41), "revoked in an earlier term");
         lease.revoke(5);
-        assert_eq!(lease.read_index(&heard, now), None);
+        assert_eq!(lease.read_index(&metrics, now), None);
     }
 
-    /// Even if openraft counted a late answer as one to a message that no replica received.
+    /// This must hold even if openraft credits a delayed response to a later message, which no follower received.
     #[test]
-    fn the_lease_counts_from_the_message_that_a_majority_accepted() {
-        let (lease, sent) = (Lease::new(&RaftTimings::default()), Instant::now());
-        let late = sent + lease.duration * 3 / 4;
-        let heard = leading(&[1, 2, 3], 5, Some(late));
-        lease.record_contact(2, 5, sent);
-        assert_eq!(lease.read_index(&heard, late), Some(40));
-        assert_eq!(lease.read_index(&heard, sent + lease.duration * 5 / 4), None);
-        lease.record_contact(2, 5, late);
-        lease.record_contact(2, 5, sent);
-        assert_eq!(lease.read_index(&heard, sent + lease.duration * 5 / 4), Some(40));
+    fn lease_starts_when_the_accepted_message_was_sent() {
+        let lease = Lease::new(&RaftTimings::default());
+        let first_sent_at = Instant::now();
+        let second_sent_at = first_sent_at + lease.duration * 3 / 4;
+        let after_first_lease = first_sent_at + lease.duration * 5 / 4;
+        let metrics = leader_metrics(&[1, 2, 3], 5, Some(second_sent_at));
+
+        lease.record_contact(2, 5, first_sent_at);
+        assert_eq!(lease.read_index(&metrics, second_sent_at), Some(40));
+        assert_eq!(lease.read_index(&metrics, after_first_lease), None);
+
+        // Responses that arrive out of order do not shorten the lease.
+        lease.record_contact(2, 5, second_sent_at);
+        lease.record_contact(2, 5, first_sent_at);
+        assert_eq!(lease.read_index(&metrics, after_first_lease), Some(40));
     }
 
     #[test]
-    fn a_change_of_members_needs_both_majorities() {
-        let (lease, now) = (Lease::new(&RaftTimings::default()), Instant::now());
-        let nodes = (1..=5)
-            .map(|id| (id, BasicNode::new("")))
-            .collect::<std::collections::BTreeMap<_, _>>();
-        let sets = vec![[1, 2, 3].into(), [3, 4, 5].into()];
-        let mut changing = leading(&[1], 5, Some(now));
-        let members = Membership::new(sets, nodes).unwrap();
-        changing.membership_config = Arc::new(StoredMembership::new(None, members));
-        [2, 3].into_iter().for_each(|node| lease.record_contact(node, 5, now));
-        assert_eq!(lease.read_index(&changing, now), None);
+    fn joint_consensus_requires_a_majority_of_both_configurations() {
+        let lease = Lease::new(&RaftTimings::default());
+        let now = Instant::now();
+        let nodes: BTreeMap<NodeId, BasicNode> = (1..=5).map(|id| (id, BasicNode::new(""))).collect();
+        let configurations = vec![[1, 2, 3].into(), [3, 4, 5].into()];
+        let membership = Membership::new(configurations, nodes).unwrap();
+        let mut metrics = leader_metrics(&[1], 5, Some(now));
+        metrics.membership_config = Arc::new(StoredMembership::new(None, membership));
+
+        lease.record_contact(2, 5, now);
+        lease.record_contact(3, 5, now);
+        assert_eq!(lease.read_index(&metrics, now), None);
+
         lease.record_contact(4, 5, now);
-        assert_eq!(lease.read_index(&changing, now), Some(40));
+        assert_eq!(lease.read_index(&metrics, now), Some(40));
     }
 
     #[test]
-    fn a_single_voter_needs_no_lease_until_members_change() {
-        let (lease, now) = (Lease::new(&RaftTimings::default()), Instant::now());
-        let alone = leading(&[1], 5, None);
-        assert_eq!(lease.read_index(&alone, now), Some(40));
-        assert_eq!(lease.read_index(&leading(&[2], 5, None), now), None);
-        lease.note_membership_change();
-        assert_eq!(lease.read_index(&alone, now), None);
+    fn single_voter_needs_no_lease_until_the_membership_changes() {
+        let lease = Lease::new(&RaftTimings::default());
+        let now = Instant::now();
+        let only_voter = leader_metrics(&[1], 5, None);
+        assert_eq!(lease.read_index(&only_voter, now), Some(40));
+        assert_eq!(lease.read_index(&leader_metrics(&[2], 5, None), now), None);
+
+        lease.record_membership_change();
+        assert_eq!(lease.read_index(&only_voter, now), None);
     }
 }

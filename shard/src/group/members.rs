@@ -1,4 +1,7 @@
-//! Changes of a group's members: one at a time, each for the members that it was planned for.
+//! Membership changes.
+//!
+//! Each change is a compare-and-swap: it names the membership that it was planned for, and is rejected if the
+//! membership has changed since. A delayed or repeated request therefore cannot undo a later change.
 
 use std::collections::BTreeSet;
 
@@ -8,17 +11,22 @@ use omma_common::retry::Backoff;
 use omma_proto::internal::v1::change_members_request::Change;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, ForwardReason, RaftError};
 use openraft::raft::Precondition;
-use openraft::{BasicNode, ChangeMembers, LogIdOptionExt};
+use openraft::{BasicNode, ChangeMembers, LogIdOptionExt, RaftMetrics};
 
 use super::error::GroupError;
 use super::replica::{CAUGHT_UP_LAG, Replica};
+use super::types::TypeConfig;
 
 impl Replica {
-    /// Makes a change and waits until it is committed. Only on the leader, and only if the newest members are those at log
-    /// index `members_index`: late and repeated changes are refused. After any other error the change may still take effect.
+    /// Changes the group's membership, and waits until the change is committed. Call this on the leader.
     ///
-    /// New voters must be members and have caught up. Other voters leave the group; in the metadata group they stay as
-    /// learners.
+    /// `members_index` is the log index of the membership that the change was planned for. A new voter must already be
+    /// a learner that has caught up. A removed voter leaves the group, except in the metadata group, where it becomes a
+    /// learner.
+    ///
+    /// # Errors
+    /// Fails with `MEMBERS_CHANGED` if the latest membership is not the one at `members_index`, or if a new voter is
+    /// lagging. After any other error, the change may still take effect.
     pub async fn change_members(
         &self,
         members_index: u64,
@@ -26,63 +34,85 @@ impl Replica {
         deadline: Deadline,
     ) -> Result<(), GroupError> {
         let metrics = self.metrics();
-        let planned_for = *metrics.membership_config.log_id();
-        if planned_for.index().unwrap_or(0) != members_index {
-            return Err(self.refused("they have changed since this was planned"));
+        let membership_log_id = *metrics.membership_config.log_id();
+        if membership_log_id.index().unwrap_or(0) != members_index {
+            return Err(self.membership_error("it has changed since this request was planned"));
         }
+
         let change = match change {
             Change::AddLearner(node) => ChangeMembers::AddNodes([(node.node_id, BasicNode::new(node.address))].into()),
             Change::RemoveLearner(node) => ChangeMembers::RemoveNodes([node].into()),
             Change::SetVoters(set) => ChangeMembers::ReplaceAllVoters(set.node_ids.into_iter().collect()),
+            // Any change, even an empty one, makes openraft finish an interrupted joint consensus.
             Change::LeaveJoint(_) => ChangeMembers::AddVoterIds(BTreeSet::new()),
-            Change::TransferTo(to) => return self.transfer_leader(to).await,
+            Change::TransferTo(target) => return self.transfer_leader(target).await,
         };
-        let voters = match &change {
+
+        let future_voters = match &change {
             ChangeMembers::ReplaceAllVoters(voters) => Some(voters),
-            // Of two sets of voters, the later one stays.
+            // During joint consensus, the last configuration is the one that remains.
             _ => metrics.membership_config.get_joint_config().last(),
         };
-        let is_new_and_lags = |node: &&NodeId| {
-            let matching = metrics.replication.as_ref().and_then(|all| all.get(*node)?.index());
-            let lags = matching.is_none_or(|at| at + CAUGHT_UP_LAG < metrics.last_log_index.unwrap_or(0));
-            lags && !metrics.membership_config.voter_ids().any(|voter| voter == **node)
-        };
-        if let Some(node) = voters.into_iter().flatten().find(is_new_and_lags) {
-            return Err(self.refused(format!("node {node} has not caught up")));
-        }
-        let stays = voters.is_some_and(|voters| voters.contains(&metrics.id));
-        self.0.lease.note_membership_change();
-        let (group, mut backoff) = (self.group(), Backoff::in_cluster());
-        loop {
-            if !stays {
-                // A voter that remains alone leads at once, although the lease that it promised this leader lasts.
-                self.0.lease.revoke(self.status().term);
+        for node in future_voters.into_iter().flatten() {
+            if is_lagging_non_voter(&metrics, *node) {
+                return Err(self.membership_error(format!("node {node} has not caught up")));
             }
-            let unchanged = [Precondition::LastMembershipLogId {
-                last_membership_log_id: planned_for,
+        }
+        let remains_voter = future_voters.is_some_and(|voters| voters.contains(&metrics.id));
+
+        self.inner.lease.record_membership_change();
+        let group = self.group();
+        let retain_as_learners = group == METADATA_GROUP;
+        let mut backoff = Backoff::in_cluster();
+        loop {
+            if !remains_voter {
+                // If a single voter remains, it becomes leader immediately, without waiting for this leader's lease to
+                // expire.
+                self.inner.lease.revoke(self.status().term);
+            }
+
+            let preconditions = [Precondition::LastMembershipLogId {
+                last_membership_log_id: membership_log_id,
             }];
-            let attempt = self
-                .0
-                .raft
-                .change_membership_if(change.clone(), group == METADATA_GROUP, unchanged);
-            let attempt = tokio::time::timeout_at(deadline.instant(), attempt).await;
-            let error = match attempt.map_err(|_| GroupError::late(group))? {
+            let raft = &self.inner.raft;
+            let attempt = raft.change_membership_if(change.clone(), retain_as_learners, preconditions);
+            let result = tokio::time::timeout_at(deadline.instant(), attempt)
+                .await
+                .map_err(|_| GroupError::deadline_exceeded(group))?;
+
+            let error = match result {
                 Ok(_) => return Ok(()),
-                Err(RaftError::Fatal(e)) => return Err(self.fatal(&e)),
+                Err(RaftError::Fatal(error)) => return Err(self.fatal_error(&error)),
                 Err(RaftError::APIError(error)) => error,
             };
-            let is_transient = match &error {
-                // A new leader must first commit an entry of its own.
-                ClientWriteError::ChangeMembershipError(ChangeMembershipError::UncommittedLeaderLog(_)) => true,
-                ClientWriteError::ForwardToLeader(to) => to.reason != ForwardReason::NotLeader,
-                _ => false,
-            };
-            if !is_transient {
+            if !is_transient(&error) {
                 return Err(self.write_error(&error));
             }
             if !backoff.sleep(deadline).await {
-                return Err(GroupError::late(group));
+                return Err(GroupError::deadline_exceeded(group));
             }
         }
+    }
+}
+
+/// Returns whether `node` is not a voter yet, and is too far behind the leader's log to become one.
+fn is_lagging_non_voter(metrics: &RaftMetrics<TypeConfig>, node: NodeId) -> bool {
+    let is_voter = metrics.membership_config.voter_ids().any(|voter| voter == node);
+    let matched_index = metrics
+        .replication
+        .as_ref()
+        .and_then(|replication| replication.get(&node)?.index());
+    let last_index = metrics.last_log_index.unwrap_or(0);
+
+    !is_voter && matched_index.is_none_or(|matched| matched + CAUGHT_UP_LAG < last_index)
+}
+
+/// Returns whether a membership change that failed with `error` should be retried on this replica.
+fn is_transient(error: &ClientWriteError<TypeConfig>) -> bool {
+    match error {
+        // A new leader must first commit an entry of its own term.
+        ClientWriteError::ChangeMembershipError(ChangeMembershipError::UncommittedLeaderLog(_)) => true,
+        ClientWriteError::ForwardToLeader(forward) => forward.reason != ForwardReason::NotLeader,
+        _ => false,
     }
 }

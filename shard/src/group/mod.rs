@@ -1,11 +1,18 @@
-//! One replica of one Raft group: proposals, read barriers, status and network. Only this folder names
-//! openraft.
+//! Raft replication. A node runs one replica for each Raft group that it belongs to (multi-Raft). No other module
+//! depends on openraft directly.
 //!
-//! The rest of the node uses [`host`] and [`replica`], with [`error`] and [`timings`]. A write is proposed by
-//! [`proposals`]; once it is committed, [`state_machine_adapter`] applies it to a [`state_machine::StateMachine`].
-//! [`barrier`] and [`lease`] make reads fresh, and [`failover`] replaces a silent leader.
-//! [`storage`] presents [`crate::log`] to openraft. [`network`] sends to
-//! [`peers`], [`snapshot`] transfers snapshots, and [`wire`] converts what is sent and stored.
+//! The rest of the node starts replicas through a [`GroupHost`], uses them through a [`Replica`], and implements a
+//! [`state_machine::StateMachine`] for the data that a group replicates.
+//!
+//! | concern | modules |
+//! |---|---|
+//! | writes | `proposals` batches commands for Raft; `state_machine_adapter` applies them once they are committed |
+//! | consistent reads | `barrier` waits until the state is fresh enough; `lease` lets the leader skip the quorum round trip |
+//! | elections | `failover` replaces a silent leader quickly; `vote_blackout` keeps leases safe across restarts |
+//! | membership changes | `members` |
+//! | persistence | `storage` implements openraft's log storage on the write-ahead log in `crate::log` |
+//! | RPCs | `network` sends them over the connections in [`peers`]; `inbound` serves them; `snapshot` receives snapshots |
+//! | encoding | `wire` converts between openraft's types and protobuf, for both the network and the disk |
 
 mod barrier;
 pub mod error;

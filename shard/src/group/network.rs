@@ -1,4 +1,10 @@
-//! Sends Raft messages from one replica to the others of its group.
+//! The client side of `RaftService`: implements openraft's network traits with gRPC.
+//!
+//! Log entries are pipelined over a long-lived stream, and snapshots are streamed in chunks. Both use a peer's bulk
+//! connection. Heartbeats, votes and leadership transfers are unary RPCs on its control connection.
+//!
+//! Every AppendEntries request that a follower accepts is reported to the [`Lease`], with the time at which it was
+//! sent.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -23,279 +29,362 @@ use tonic::{Code, Status};
 
 use super::lease::Lease;
 use super::peers::{Peer, Peers};
-use super::snapshot::{SNAPSHOT_STALL, SnapshotChecksum};
+use super::snapshot::{SNAPSHOT_STALL_TIMEOUT, SnapshotChecksum};
 use super::state_machine::{SnapshotChunks, StateError};
 use super::storage::purging::SnapshotTransfers;
-use super::types::{Config, Instant, RpcError, Snapshot, Vote};
-use super::wire::{self, Malformed};
+use super::types::{Instant, RpcError, Snapshot, TypeConfig, Vote};
+use super::wire::{self, Malformed, VoteKind};
 
-/// A follower answers an append in a stream after its fsync. Without an answer for this long, the stream is closed and
-/// opened again. Heartbeats decide whether the follower is alive.
-const STREAM_STALL: Duration = Duration::from_secs(5);
-/// Time limit for installing a snapshot that was sent completely.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-/// Opening a stream takes a round trip, and sometimes a new connection.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Chunks that are read before the network takes them.
-const CHUNKS_AHEAD: usize = 4;
+/// An append stream is closed and reopened if a request has had no response for this long. The timeout is generous
+/// because a follower responds only after its fsync, and because detecting dead followers is the job of the heartbeats.
+const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for opening an append stream, which takes a round trip and sometimes a new connection.
+const STREAM_OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for the follower to install a snapshot, after it has been sent completely.
+const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+/// Number of snapshot chunks that are read ahead of the network.
+const SNAPSHOT_READ_AHEAD_CHUNKS: usize = 4;
 
-/// Creates the links of one replica.
+/// Creates the clients with which one replica reaches the other members of its group.
 #[derive(Clone)]
 pub(super) struct Network {
     pub(super) group: GroupId,
-    pub(super) me: NodeId,
+    pub(super) local_node: NodeId,
     pub(super) peers: Arc<Peers>,
-    pub(super) sending: SnapshotTransfers,
+    pub(super) snapshot_transfers: SnapshotTransfers,
     pub(super) lease: Arc<Lease>,
 }
 
-/// A connection to one other replica.
-pub(super) struct Link {
+/// Sends RPCs to one other member of the group.
+pub(super) struct PeerClient {
     network: Network,
     target: NodeId,
-    /// The address in the group's membership.
-    address: String,
-    /// Heartbeats are sent one by one, log entries in a stream.
+    /// The target's address according to the group's membership. The address book takes precedence.
+    membership_address: String,
+    /// Whether this client carries heartbeats, which are sent as unary RPCs instead of over an append stream.
     for_heartbeats: bool,
 }
 
-impl RaftNetworkFactory<Config> for Network {
-    type Network = Link;
+/// An open stream of pipelined AppendEntries requests.
+struct AppendStream {
+    responses: tonic::Streaming<proto::AppendResponse>,
+    /// The requests that have no response yet, oldest first. Responses arrive in the same order.
+    in_flight: Arc<Mutex<VecDeque<SentRequest>>>,
+}
 
-    async fn new_client(&mut self, target: NodeId, node: &BasicNode) -> Link {
-        Link {
+/// What the lease needs to know about an AppendEntries request.
+#[derive(Clone, Copy)]
+struct SentRequest {
+    term: u64,
+    sent_at: Instant,
+}
+
+impl SentRequest {
+    /// Describes `request` as being sent now.
+    fn new(request: &AppendEntriesRequest<TypeConfig>) -> Self {
+        Self {
+            term: request.vote.leader_id.term,
+            sent_at: Instant::now(),
+        }
+    }
+}
+
+impl RaftNetworkFactory<TypeConfig> for Network {
+    type Network = PeerClient;
+
+    async fn new_client(&mut self, target: NodeId, node: &BasicNode) -> PeerClient {
+        PeerClient {
             network: self.clone(),
             target,
-            address: node.addr.clone(),
+            membership_address: node.addr.clone(),
             for_heartbeats: false,
         }
     }
 
-    async fn new_heartbeat_client(&mut self, target: NodeId, node: &BasicNode) -> Link {
-        Link {
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &BasicNode) -> PeerClient {
+        PeerClient {
             for_heartbeats: true,
             ..self.new_client(target, node).await
         }
     }
 }
 
-fn malformed(error: &Malformed) -> RpcError {
-    NetworkError::new(error).into()
+fn malformed_response(error: Malformed) -> RpcError {
+    NetworkError::new(&error).into()
 }
 
-impl Link {
+impl PeerClient {
+    /// Returns the connections to the target.
     fn peer(&self) -> Result<Peer, RpcError> {
         self.network
             .peers
-            .get(self.target, &self.address)
-            .map_err(|e| Unreachable::new(&e).into())
+            .get(self.target, &self.membership_address)
+            .map_err(|error| Unreachable::new(&error).into())
     }
 
-    fn late(&self, action: RPCTypes, after: Duration) -> RpcError {
+    fn timeout_error(&self, rpc: RPCTypes, rpc_timeout: Duration) -> RpcError {
         Timeout {
-            action,
-            id: self.network.me,
+            action: rpc,
+            id: self.network.local_node,
             target: self.target,
-            timeout: after,
+            timeout: rpc_timeout,
         }
         .into()
     }
 
-    fn failed(&self, action: RPCTypes, after: Duration, status: &Status) -> RpcError {
+    /// Converts a gRPC error to openraft's error type.
+    fn status_error(&self, rpc: RPCTypes, rpc_timeout: Duration, status: &Status) -> RpcError {
         match status.code() {
             Code::Unavailable => Unreachable::new(status).into(),
-            Code::DeadlineExceeded | Code::Cancelled => self.late(action, after),
+            Code::DeadlineExceeded | Code::Cancelled => self.timeout_error(rpc, rpc_timeout),
             _ => NetworkError::new(status).into(),
         }
     }
 
-    /// Waits at most `limit` for the response to one request.
-    async fn call<T>(
+    /// Waits up to `rpc_timeout` for the `response` to an RPC.
+    async fn await_response<T>(
         &self,
-        action: RPCTypes,
-        limit: Duration,
-        work: impl Future<Output = Result<tonic::Response<T>, Status>>,
+        rpc: RPCTypes,
+        rpc_timeout: Duration,
+        response: impl Future<Output = Result<tonic::Response<T>, Status>>,
     ) -> Result<T, RpcError> {
-        match timeout(limit, work).await {
+        match timeout(rpc_timeout, response).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) => Err(self.failed(action, limit, &status)),
-            Err(_) => Err(self.late(action, limit)),
+            Ok(Err(status)) => Err(self.status_error(rpc, rpc_timeout, &status)),
+            Err(_) => Err(self.timeout_error(rpc, rpc_timeout)),
         }
+    }
+
+    /// Tells the lease that the target has accepted `request`.
+    fn extend_lease(&self, request: SentRequest) {
+        let lease = &self.network.lease;
+        lease.record_contact(self.target, request.term, request.sent_at);
     }
 
     async fn request_vote(
         &self,
-        request: &VoteRequest<Config>,
-        pre_vote: bool,
-        limit: Duration,
-    ) -> Result<VoteResponse<Config>, RpcError> {
-        let mut client = self.peer()?.quick;
-        let request = wire::vote_request(self.network.group, self.target, request, pre_vote);
-        let response = self.call(RPCTypes::Vote, limit, client.vote(request)).await?;
-        wire::read_vote_response(&response).map_err(|e| malformed(&e))
+        request: &VoteRequest<TypeConfig>,
+        kind: VoteKind,
+        rpc_timeout: Duration,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        let mut client = self.peer()?.control;
+        let request = wire::encode_vote_request(self.network.group, self.target, request, kind);
+
+        let response = self
+            .await_response(RPCTypes::Vote, rpc_timeout, client.vote(request))
+            .await?;
+        wire::decode_vote_response(&response).map_err(malformed_response)
     }
 
-    async fn open_stream<S>(&self, input: S) -> Result<AppendStream, RpcError>
+    /// Opens a stream that sends each of the `requests` as soon as openraft produces it.
+    async fn open_append_stream<S>(&self, requests: S) -> Result<AppendStream, RpcError>
     where
-        S: Stream<Item = AppendEntriesRequest<Config>> + Send + Unpin + 'static,
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         let mut client = self.peer()?.bulk;
-        let sent = Arc::new(Mutex::new(VecDeque::new()));
-        let outbound = input.map({
-            let (group, to, sent) = (self.network.group, self.target, sent.clone());
+        let group = self.network.group;
+        let target = self.target;
+
+        let in_flight = Arc::new(Mutex::new(VecDeque::new()));
+        let outbound = requests.map({
+            let in_flight = in_flight.clone();
             move |request| {
-                sent.lock().push_back((request.vote.leader_id.term, Instant::now()));
-                wire::append_request(group, to, &request)
+                in_flight.lock().push_back(SentRequest::new(&request));
+                wire::encode_append_request(group, target, &request)
             }
         });
-        let answers = self
-            .call(RPCTypes::AppendEntries, OPEN_TIMEOUT, client.stream_append(outbound))
+
+        let responses = self
+            .await_response(
+                RPCTypes::AppendEntries,
+                STREAM_OPEN_TIMEOUT,
+                client.stream_append(outbound),
+            )
             .await?;
-        Ok(AppendStream { answers, sent })
+        Ok(AppendStream { responses, in_flight })
     }
 
-    /// The next response; `None` at the end.
-    async fn next_answer(&self, stream: &mut AppendStream) -> Option<Result<AppendResult<Config>, RpcError>> {
+    /// Waits for the next response on `stream`, or returns `None` if the follower has closed it.
+    ///
+    /// An idle stream stays open indefinitely. The wait times out only if a request is outstanding for too long.
+    async fn next_append_response(
+        &self,
+        stream: &mut AppendStream,
+    ) -> Option<Result<AppendResult<TypeConfig>, RpcError>> {
         loop {
-            match timeout(STREAM_STALL / 4, stream.answers.message()).await {
-                Ok(Ok(Some(answer))) => {
-                    let request = stream.sent.lock().pop_front();
-                    let answer = wire::read_append_response(&answer).map_err(|e| malformed(&e));
-                    if let (Ok(Ok(_)), Some((term, sent))) = (&answer, request) {
-                        self.network.lease.record_contact(self.target, term, sent);
+            match timeout(STREAM_STALL_TIMEOUT / 4, stream.responses.message()).await {
+                Ok(Ok(Some(response))) => {
+                    let request = stream.in_flight.lock().pop_front();
+                    let result = wire::decode_append_response(&response).map_err(malformed_response);
+
+                    let is_accepted = matches!(result, Ok(Ok(_)));
+                    if is_accepted && let Some(request) = request {
+                        self.extend_lease(request);
                     }
-                    return Some(answer);
+                    return Some(result);
                 }
                 Ok(Ok(None)) => return None,
-                Ok(Err(status)) => return Some(Err(self.failed(RPCTypes::AppendEntries, STREAM_STALL, &status))),
+                Ok(Err(status)) => {
+                    let error = self.status_error(RPCTypes::AppendEntries, STREAM_STALL_TIMEOUT, &status);
+                    return Some(Err(error));
+                }
                 Err(_) => {
-                    let oldest = stream.sent.lock().front().copied();
-                    if oldest.is_some_and(|(_, sent)| sent.elapsed() > STREAM_STALL) {
-                        return Some(Err(self.late(RPCTypes::AppendEntries, STREAM_STALL)));
+                    let oldest = stream.in_flight.lock().front().copied();
+                    if oldest.is_some_and(|request| request.sent_at.elapsed() > STREAM_STALL_TIMEOUT) {
+                        return Some(Err(self.timeout_error(RPCTypes::AppendEntries, STREAM_STALL_TIMEOUT)));
                     }
                 }
             }
         }
     }
 
-    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot, limit: Duration) -> Result<Vote, RpcError> {
+    /// Streams `snapshot` to the target, waits until it is installed, and returns the target's vote.
+    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot, rpc_timeout: Duration) -> Result<Vote, RpcError> {
         let mut client = self.peer()?.bulk;
-        let header = wire::snapshot_header(self.network.group, self.target, &vote, &snapshot.meta);
-        let (sender, messages) = mpsc::channel(CHUNKS_AHEAD);
-        let sending = tokio::task::spawn_blocking(move || send_chunks(header, snapshot.snapshot, &sender));
-        let outbound = tokio_stream::wrappers::ReceiverStream::new(messages);
-        let call = self.call(RPCTypes::InstallSnapshot, limit, client.install_snapshot(outbound));
-        tokio::pin!(call);
+        let header = wire::encode_snapshot_header(self.network.group, self.target, &vote, &snapshot.meta);
+
+        // Reading the chunks blocks, so another thread feeds them to the RPC through a channel.
+        let (sender, receiver) = mpsc::channel(SNAPSHOT_READ_AHEAD_CHUNKS);
+        let sender_task =
+            tokio::task::spawn_blocking(move || send_snapshot_messages(header, snapshot.snapshot, &sender));
+        let outbound = tokio_stream::wrappers::ReceiverStream::new(receiver);
+        let rpc = self.await_response(
+            RPCTypes::InstallSnapshot,
+            rpc_timeout,
+            client.install_snapshot(outbound),
+        );
+        tokio::pin!(rpc);
+
         let response = tokio::select! {
             biased;
-            response = &mut call => response?,
-            sent = sending => match sent {
-                Ok(Ok(true)) => match timeout(INSTALL_TIMEOUT, call).await {
+            response = &mut rpc => response?,
+            outcome = sender_task => match outcome {
+                Ok(Ok(SendOutcome::Finished)) => match timeout(SNAPSHOT_INSTALL_TIMEOUT, rpc).await {
                     Ok(response) => response?,
-                    Err(_) => return Err(self.late(RPCTypes::InstallSnapshot, INSTALL_TIMEOUT)),
+                    Err(_) => return Err(self.timeout_error(RPCTypes::InstallSnapshot, SNAPSHOT_INSTALL_TIMEOUT)),
                 },
-                Ok(Ok(false)) => return Err(self.late(RPCTypes::InstallSnapshot, SNAPSHOT_STALL)),
-                Ok(Err(cause)) => return Err(NetworkError::new(&cause).into()),
-                Err(panicked) => return Err(NetworkError::new(&panicked).into()),
+                Ok(Ok(SendOutcome::Stalled)) => {
+                    return Err(self.timeout_error(RPCTypes::InstallSnapshot, SNAPSHOT_STALL_TIMEOUT));
+                }
+                Ok(Err(read_error)) => return Err(NetworkError::new(&read_error).into()),
+                Err(join_error) => return Err(NetworkError::new(&join_error).into()),
             },
         };
-        wire::read_snapshot_response(&response).map_err(|e| malformed(&e))
+        wire::decode_snapshot_response(&response).map_err(malformed_response)
     }
 }
 
-/// Reads the state and sends it as fast as the network takes it, until the call ends. Returns false if the network
-/// takes nothing for too long.
-fn send_chunks(
+/// How [`send_snapshot_messages`] ended.
+enum SendOutcome {
+    /// All messages were sent, or the RPC ended early. Either way, the RPC's response tells the result.
+    Finished,
+    /// The network accepted no message for [`SNAPSHOT_STALL_TIMEOUT`].
+    Stalled,
+}
+
+/// Sends a snapshot's header, chunks and trailer to `sender`, as fast as the network accepts them. Blocks the calling
+/// thread.
+///
+/// # Errors
+/// Fails if a chunk cannot be read from the state machine.
+fn send_snapshot_messages(
     header: proto::SnapshotHeader,
     chunks: SnapshotChunks,
     sender: &mpsc::Sender<proto::InstallSnapshotRequest>,
-) -> Result<bool, StateError> {
+) -> Result<SendOutcome, StateError> {
     use proto::install_snapshot_request::Message;
-    let send = |message| {
-        let message = proto::InstallSnapshotRequest { message: Some(message) };
+    let try_send = |message| {
+        let request = proto::InstallSnapshotRequest { message: Some(message) };
         Handle::current()
-            .block_on(sender.send_timeout(message, SNAPSHOT_STALL))
+            .block_on(sender.send_timeout(request, SNAPSHOT_STALL_TIMEOUT))
             .is_ok()
     };
-    let (mut checksum, mut taken) = (SnapshotChecksum::default(), send(Message::Header(header)));
+
+    let mut checksum = SnapshotChecksum::default();
+    let mut all_sent = try_send(Message::Header(header));
     for chunk in chunks {
-        if !taken {
+        if !all_sent {
             break;
         }
         let chunk = chunk?;
-        checksum.add(&chunk);
-        taken = send(Message::Chunk(chunk));
+        checksum.update(&chunk);
+        all_sent = try_send(Message::Chunk(chunk));
     }
-    let complete = taken && send(Message::Trailer(checksum.trailer()));
-    Ok(complete || sender.is_closed())
+    if all_sent {
+        all_sent = try_send(Message::Trailer(checksum.trailer()));
+    }
+
+    if all_sent || sender.is_closed() {
+        Ok(SendOutcome::Finished)
+    } else {
+        Ok(SendOutcome::Stalled)
+    }
 }
 
-struct AppendStream {
-    answers: tonic::Streaming<proto::AppendResponse>,
-    /// Term and sending time of each request that is not answered yet.
-    sent: Arc<Mutex<VecDeque<(u64, Instant)>>>,
-}
-
-impl RaftNetworkV2<Config> for Link {
+impl RaftNetworkV2<TypeConfig> for PeerClient {
     type SnapshotData = SnapshotChunks;
 
     async fn append_entries(
         &mut self,
-        request: AppendEntriesRequest<Config>,
+        request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendResult<Config>, RpcError> {
-        let mut client = self.peer()?.quick;
-        let (term, sent) = (request.vote.leader_id.term, Instant::now());
-        let request = wire::append_request(self.network.group, self.target, &request);
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
+        let mut client = self.peer()?.control;
+        let sent_request = SentRequest::new(&request);
+        let request = wire::encode_append_request(self.network.group, self.target, &request);
+
         let response = self
-            .call(RPCTypes::AppendEntries, option.hard_ttl(), client.append(request))
+            .await_response(RPCTypes::AppendEntries, option.hard_ttl(), client.append(request))
             .await?;
-        let response = wire::read_append_response(&response).map_err(|e| malformed(&e))?;
-        if !matches!(response, Err(AppendError::HigherVote(_))) {
-            self.network.lease.record_contact(self.target, term, sent);
+        let result = wire::decode_append_response(&response).map_err(malformed_response)?;
+
+        // A follower that reports a log conflict has still accepted this replica as its leader.
+        if !matches!(result, Err(AppendError::HigherVote(_))) {
+            self.extend_lease(sent_request);
         }
-        Ok(response)
+        Ok(result)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Config>, RpcError>>, RpcError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RpcError>>, RpcError>>
     where
-        S: Stream<Item = AppendEntriesRequest<Config>> + OptionalSend + Unpin + 'static,
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         if self.for_heartbeats {
             return stream_append_sequential(self, input, option);
         }
+
         Box::pin(async move {
-            let link: &Link = self;
-            let stream = link.open_stream(input).await?;
-            let answers = stream::unfold(Some(stream), move |state| async move {
-                let mut stream = state?;
-                let answer = link.next_answer(&mut stream).await?;
-                // An error or a refusal ends the stream.
-                let continues = matches!(answer, Ok(Ok(_)));
-                Some((answer, continues.then_some(stream)))
+            let client: &PeerClient = self;
+            let stream = client.open_append_stream(input).await?;
+            let results = stream::unfold(Some(stream), move |open_stream| async move {
+                let mut stream = open_stream?;
+                let result = client.next_append_response(&mut stream).await?;
+                // An error or a rejection ends the stream.
+                let is_accepted = matches!(result, Ok(Ok(_)));
+                Some((result, is_accepted.then_some(stream)))
             });
-            Ok(Box::pin(answers) as BoxStream<'s, _>)
+            Ok(Box::pin(results) as BoxStream<'s, _>)
         })
     }
 
     async fn vote(
         &mut self,
-        request: VoteRequest<Config>,
+        request: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<Config>, RpcError> {
-        self.request_vote(&request, false, option.hard_ttl()).await
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        self.request_vote(&request, VoteKind::Vote, option.hard_ttl()).await
     }
 
     async fn pre_vote(
         &mut self,
-        request: VoteRequest<Config>,
+        request: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<Config>, RpcError> {
-        self.request_vote(&request, true, option.hard_ttl()).await
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        self.request_vote(&request, VoteKind::PreVote, option.hard_ttl()).await
     }
 
     async fn full_snapshot(
@@ -304,30 +393,29 @@ impl RaftNetworkV2<Config> for Link {
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
-    ) -> Result<SnapshotResponse<Config>, StreamingError<Config>> {
-        // While this exists, the log keeps the entries after the snapshot.
-        let _transfer = self.network.sending.begin();
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        // While this guard exists, purging keeps the entries that the follower will need after the snapshot.
+        let _transfer_guard = self.network.snapshot_transfers.begin();
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = self.send_snapshot(vote, snapshot, option.hard_ttl()) => Ok(SnapshotResponse::new(sent?)),
+            result = self.send_snapshot(vote, snapshot, option.hard_ttl()) => Ok(SnapshotResponse::new(result?)),
         }
     }
 
     async fn transfer_leader(
         &mut self,
-        request: TransferLeaderRequest<Config>,
+        request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<TransferLeaderResponse<Config>, RpcError> {
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
+        // Give up the lease before the request is sent, because the new leader will not wait for it to expire.
         self.network.lease.revoke(request.from_leader().leader_id.term);
-        let mut client = self.peer()?.quick;
-        let request = wire::transfer_request(self.network.group, &request);
+
+        let mut client = self.peer()?.control;
+        let request = wire::encode_transfer_request(self.network.group, &request);
+        let rpc = client.transfer_leader(request);
         let response = self
-            .call(
-                RPCTypes::TransferLeader,
-                option.hard_ttl(),
-                client.transfer_leader(request),
-            )
+            .await_response(RPCTypes::TransferLeader, option.hard_ttl(), rpc)
             .await?;
-        wire::read_transfer_response(&response).map_err(|e| malformed(&e))
+        wire::decode_transfer_response(&response).map_err(malformed_response)
     }
 }

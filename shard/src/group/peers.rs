@@ -1,4 +1,4 @@
-//! Addresses of the other nodes, and the connections to them, which all groups share.
+//! The addresses of the other nodes, and the gRPC connections to them. All Raft groups of a node share both.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,15 +11,15 @@ use omma_proto::internal::v1::raft_service_client::RaftServiceClient;
 use parking_lot::{Mutex, RwLock};
 use tonic::transport::Channel;
 
-/// A connection is closed if a ping is not answered for this long.
+/// A connection is closed if an HTTP/2 keepalive ping gets no response for this long.
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Host and port of each node. Clones share it.
+/// The current address (`host:port`) of each node. Clones refer to the same map.
 #[derive(Debug, Clone, Default)]
 pub struct AddressBook(Arc<RwLock<HashMap<NodeId, String>>>);
 
 impl AddressBook {
-    /// The address of `node`, if it is known.
+    /// Returns the address of `node`, if it is known.
     pub fn get(&self, node: NodeId) -> Option<String> {
         self.0.read().get(&node).cloned()
     }
@@ -30,22 +30,22 @@ impl AddressBook {
     }
 }
 
-/// Connections to one node.
+/// The two connections to one node.
 #[derive(Clone)]
 pub(super) struct Peer {
     address: String,
-    /// For log entries and snapshots.
+    /// Carries log entries and snapshots.
     pub(super) bulk: RaftServiceClient<Channel>,
-    /// For heartbeats, votes and leadership transfers, which must not wait behind bulk data.
-    pub(super) quick: RaftServiceClient<Channel>,
+    /// Carries heartbeats, votes and leadership transfers, which must not queue behind bulk data.
+    pub(super) control: RaftServiceClient<Channel>,
 }
 
-/// Connections to all nodes, opened when first needed.
+/// A pool of connections to the other nodes, which are opened on first use.
 #[derive(Default)]
 pub(super) struct Peers {
     addresses: AddressBook,
     dialer: Dialer,
-    known: Mutex<HashMap<NodeId, Peer>>,
+    connections: Mutex<HashMap<NodeId, Peer>>,
 }
 
 impl Peers {
@@ -53,35 +53,44 @@ impl Peers {
         Self {
             addresses,
             dialer,
-            known: Mutex::default(),
+            connections: Mutex::default(),
         }
     }
 
-    /// The address of `node` in the address book, or else in the membership.
-    pub(super) fn address(&self, node: NodeId, in_membership: &str) -> String {
-        self.addresses.get(node).unwrap_or_else(|| in_membership.to_owned())
+    /// Returns the address of `node` from the address book. Falls back to `membership_address`, the address that is
+    /// recorded in the group's membership.
+    pub(super) fn resolve_address(&self, node: NodeId, membership_address: &str) -> String {
+        self.addresses
+            .get(node)
+            .unwrap_or_else(|| membership_address.to_owned())
     }
 
-    /// Connections to `node`. They are replaced when its address changes.
-    pub(super) fn get(&self, node: NodeId, in_membership: &str) -> Result<Peer, InvalidAddress> {
-        let address = self.address(node, in_membership);
-        let mut known = self.known.lock();
-        if let Some(peer) = known.get(&node).filter(|peer| peer.address == address) {
+    /// Returns the connections to `node`, and replaces them if its address has changed.
+    ///
+    /// # Errors
+    /// Fails if the address is malformed. Connecting happens lazily, so an unreachable node is not an error here.
+    pub(super) fn get(&self, node: NodeId, membership_address: &str) -> Result<Peer, InvalidAddress> {
+        let address = self.resolve_address(node, membership_address);
+        let mut connections = self.connections.lock();
+        if let Some(peer) = connections.get(&node)
+            && peer.address == address
+        {
             return Ok(peer.clone());
         }
-        let connect = || connect(&self.dialer, &address);
+
         let peer = Peer {
-            bulk: connect()?,
-            quick: connect()?,
-            address: address.clone(),
+            bulk: connect(&self.dialer, &address)?,
+            control: connect(&self.dialer, &address)?,
+            address,
         };
-        known.insert(node, peer.clone());
+        connections.insert(node, peer.clone());
         Ok(peer)
     }
 }
 
 fn connect(dialer: &Dialer, address: &str) -> Result<RaftServiceClient<Channel>, InvalidAddress> {
-    Ok(RaftServiceClient::new(dialer.node_channel(address, PING_TIMEOUT)?)
+    let channel = dialer.node_channel(address, PING_TIMEOUT)?;
+    Ok(RaftServiceClient::new(channel)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES))
 }
@@ -91,12 +100,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_new_address_makes_new_connections() {
-        let book = AddressBook::default();
-        let peers = Peers::new(book.clone(), Dialer::default());
+    async fn address_change_replaces_the_connections() {
+        let addresses = AddressBook::default();
+        let peers = Peers::new(addresses.clone(), Dialer::default());
         assert_eq!(peers.get(1, "localhost:1").unwrap().address, "localhost:1");
-        book.set(1, "localhost:2");
+
+        addresses.set(1, "localhost:2");
         assert_eq!(peers.get(1, "localhost:1").unwrap().address, "localhost:2");
+
         assert!(peers.get(2, "not an address").is_err());
     }
 }

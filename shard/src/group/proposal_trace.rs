@@ -1,4 +1,7 @@
-//! Traces a proposal through the log. What is measured for a whole batch appears in the trace of each proposal.
+//! Adds the stages of a proposal to its distributed trace: append, queueing, fsync, commit and apply.
+//!
+//! The fsync and the apply are performed for whole batches, so the same intervals appear in the trace of every proposal
+//! in a batch.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -7,18 +10,21 @@ use omma_common::telemetry::TracePoint;
 
 use crate::log::queue::FlushStats;
 
-/// Accompanies a command through Raft, in this process only. Empty if the trace is not recorded.
+/// The trace context that accompanies a command through Raft, within this process only. It is empty, and all methods do
+/// nothing, unless the request's trace is being recorded.
 #[derive(Debug, Clone, Default)]
-pub(super) struct ProposalTrace(Option<Arc<Inner>>);
+pub(super) struct ProposalTrace(Option<Arc<RecordedTrace>>);
 
 #[derive(Debug)]
-struct Inner {
-    point: TracePoint,
-    proposed: Instant,
-    durable: OnceLock<Instant>,
+struct RecordedTrace {
+    /// The span to which the intervals are added.
+    parent: TracePoint,
+    proposed_at: Instant,
+    /// When the entry became durable in this replica's log.
+    durable_at: OnceLock<Instant>,
 }
 
-/// The trace is not part of a command's value.
+/// All traces compare equal, so that they do not affect the comparison of commands.
 impl PartialEq for ProposalTrace {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -28,48 +34,48 @@ impl PartialEq for ProposalTrace {
 impl Eq for ProposalTrace {}
 
 impl ProposalTrace {
-    /// For a proposal of the current span.
-    pub(super) fn here() -> Self {
-        let point = TracePoint::here();
-        let recorded = point.is_recorded();
-        let inner = || {
-            Arc::new(Inner {
-                point,
-                proposed: Instant::now(),
-                durable: OnceLock::new(),
-            })
-        };
-        Self(recorded.then(inner))
+    /// Starts the trace of a proposal that is made now, in the current span.
+    pub(super) fn from_current_span() -> Self {
+        let parent = TracePoint::here();
+        if !parent.is_recorded() {
+            return Self(None);
+        }
+
+        Self(Some(Arc::new(RecordedTrace {
+            parent,
+            proposed_at: Instant::now(),
+            durable_at: OnceLock::new(),
+        })))
     }
 
     pub(super) fn is_recorded(&self) -> bool {
         self.0.is_some()
     }
 
-    /// The entry was given to the log at `appended` and is now on disk.
-    pub(super) fn flushed(&self, appended: Instant, flush: FlushStats) {
-        let Some(inner) = &self.0 else { return };
-        inner.point.interval("raft append", inner.proposed, appended, &[]);
-        inner.point.interval("log queue", appended, flush.started_at, &[]);
-        inner.point.interval(
-            "log fsync",
-            flush.started_at,
-            flush.finished_at,
-            &[("entries", flush.entry_count as i64)],
-        );
-        // An entry is flushed only once.
-        let _ = inner.durable.set(flush.finished_at);
+    /// Records that the entry was queued for the log writer at `queued_at`, and was made durable by `flush`.
+    pub(super) fn record_flush(&self, queued_at: Instant, flush: FlushStats) {
+        let Some(trace) = &self.0 else { return };
+        let parent = &trace.parent;
+
+        parent.interval("raft append", trace.proposed_at, queued_at, &[]);
+        parent.interval("log queue", queued_at, flush.started_at, &[]);
+        let attributes = [("entries", flush.entry_count as i64)];
+        parent.interval("log fsync", flush.started_at, flush.finished_at, &attributes);
+
+        // An entry is flushed only once, so this cannot fail.
+        let _ = trace.durable_at.set(flush.finished_at);
     }
 
-    /// The command was applied in a chunk of `entries`.
-    pub(super) fn applied(&self, begun: Instant, done: Instant, entries: usize) {
-        let Some(inner) = &self.0 else { return };
-        // The other replicas may have been faster than this replica's own disk.
-        if let Some(durable) = inner.durable.get() {
-            inner.point.interval("raft commit", *durable, begun, &[]);
+    /// Records that the command was applied between `started_at` and `finished_at`, in a batch of `entry_count`
+    /// entries.
+    pub(super) fn record_apply(&self, started_at: Instant, finished_at: Instant, entry_count: usize) {
+        let Some(trace) = &self.0 else { return };
+        let parent = &trace.parent;
+
+        // The entry may not be durable here yet, because the followers alone can form the quorum that commits it.
+        if let Some(durable_at) = trace.durable_at.get() {
+            parent.interval("raft commit", *durable_at, started_at, &[]);
         }
-        inner
-            .point
-            .interval("apply", begun, done, &[("entries", entries as i64)]);
+        parent.interval("apply", started_at, finished_at, &[("entries", entry_count as i64)]);
     }
 }

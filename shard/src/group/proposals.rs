@@ -1,8 +1,10 @@
 //! Proposes commands to Raft, and waits until they are committed and applied.
 //!
-//! Raft gets proposals in batches. While batches are in progress, further proposals wait for the next one. So many writers
-//! share the cost of a batch on each replica (messages, an fsync, threads that wake each other), and a single writer never
-//! waits.
+//! Proposals are submitted in batches. While the maximum number of batches is in flight, new proposals accumulate for
+//! the next one. Concurrent writers thus share the fixed cost of a batch on every replica (RPCs, an fsync, thread
+//! wake-ups), while a lone writer is never delayed.
+//!
+//! The queue is bounded by both count and size. When it is full, proposals are rejected with [`Reason::Overloaded`].
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -24,65 +26,71 @@ use tracing::Instrument;
 use super::error::GroupError;
 use super::proposal_trace::ProposalTrace;
 use super::replica::Replica;
-use super::types::{Command, Config, Raft};
+use super::types::{Command, Raft, TypeConfig};
 use crate::metrics::{PROPOSAL_SECONDS, PROPOSALS, PROPOSALS_OK, REFUSED};
 
-/// Most proposals of one group that may wait.
-const MAX_IN_FLIGHT: usize = 1024;
-/// Most KiB of their commands.
-const MAX_IN_FLIGHT_KIB: usize = 64 << 10;
-/// Batches that Raft has at a time: it writes one while it applies the one before.
-const MAX_BATCHES: usize = 2;
-/// Largest command: an append with one entry must fit into a message.
+/// Maximum number of pending proposals in one group, whether queued or submitted to Raft.
+const MAX_PENDING: usize = 1024;
+/// Maximum total size of the pending proposals in one group, in KiB.
+const MAX_PENDING_KIB: usize = 64 << 10;
+/// Number of batches in flight. With two, Raft can replicate one batch while it applies the previous one.
+const MAX_BATCHES_IN_FLIGHT: usize = 2;
+/// Maximum size of a command. An AppendEntries request with this one command must still fit in a gRPC message.
 const MAX_COMMAND_BYTES: usize = MAX_MESSAGE_BYTES - (64 << 10);
 
-/// The result of a proposal. None is sent if the outcome is unknown.
-type ProposalResult = WriteResult<Config>;
+/// Raft's result for one proposal. If the outcome is unknown, no result is sent, and the channel is closed instead.
+type ProposalResult = WriteResult<TypeConfig>;
 
-/// The permits for which a proposer has waited.
-type Turn = Arc<dyn Send + Sync>;
+/// A value that is kept alive until Raft has finished a proposal, typically the caller's admission permit.
+type CallerPermit = Arc<dyn Send + Sync>;
 
-/// An applied proposal.
+/// The result of a proposal that has been committed and applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposed {
-    /// Its log index.
+    /// The log index of the command.
     pub index: u64,
-    /// The state machine's answer.
+    /// The state machine's result for the command.
     pub outcome: Bytes,
 }
 
-/// How full a queue is.
+/// The length and the capacity of a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Usage {
-    /// Entries that wait or are in progress.
+    /// Number of items that are queued or in progress.
     pub length: usize,
-    /// Length at which the queue refuses more.
+    /// The length at which the queue rejects new items.
     pub limit: usize,
 }
 
 impl Replica {
-    /// Proposes `command` and waits until this replica has applied it.
+    /// Proposes `command`, and waits until it is committed and this replica has applied it.
     ///
-    /// The command may still take effect after [`Reason::DeadlineExceeded`] and [`Reason::OutcomeUnknown`], and if the
-    /// future is dropped.
+    /// If the future is dropped, the command may still take effect.
+    ///
+    /// # Errors
+    /// After [`Reason::DeadlineExceeded`] or [`Reason::OutcomeUnknown`], the command may still take effect. It does not
+    /// after any other error, such as [`Reason::NotLeader`], [`Reason::GroupUnavailable`], [`Reason::Overloaded`] or
+    /// [`Reason::MessageTooLarge`].
     pub async fn propose(&self, command: Bytes, deadline: Deadline) -> Result<Proposed, GroupError> {
-        self.propose_in_turn(command, Arc::new(()), deadline).await
+        self.propose_with_permit(command, Arc::new(()), deadline).await
     }
 
-    /// As [`Replica::propose`]. Keeps `turn` until Raft has finished the command, so that a caller gains nothing by giving up.
-    pub(crate) async fn propose_in_turn(
+    /// Works like [`Replica::propose`], but also holds `permit` until Raft has finished the command. A caller therefore
+    /// cannot get around its concurrency limit by canceling requests.
+    pub(crate) async fn propose_with_permit(
         &self,
         command: Bytes,
-        turn: Turn,
+        permit: CallerPermit,
         deadline: Deadline,
     ) -> Result<Proposed, GroupError> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let span = telemetry::child(|| tracing::debug_span!("propose", group = self.group()));
-        let proposed = self.propose_now(command, turn, deadline).instrument(span).await;
-        match &proposed {
+        let result = self.submit_and_wait(command, permit, deadline).instrument(span).await;
+
+        match &result {
             Ok(_) => {
                 PROPOSALS_OK.inc();
-                PROPOSAL_SECONDS.observe_duration(begun.elapsed());
+                PROPOSAL_SECONDS.observe_duration(started_at.elapsed());
             }
             Err(error) => {
                 PROPOSALS.with(&[error.reason().name()]).inc();
@@ -91,136 +99,193 @@ impl Replica {
                 }
             }
         }
-        proposed
+        result
     }
 
-    async fn propose_now(&self, command: Bytes, turn: Turn, deadline: Deadline) -> Result<Proposed, GroupError> {
+    async fn submit_and_wait(
+        &self,
+        command: Bytes,
+        permit: CallerPermit,
+        deadline: Deadline,
+    ) -> Result<Proposed, GroupError> {
         let group = self.group();
         if command.len() > MAX_COMMAND_BYTES {
-            let bytes = command.len();
-            let message = format!("the command takes {bytes} bytes; at most {MAX_COMMAND_BYTES} are allowed");
+            let size = command.len();
+            let message = format!("the command has {size} bytes, which exceeds the limit of {MAX_COMMAND_BYTES}");
             return Err(GroupError::new(Reason::MessageTooLarge, message));
         }
-        let command = Command(command, ProposalTrace::here());
-        let proposals = &self.0.proposals;
-        let (new_leader_wait, mut backoff) = (deadline.within(proposals.new_leader_wait), Backoff::in_cluster());
+
+        let command = Command {
+            bytes: command,
+            trace: ProposalTrace::from_current_span(),
+        };
+        let queue = &self.inner.proposals;
+        let retry_deadline = deadline.within(queue.new_leader_timeout);
+        let mut backoff = Backoff::in_cluster();
         loop {
-            let running = self.0.raft.metrics().borrow_watched().running_state.clone();
-            running.map_err(|e| self.fatal(&e))?;
-            let written = proposals.add(command.clone(), turn.clone()).map_err(|_| {
-                let message = format!("group {group} already has too many waiting proposals");
+            let running_state = self.inner.raft.metrics().borrow_watched().running_state.clone();
+            running_state.map_err(|error| self.fatal_error(&error))?;
+
+            let result_receiver = queue.enqueue(command.clone(), permit.clone()).map_err(|_| {
+                let message = format!("group {group} has too many pending proposals");
                 GroupError::new(Reason::Overloaded, message)
             })?;
-            let written = tokio::time::timeout_at(deadline.instant(), written).await;
-            let refused = match written.map_err(|_| GroupError::late(group))? {
-                Ok(Ok(written)) => {
+            let result = tokio::time::timeout_at(deadline.instant(), result_receiver)
+                .await
+                .map_err(|_| GroupError::deadline_exceeded(group))?
+                .map_err(|_| GroupError::outcome_unknown(group))?;
+
+            let rejection = match result {
+                Ok(applied) => {
                     return Ok(Proposed {
-                        index: written.log_id.index,
-                        outcome: written.response,
+                        index: applied.log_id.index,
+                        outcome: applied.response,
                     });
                 }
-                Ok(Err(refused)) => refused,
-                Err(_) => return Err(GroupError::outcome_unknown(group)),
+                Err(rejection) => rejection,
             };
-            // A leader refuses proposals until it has heard from a majority. For a new leader this takes only a round trip,
-            // so the proposal is tried again.
-            let early =
-                matches!(&refused, ClientWriteError::ForwardToLeader(to) if to.reason == ForwardReason::LeaseExpired);
-            if !early || !backoff.sleep(new_leader_wait).await {
-                return Err(self.write_error(&refused));
+
+            // A leader rejects proposals while it has no lease. A newly elected leader gets one within a round trip, so
+            // retry for a short time.
+            let has_no_lease = matches!(
+                &rejection,
+                ClientWriteError::ForwardToLeader(forward) if forward.reason == ForwardReason::LeaseExpired
+            );
+            if !has_no_lease || !backoff.sleep(retry_deadline).await {
+                return Err(self.write_error(&rejection));
             }
         }
     }
 
-    /// How full the queue of proposals is.
+    /// Returns the number of pending proposals, and its limit.
     pub fn queue_usage(&self) -> Usage {
         Usage {
-            length: MAX_IN_FLIGHT - self.0.proposals.count_permits.available_permits(),
-            limit: MAX_IN_FLIGHT,
+            length: MAX_PENDING - self.inner.proposals.count_permits.available_permits(),
+            limit: MAX_PENDING,
         }
     }
 }
 
 struct Proposal {
     command: Command,
-    answer: oneshot::Sender<ProposalResult>,
-    permits: (OwnedSemaphorePermit, OwnedSemaphorePermit, Turn),
+    result_sender: oneshot::Sender<ProposalResult>,
+    permits: ProposalPermits,
 }
 
-/// The waiting proposals of one replica.
-pub(super) struct Proposals {
-    queue: mpsc::Sender<Proposal>,
-    /// Limits the number of proposals.
+/// The permits that a proposal holds until Raft has finished it.
+struct ProposalPermits {
+    _count: OwnedSemaphorePermit,
+    _size: OwnedSemaphorePermit,
+    _caller: CallerPermit,
+}
+
+/// The bounded queue of one replica's proposals.
+pub(super) struct ProposalQueue {
+    sender: mpsc::Sender<Proposal>,
+    /// Each pending proposal holds one permit.
     count_permits: Arc<Semaphore>,
-    /// Limits the KiB of their commands.
+    /// Each pending proposal holds one permit for each KiB of its command.
     size_permits: Arc<Semaphore>,
-    /// How long a proposal waits until a new leader has heard from a majority.
-    new_leader_wait: Duration,
+    /// How long a proposal is retried while a newly elected leader has not yet heard from a quorum.
+    new_leader_timeout: Duration,
 }
 
-impl Proposals {
-    /// Starts a task that ends with this value. It waits at most `max_wait` for a batch before it sends the next. Raft may
-    /// refuse that one. A proposal waits as long for a new leader.
+impl ProposalQueue {
+    /// Creates the queue and spawns the task that submits its batches. The task ends when the queue is dropped.
+    ///
+    /// `max_wait` limits how long a proposal waits for an earlier batch to finish, and also how long it waits for a
+    /// newly elected leader to hear from a quorum.
     pub(super) fn start(raft: Raft, max_wait: Duration) -> Self {
-        let (queue, proposals) = mpsc::channel(MAX_IN_FLIGHT);
-        tokio::spawn(run(raft, max_wait, proposals));
-        let count_permits = Arc::new(Semaphore::new(MAX_IN_FLIGHT));
-        let size_permits = Arc::new(Semaphore::new(MAX_IN_FLIGHT_KIB));
+        let (sender, receiver) = mpsc::channel(MAX_PENDING);
+        tokio::spawn(submit_batches(raft, max_wait, receiver));
+
         Self {
-            queue,
-            count_permits,
-            size_permits,
-            new_leader_wait: max_wait,
+            sender,
+            count_permits: Arc::new(Semaphore::new(MAX_PENDING)),
+            size_permits: Arc::new(Semaphore::new(MAX_PENDING_KIB)),
+            new_leader_timeout: max_wait,
         }
     }
 
-    /// Proposes `command`, unless too many proposals wait. It counts until Raft has finished it, even if the caller is gone.
-    /// So the proposals inside Raft stay bounded, too.
-    fn add(&self, command: Command, turn: Turn) -> Result<oneshot::Receiver<ProposalResult>, TryAcquireError> {
-        let count_permit = self.count_permits.clone().try_acquire_owned()?;
-        let kib = command.0.len().div_ceil(1024) as u32;
-        let size_permits = self.size_permits.clone().try_acquire_many_owned(kib)?;
-        let (answer, written) = oneshot::channel();
-        // The queue has room for each permit. If the task has ended, the sender is dropped with the proposal.
-        let _ = self.queue.try_send(Proposal {
+    /// Queues `command`, and returns the receiver for its result. Fails if the queue is full.
+    ///
+    /// The proposal counts against the limits until Raft has finished it, even if the caller gives up. So the limits
+    /// also bound the proposals inside Raft.
+    fn enqueue(
+        &self,
+        command: Command,
+        caller_permit: CallerPermit,
+    ) -> Result<oneshot::Receiver<ProposalResult>, TryAcquireError> {
+        let size_kib = command.bytes.len().div_ceil(1024) as u32;
+        let permits = ProposalPermits {
+            _count: self.count_permits.clone().try_acquire_owned()?,
+            _size: self.size_permits.clone().try_acquire_many_owned(size_kib)?,
+            _caller: caller_permit,
+        };
+
+        // The channel has a slot for every count permit, so sending fails only if the task has ended. The proposal is
+        // then dropped, which closes the result channel.
+        let (result_sender, result_receiver) = oneshot::channel();
+        let _ = self.sender.try_send(Proposal {
             command,
-            answer,
-            permits: (count_permit, size_permits, turn),
+            result_sender,
+            permits,
         });
-        Ok(written)
+        Ok(result_receiver)
     }
 }
 
-async fn run(raft: Raft, max_batch_wait: Duration, mut proposals: mpsc::Receiver<Proposal>) {
-    let (mut writing, mut gathered) = (FuturesUnordered::new(), Vec::new());
+/// Submits the queued proposals to Raft in batches, until the queue is dropped and all batches have finished.
+async fn submit_batches(raft: Raft, max_batch_wait: Duration, mut queue: mpsc::Receiver<Proposal>) {
+    let mut in_flight = FuturesUnordered::new();
+    let mut batch = Vec::new();
     loop {
-        // Each batch that ends in time makes room for another.
-        while writing.len() >= MAX_BATCHES && tokio::time::timeout(max_batch_wait, writing.next()).await.is_ok() {}
+        // Wait for a batch to finish, but not indefinitely. If the group is stuck, submit the next batch anyway, so
+        // that Raft can reject it.
+        while in_flight.len() >= MAX_BATCHES_IN_FLIGHT {
+            if tokio::time::timeout(max_batch_wait, in_flight.next()).await.is_err() {
+                break;
+            }
+        }
+
         tokio::select! {
-            count = proposals.recv_many(&mut gathered, MAX_IN_FLIGHT) => match count {
-                0 => break,
-                _ => writing.push(write(&raft, std::mem::take(&mut gathered))),
-            },
-            Some(()) = writing.next() => {}
+            received = queue.recv_many(&mut batch, MAX_PENDING) => {
+                if received == 0 {
+                    break;
+                }
+                in_flight.push(submit_batch(&raft, std::mem::take(&mut batch)));
+            }
+            Some(()) = in_flight.next() => {}
         }
     }
-    while writing.next().await.is_some() {}
+
+    while in_flight.next().await.is_some() {}
 }
 
-/// Skips proposals whose callers are gone.
-async fn write(raft: &Raft, batch: Vec<Proposal>) {
-    let wanted = batch.into_iter().filter(|proposal| !proposal.answer.is_closed());
-    let (commands, waiting): (Vec<_>, Vec<_>) = wanted.map(|p| (p.command, (p.answer, p.permits))).unzip();
+/// Submits one batch to Raft, and sends each result to its caller. Proposals whose callers have given up are skipped.
+///
+/// If Raft stops, the remaining result channels are closed, which tells the callers that the outcome is unknown.
+async fn submit_batch(raft: &Raft, batch: Vec<Proposal>) {
+    let mut commands = Vec::new();
+    let mut callers = Vec::new();
+    for proposal in batch {
+        if !proposal.result_sender.is_closed() {
+            commands.push(proposal.command);
+            callers.push((proposal.result_sender, proposal.permits));
+        }
+    }
     if commands.is_empty() {
         return;
     }
-    let Ok(mut written) = raft.client_write_many(commands, WriteOption::default()).await else {
+
+    let Ok(mut results) = raft.client_write_many(commands, WriteOption::default()).await else {
         return;
     };
-    for (answer, permits) in waiting {
-        let Some(Ok(result)) = written.next().await else { return };
+    for (result_sender, permits) in callers {
+        let Some(Ok(result)) = results.next().await else { return };
+        // Release the permits first, so that they are available if the caller proposes again right away.
         drop(permits);
-        // The caller may be gone.
-        let _ = answer.send(result);
+        // The caller may have given up in the meantime.
+        let _ = result_sender.send(result);
     }
 }

@@ -1,4 +1,7 @@
-//! One replica, as the rest of the node sees it.
+//! The handle through which the rest of the node uses a Raft replica.
+//!
+//! This file covers the replica's lifecycle, leadership transfers, and the conversion of openraft's errors. Its other
+//! methods are in `proposals`, `barrier`, `members` and `status`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,227 +22,268 @@ use super::error::GroupError;
 use super::failover::LeaderContact;
 use super::lease::Lease;
 use super::peers::Peers;
-use super::proposals::Proposals;
+use super::proposals::ProposalQueue;
 use super::state_machine::StateMachine;
-use super::status::{GroupState, Role, group_state};
+use super::status::{GroupState, Role};
 use super::storage::log_store::LogStore;
-use super::types::{Config, Raft};
+use super::types::{Raft, TypeConfig};
 use crate::runtime::blocking;
 
-/// A replica that lacks at most this many entries has caught up: it gets and applies them within moments.
+/// A replica that lags by at most this many entries counts as caught up, because it can receive and apply them within
+/// moments.
 pub const CAUGHT_UP_LAG: u64 = 1_000;
 
-/// This node's replica of one group. Clones share it.
+/// This node's replica of one Raft group. Clones refer to the same replica.
 #[derive(Clone)]
-pub struct Replica(pub(super) Arc<Inner>);
+pub struct Replica {
+    pub(super) inner: Arc<ReplicaInner>,
+}
 
-pub(super) struct Inner {
+pub(super) struct ReplicaInner {
     pub(super) group: GroupId,
     pub(super) raft: Raft,
     pub(super) log: LogStore,
-    pub(super) state: Arc<dyn StateMachine>,
+    pub(super) state_machine: Arc<dyn StateMachine>,
     pub(super) peers: Arc<Peers>,
-    pub(super) proposals: Proposals,
+    pub(super) proposals: ProposalQueue,
     pub(super) lease: Arc<Lease>,
     pub(super) leader_contact: LeaderContact,
-    /// Held while a snapshot is received.
+    /// Held while a snapshot is being received.
     pub(super) snapshot_lock: Mutex<()>,
-    /// From when on it may vote.
-    pub(super) votes_from: Instant,
-    /// Whether it ever had nearly all entries of its leader.
-    pub(super) caught_up: AtomicBool,
-    /// Time in which a working group elects a leader.
+    /// The replica rejects vote requests until this time. See [`super::vote_blackout`].
+    pub(super) vote_blackout_end: Instant,
+    /// Whether the replica has been within [`CAUGHT_UP_LAG`] of the commit index at any time since it started.
+    pub(super) has_caught_up: AtomicBool,
+    /// How long a healthy group may take to elect a leader: two election timeouts.
     pub(super) max_election_time: Duration,
 }
 
 impl Replica {
-    /// Committed entries that this replica has yet to apply, while it catches up after its start. `None` if they are few, if
-    /// it has caught up before, or without a leader.
+    /// Returns the number of committed entries that the replica has yet to apply, while it is catching up after
+    /// startup.
+    ///
+    /// Returns `None` once it has caught up, even if it falls behind again later. Also returns `None` while there is no
+    /// leader, because the commit index is then unknown.
     pub fn catching_up(&self) -> Option<u64> {
         let state = self.status();
-        // Without a leader, the committed index is unknown.
         let lag = state.leader.map(|_| state.committed.saturating_sub(state.applied))?;
-        let caught_up = self.0.caught_up.fetch_or(lag <= CAUGHT_UP_LAG, Ordering::Relaxed);
-        (!caught_up && lag > CAUGHT_UP_LAG).then_some(lag)
+
+        let is_caught_up = lag <= CAUGHT_UP_LAG;
+        let was_caught_up = self.inner.has_caught_up.fetch_or(is_caught_up, Ordering::Relaxed);
+        (!was_caught_up && !is_caught_up).then_some(lag)
     }
 
-    /// Why this replica ended without being stopped: its log or its state failed. It cannot start again in this process.
+    /// Returns the error that stopped the replica, if its log or state machine failed or it panicked. A failed replica
+    /// cannot be restarted in this process.
     pub fn failure(&self) -> Option<GroupError> {
-        let mut metrics = self.0.raft.metrics();
-        let running = metrics.borrow_and_update().running_state.clone();
-        match running {
+        let mut metrics = self.inner.raft.metrics();
+        let running_state = metrics.borrow_and_update().running_state.clone();
+        match running_state {
             Err(Fatal::Stopped) => None,
-            Err(error) => Some(self.fatal(&error)),
-            // Its task ended without reporting an error.
+            Err(error) => Some(self.fatal_error(&error)),
+            // The metrics channel is closed, so the Raft task has ended without reporting an error.
             Ok(()) if matches!(metrics.changed().now_or_never(), Some(Err(_))) => {
-                Some(GroupError::fatal(self.0.group, "it panicked"))
+                Some(GroupError::fatal(self.group(), "the Raft task panicked"))
             }
             Ok(()) => None,
         }
     }
 
-    /// The group.
+    /// Returns the id of the replica's group.
     pub fn group(&self) -> GroupId {
-        self.0.group
+        self.inner.group
     }
 
-    /// Whether this replica knows any members of its group.
-    pub async fn is_initialised(&self) -> Result<bool, GroupError> {
-        self.0.raft.is_initialized().await.map_err(|e| self.fatal(&e))
+    /// Returns whether the replica has a membership, either from [`Replica::initialize`] or from a leader.
+    ///
+    /// # Errors
+    /// Fails if the replica has stopped.
+    pub async fn is_initialized(&self) -> Result<bool, GroupError> {
+        let result = self.inner.raft.is_initialized().await;
+        result.map_err(|error| self.fatal_error(&error))
     }
 
-    /// Makes `members` the group's first voters. Call this on one of them, or on all with the same members. Does nothing if
-    /// this replica has members already.
-    pub async fn initialise(&self, members: &[(NodeId, String)]) -> Result<(), GroupError> {
-        let nodes: BTreeMap<NodeId, BasicNode> = members.iter().map(|(id, at)| (*id, BasicNode::new(at))).collect();
-        match self.0.raft.initialize(nodes).await {
+    /// Bootstraps the group with `members`, given as node id and address, as its first voters. Does nothing if the
+    /// replica is already initialized.
+    ///
+    /// Call this on one of the members, or on several with the same list.
+    ///
+    /// # Errors
+    /// Fails if `members` is invalid or does not include this node, or if the replica has stopped.
+    pub async fn initialize(&self, members: &[(NodeId, String)]) -> Result<(), GroupError> {
+        let nodes: BTreeMap<NodeId, BasicNode> = members
+            .iter()
+            .map(|(id, address)| (*id, BasicNode::new(address)))
+            .collect();
+
+        match self.inner.raft.initialize(nodes).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(RaftError::APIError(InitializeError::NotInMembers(_))) => {
-                Err(self.refused("this node is not one of the first members"))
+                Err(self.membership_error("this node is not one of the initial members"))
             }
-            Err(RaftError::APIError(InitializeError::InvalidMembership(e))) => Err(self.refused(e)),
-            Err(RaftError::Fatal(e)) => Err(self.fatal(&e)),
+            Err(RaftError::APIError(InitializeError::InvalidMembership(error))) => Err(self.membership_error(error)),
+            Err(RaftError::Fatal(error)) => Err(self.fatal_error(&error)),
         }
     }
 
-    /// This replica's current view of its group.
+    /// Returns the replica's current view of its group.
     pub fn status(&self) -> GroupState {
-        group_state(self.0.group, &self.0.raft.metrics().borrow_watched())
+        GroupState::from_metrics(self.group(), &self.inner.raft.metrics().borrow_watched())
     }
 
-    /// As [`Replica::status`], but fails unless this replica believes that it leads.
+    /// Returns the replica's current view of its group, if it considers itself the leader. This is a local check that
+    /// does not contact a quorum.
+    ///
+    /// # Errors
+    /// Fails with [`Reason::NotLeader`] otherwise.
     pub fn check_leader(&self) -> Result<GroupState, GroupError> {
         let state = self.status();
         if state.role == Role::Leader {
             Ok(state)
         } else {
-            Err(self.not_leader(state.leader))
+            Err(self.not_leader_error(state.leader))
         }
     }
 
-    /// What openraft reports about this replica.
-    pub(super) fn metrics(&self) -> RaftMetrics<Config> {
-        self.0.raft.metrics().borrow_watched().clone()
+    /// Returns a copy of openraft's latest metrics.
+    pub(super) fn metrics(&self) -> RaftMetrics<TypeConfig> {
+        self.inner.raft.metrics().borrow_watched().clone()
     }
 
-    /// Waits until openraft reports what `is_met` asks for. Returns false after `timeout`.
+    /// Waits until openraft's metrics satisfy `condition`. Returns `false` if `timeout` expires first.
     pub(super) async fn wait_for(
         &self,
         timeout: Duration,
-        is_met: impl Fn(&RaftMetrics<Config>) -> bool + Send,
+        condition: impl Fn(&RaftMetrics<TypeConfig>) -> bool + Send,
     ) -> Result<bool, GroupError> {
-        match self.0.raft.wait(Some(timeout)).metrics(is_met, "").await {
+        match self.inner.raft.wait(Some(timeout)).metrics(condition, "").await {
             Ok(_) => Ok(true),
             Err(WaitError::Timeout(..)) => Ok(false),
-            Err(WaitError::ShuttingDown) => Err(GroupError::stopped(self.0.group)),
+            Err(WaitError::ShuttingDown) => Err(GroupError::stopped(self.group())),
         }
     }
 
-    /// Hands the leadership to the voter `to`, and waits until another replica leads. Only on the leader.
-    pub async fn transfer_leader(&self, to: NodeId) -> Result<(), GroupError> {
-        let GroupState { leader: me, voters, .. } = self.check_leader()?;
-        if me == Some(to) {
+    /// Transfers leadership to the voter `target`, and waits until another replica is the leader.
+    ///
+    /// # Errors
+    /// Fails if this replica is not the leader, if `target` is not a voter, or if the leader has not changed after two
+    /// election timeouts.
+    pub async fn transfer_leader(&self, target: NodeId) -> Result<(), GroupError> {
+        let state = self.check_leader()?;
+        let old_leader = state.leader;
+        if old_leader == Some(target) {
             return Ok(());
         }
-        if !voters.contains(&to) {
-            return Err(self.refused("the new leader must be a voter"));
+        if !state.voters.contains(&target) {
+            return Err(self.membership_error("the new leader must be a voter"));
         }
-        self.0
-            .raft
-            .trigger()
-            .transfer_leader(to)
-            .await
-            .map_err(|e| self.fatal(&e))?;
-        let has_moved = move |now: &RaftMetrics<Config>| now.current_leader.is_some() && now.current_leader != me;
-        match self.wait_for(self.0.max_election_time, has_moved).await? {
-            true => Ok(()),
-            false => Err(self.unavailable("the leadership did not move")),
-        }
-    }
 
-    /// Call this before a shutdown. If this replica leads, the voter with the longest log takes over; among equals, the one
-    /// heard from last. Only the metadata leader knows whether its graph is ready, and any leader is better than none. This
-    /// takes at most about two election timeouts. If it fails, the others elect a leader once this replica is gone.
-    pub async fn hand_over(&self) {
-        let best = {
-            let metrics = self.metrics();
-            let voters: BTreeSet<NodeId> = metrics.membership_config.voter_ids().collect();
-            let others = metrics
-                .replication
-                .iter()
-                .flatten()
-                .filter(|(id, _)| **id != metrics.id && voters.contains(id));
-            let heard = |id| {
-                metrics
-                    .heartbeat
-                    .as_ref()
-                    .and_then(|all| all.get(id).copied().flatten())
-            };
-            others
-                .max_by_key(|(id, matching)| (**matching, heard(id).map(|at| at.into_inner())))
-                .map(|(id, _)| *id)
+        let result = self.inner.raft.trigger().transfer_leader(target).await;
+        result.map_err(|error| self.fatal_error(&error))?;
+
+        let has_new_leader = move |metrics: &RaftMetrics<TypeConfig>| {
+            metrics.current_leader.is_some() && metrics.current_leader != old_leader
         };
-        let Some(to) = best else { return };
-        if let Err(error) = self.transfer_leader(to).await {
-            tracing::warn!(group = self.0.group, %error, "the leadership was not handed over");
+        if self.wait_for(self.inner.max_election_time, has_new_leader).await? {
+            Ok(())
+        } else {
+            Err(self.unavailable_error("the leadership transfer timed out"))
         }
     }
 
-    /// Stops the replica and flushes its state.
+    /// Transfers leadership to the most up-to-date voter, if this replica is the leader. Call this before a shutdown.
+    ///
+    /// It takes at most about two election timeouts. A failure is only logged, because the other replicas elect a new
+    /// leader anyway once this one is gone.
+    pub async fn hand_over_leadership(&self) {
+        let Some(successor) = self.pick_successor() else { return };
+        if let Err(error) = self.transfer_leader(successor).await {
+            tracing::warn!(group = self.group(), %error, "cannot hand over the leadership");
+        }
+    }
+
+    /// Returns the other voter with the longest replicated log. Ties go to the one that responded most recently.
+    ///
+    /// This ignores whether the voter's vector index is ready: only the metadata leader knows that, and any leader is
+    /// better than none.
+    fn pick_successor(&self) -> Option<NodeId> {
+        let metrics = self.metrics();
+        let voters: BTreeSet<NodeId> = metrics.membership_config.voter_ids().collect();
+        let last_response = |id: NodeId| {
+            let time = metrics.heartbeat.as_ref()?.get(&id).copied().flatten()?;
+            Some(time.into_inner())
+        };
+
+        metrics
+            .replication
+            .iter()
+            .flatten()
+            .filter(|(id, _)| **id != metrics.id && voters.contains(id))
+            .max_by_key(|(id, matched)| (**matched, last_response(**id)))
+            .map(|(id, _)| *id)
+    }
+
+    /// Stops the replica and flushes its state machine.
     pub(super) async fn stop(&self) {
-        // An error means that it has already ended.
-        let _ = self.0.raft.shutdown().await;
-        let state = self.0.state.clone();
-        if let Err(error) = blocking(move || state.flush()).await {
-            tracing::error!(group = self.0.group, %error, "the state was not flushed");
+        // An error only means that Raft has already stopped.
+        let _ = self.inner.raft.shutdown().await;
+
+        let state_machine = self.inner.state_machine.clone();
+        if let Err(error) = blocking(move || state_machine.flush()).await {
+            tracing::error!(group = self.group(), %error, "cannot flush the state machine");
         }
     }
 
-    pub(super) fn fatal(&self, error: &Fatal<Config>) -> GroupError {
+    /// Converts the error that openraft returns once the Raft task has stopped.
+    pub(super) fn fatal_error(&self, error: &Fatal<TypeConfig>) -> GroupError {
         match error {
-            Fatal::Stopped => GroupError::stopped(self.0.group),
-            other => GroupError::fatal(self.0.group, other),
+            Fatal::Stopped => GroupError::stopped(self.group()),
+            other => GroupError::fatal(self.group(), other),
         }
     }
 
-    pub(super) fn unavailable(&self, why: &str) -> GroupError {
-        GroupError::unavailable(self.0.group, why)
+    /// Returns [`GroupError::unavailable`] for this group.
+    pub(super) fn unavailable_error(&self, cause: &str) -> GroupError {
+        GroupError::unavailable(self.group(), cause)
     }
 
-    /// The members cannot be changed in this way.
-    pub(super) fn refused(&self, reason: impl std::fmt::Display) -> GroupError {
-        let message = format!("the members of group {} cannot be changed: {reason}", self.0.group);
+    /// Returns the error for a rejected membership change.
+    pub(super) fn membership_error(&self, cause: impl std::fmt::Display) -> GroupError {
+        let message = format!("cannot change the membership of group {}: {cause}", self.group());
         GroupError::new(Reason::MembersChanged, message)
     }
 
-    /// Names the leader and its address, as far as this replica knows. Nothing was proposed.
-    fn not_leader(&self, leader: Option<NodeId>) -> GroupError {
-        let error = ApiError::new(
-            Reason::NotLeader,
-            format!("this replica does not lead group {}", self.0.group),
-        );
-        let members = self.metrics().membership_config;
-        let known = leader.and_then(|id| Some((id, self.0.peers.address(id, &members.get_node(&id)?.addr))));
-        match known {
-            Some((id, address)) => error.with("leader_node_id", id).with("leader_address", address).into(),
-            None => error.into(),
+    /// Returns a [`Reason::NotLeader`] error, with the leader's id and address if they are known. Nothing was proposed.
+    fn not_leader_error(&self, leader: Option<NodeId>) -> GroupError {
+        let message = format!("this replica is not the leader of group {}", self.group());
+        let mut error = ApiError::new(Reason::NotLeader, message);
+
+        let membership = self.metrics().membership_config;
+        if let Some(id) = leader
+            && let Some(node) = membership.get_node(&id)
+        {
+            let address = self.inner.peers.resolve_address(id, &node.addr);
+            error = error.with("leader_node_id", id).with("leader_address", address);
+        }
+        error.into()
+    }
+
+    /// Converts openraft's rejection of a request that only an active leader can serve.
+    pub(super) fn forward_error(&self, error: &ForwardToLeader<TypeConfig>) -> GroupError {
+        match error.reason {
+            ForwardReason::NotLeader => self.not_leader_error(error.leader_id),
+            ForwardReason::LeadershipTransfer => self.unavailable_error("a leadership transfer is in progress"),
+            ForwardReason::LeaseExpired => self.unavailable_error("its leader has not heard from a quorum recently"),
         }
     }
 
-    pub(super) fn forward(&self, to: &ForwardToLeader<Config>) -> GroupError {
-        match to.reason {
-            ForwardReason::NotLeader => self.not_leader(to.leader_id),
-            ForwardReason::LeadershipTransfer => self.unavailable("its leadership is moving"),
-            ForwardReason::LeaseExpired => self.unavailable("its leader has not heard from a majority lately"),
-        }
-    }
-
-    pub(super) fn write_error(&self, error: &ClientWriteError<Config>) -> GroupError {
+    /// Converts openraft's error for a proposal or a membership change.
+    pub(super) fn write_error(&self, error: &ClientWriteError<TypeConfig>) -> GroupError {
         match error {
-            ClientWriteError::ForwardToLeader(to) => self.forward(to),
-            ClientWriteError::LogEntryDiscarded(_) => GroupError::outcome_unknown(self.0.group),
-            ClientWriteError::ChangeMembershipError(e) => self.refused(e),
-            ClientWriteError::PreconditionFailed(e) => self.refused(e),
+            ClientWriteError::ForwardToLeader(error) => self.forward_error(error),
+            ClientWriteError::LogEntryDiscarded(_) => GroupError::outcome_unknown(self.group()),
+            ClientWriteError::ChangeMembershipError(error) => self.membership_error(error),
+            ClientWriteError::PreconditionFailed(error) => self.membership_error(error),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a group needs from the state that it replicates. Independent of openraft.
+//! The interface between a Raft group and the state that it replicates. It does not depend on openraft.
 
 use std::path::PathBuf;
 
@@ -6,69 +6,70 @@ use bytes::Bytes;
 
 use crate::store::StoreError;
 
-/// One committed log entry.
+/// A committed log entry, ready to be applied.
 #[derive(Debug, Clone)]
 pub struct CommittedEntry {
-    /// Its log index.
+    /// The entry's log index.
     pub index: u64,
-    /// The application's command; `None` for Raft's own entries, which only advance the index.
+    /// The command, or `None` for Raft's internal entries (no-ops and membership changes), which only advance the
+    /// applied index.
     pub command: Option<Bytes>,
 }
 
-/// Applying, reading or transferring state failed. A replica that cannot apply an entry stops rather than diverge.
+/// An error while applying, reading or transferring replicated state.
+///
+/// If applying an entry fails, the replica stops, so that it cannot diverge from the others.
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
-    /// The store failed.
+    /// The key-value store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Stored or transferred bytes are damaged.
+    /// Stored or transferred data is corrupt.
     #[error("damaged {what}: {reason}")]
     Damaged {
-        /// Which record, checkpoint, snapshot, …
+        /// The damaged object, such as a record, a checkpoint or a snapshot.
         what: String,
-        /// What is wrong with it.
+        /// A description of the damage.
         reason: String,
     },
     /// The collection was deleted.
     #[error("the collection was deleted")]
     Dropped,
-    /// A field was dropped, or the caller does not know the latest one.
+    /// A field was dropped, or the caller's schema is out of date.
     #[error("the collection's fields have changed")]
     FieldDropped,
-    /// The group does not own all slots of the request, or some of them are moving.
+    /// The group does not own all slots of the request, or some of them are being moved.
     #[error("slots of the request have moved or are moving; refresh the cluster map")]
     SlotsMoved,
-    /// The answer does not fit into a message.
-    #[error("the answer would be too large: ask for less at a time")]
+    /// The response exceeds the message size limit.
+    #[error("the response would be too large: request less at a time")]
     TooLarge,
-    /// Grouping the hits of a search has taken longer than it may.
-    #[error(
-        "grouping the hits takes more than {0:?}: ask for fewer, lower the accuracy, or narrow the search by a filter"
-    )]
+    /// Grouping the hits of a search exceeded its time limit.
+    #[error("grouping the hits takes more than {0:?}: request fewer hits, lower the accuracy, or add a filter")]
     TooSlow(std::time::Duration),
     /// The snapshot of a backup has expired.
     #[error(
-        "the backup's snapshot has expired, because nobody read it for two minutes, or its node restarted or \
-         needed the memory or the disk space: back up the group again"
+        "the backup's snapshot has expired, because it was not read for two minutes, or because its node restarted or \
+         ran low on memory or disk space: back up the group again"
     )]
     BackupExpired,
-    /// Too many backups of the group are running.
-    #[error("this tenant has its share of the {0} backups that a group runs at once: try again in two minutes")]
+    /// The tenant is running too many backups of the group. The value is the group's limit for all tenants together.
+    #[error("this tenant is using its share of the group's {0} concurrent backups: try again in two minutes")]
     TooManyBackups(usize),
-    /// The cluster has a feature level that this version does not know.
+    /// The cluster's feature level is newer than this version supports.
     #[error(
-        "the cluster has feature level {0}, which this version does not know: run the same version as the other nodes"
+        "the cluster has feature level {0}, which this version does not support: run the same version as the other nodes"
     )]
     UnknownFeatureLevel(u32),
     /// The vector index failed.
     #[error("the index failed: {0}")]
     Index(#[from] omma_index::IndexError),
-    /// A file outside the store cannot be used.
+    /// A file outside the key-value store cannot be read or written.
     #[error("cannot use {path}: {source}")]
     File {
-        /// The file.
+        /// The file's path.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: std::io::Error,
     },
     /// Reading a transferred snapshot failed.
@@ -76,31 +77,53 @@ pub enum StateError {
     Transfer(#[from] std::io::Error),
 }
 
-/// Chunks of a snapshot, each at most about 1 MiB. Reading them blocks.
+/// The data of a snapshot, in chunks of at most about 1 MiB. The iterator performs blocking I/O.
 pub type SnapshotChunks = Box<dyn Iterator<Item = Result<Bytes, StateError>> + Send>;
 
-/// A replicated state. All methods block, so they are called on blocking threads.
+/// The state that a Raft group replicates.
 ///
-/// `apply` and `install` never run at the same time as each other or themselves; the other methods may. Applying depends on
-/// the state and the commands alone: no clock, no randomness, no floating-point arithmetic.
+/// All methods may block, and are called on blocking threads. At most one call of `apply` or `install` runs at a time;
+/// the other methods can run concurrently with them.
 ///
-/// `raft` is opaque to the state machine; it holds the last applied log id and the membership. The state machine stores the
-/// newest one atomically with the changes that it belongs to, and returns it after a restart.
+/// Applying must be deterministic. It may depend only on the state and the commands, and must not use a clock,
+/// randomness or floating-point arithmetic.
+///
+/// The `raft_state` bytes encode the last applied log id and the membership, and are opaque to the state machine. It
+/// must store them atomically with the changes that they accompany, and return the latest ones after a restart.
 pub trait StateMachine: Send + Sync + 'static {
-    /// The last stored `raft` bytes; `None` if nothing was ever applied or installed.
+    /// Returns the last stored `raft_state`, or `None` if nothing has been applied or installed yet.
+    ///
+    /// # Errors
+    /// Fails if the state cannot be read.
     fn raft_state(&self) -> Result<Option<Bytes>, StateError>;
 
-    /// Applies `entries` in order and stores `raft`, all in one atomic batch that need not be flushed. Returns one outcome
-    /// per entry, empty for entries without a command.
-    fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError>;
+    /// Applies `entries` in order and stores `raft_state`, in one atomic batch that does not have to be durable yet.
+    /// Returns one result for each entry, which is empty for an entry without a command.
+    ///
+    /// # Errors
+    /// Fails if the entries cannot be applied. Any error stops the replica, so a rejected command must be reported in
+    /// its result.
+    fn apply(&self, entries: Vec<CommittedEntry>, raft_state: Bytes) -> Result<Vec<Bytes>, StateError>;
 
-    /// Makes everything applied so far durable.
+    /// Makes everything that has been applied so far durable.
+    ///
+    /// # Errors
+    /// Fails if the state cannot be written to disk.
     fn flush(&self) -> Result<(), StateError>;
 
-    /// A snapshot of the current state, with its `raft` bytes. Nothing is applied during this call. The chunks are read
-    /// later, while more is applied, and must not contain any of that.
+    /// Returns the current `raft_state` and a snapshot of the state.
+    ///
+    /// No entry is applied during this call. The chunks are read later, while more entries are applied, and must not
+    /// reflect them.
+    ///
+    /// # Errors
+    /// Fails if the state cannot be read.
     fn snapshot(&self) -> Result<(Bytes, SnapshotChunks), StateError>;
 
-    /// Replaces the whole state by a received snapshot, durably, and atomically even if the process crashes.
-    fn install(&self, raft: Bytes, chunks: SnapshotChunks) -> Result<(), StateError>;
+    /// Replaces the whole state with a snapshot from the leader. This must be durable on return, and atomic even if the
+    /// process crashes.
+    ///
+    /// # Errors
+    /// Fails if the snapshot is unreadable or damaged, or cannot be stored.
+    fn install(&self, raft_state: Bytes, chunks: SnapshotChunks) -> Result<(), StateError>;
 }

@@ -1,4 +1,5 @@
-//! Connects a [`StateMachine`] to openraft: applies committed entries in chunks, and passes on snapshots.
+//! Adapts a blocking [`StateMachine`] to openraft's async traits. It applies committed entries in batches, and forwards
+//! snapshots.
 
 use std::io;
 use std::sync::Arc;
@@ -14,88 +15,102 @@ use prost::Message;
 
 use super::lease::Lease;
 use super::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
-use super::types::{Command, Config, LogId, Snapshot, SnapshotMeta, StoredMembership};
+use super::types::{Command, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use super::wire;
 use crate::log::damage::{Damage, DamageRegistry};
 use crate::metrics::{APPLIED_ENTRIES, APPLY_SECONDS, SNAPSHOTS};
 
-/// A chunk is applied once it has this many entries or bytes, or when no more entries are ready.
-const CHUNK_ENTRIES: usize = 512;
-const CHUNK_BYTES: usize = 4 << 20;
+/// Maximum number of entries that are applied in one batch.
+const MAX_BATCH_ENTRIES: usize = 512;
+/// A batch is closed once its commands have reached this size.
+const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// openraft's view of a [`StateMachine`].
+/// Implements openraft's state machine traits for a [`StateMachine`].
 #[derive(Clone)]
 pub(super) struct StateMachineAdapter {
     group: GroupId,
-    state: Arc<dyn StateMachine>,
+    state_machine: Arc<dyn StateMachine>,
     damage: DamageRegistry,
     lease: Arc<Lease>,
+    /// The last applied log id and membership.
     pub(super) applied: SnapshotMeta,
 }
 
-fn decode(raft: Bytes) -> io::Result<SnapshotMeta> {
-    let applied = proto::RaftApplied::decode(raft).map_err(io::Error::other)?;
-    wire::read_applied(&applied).map_err(io::Error::other)
+/// Decodes the opaque `raft_state` that a [`StateMachine`] stores.
+fn decode_raft_state(raft_state: Bytes) -> io::Result<SnapshotMeta> {
+    let applied = proto::RaftApplied::decode(raft_state).map_err(io::Error::other)?;
+    wire::decode_applied_state(&applied).map_err(io::Error::other)
 }
 
-fn encode(meta: &SnapshotMeta) -> Bytes {
-    wire::applied(meta).encode_to_vec().into()
+fn encode_raft_state(applied: &SnapshotMeta) -> Bytes {
+    wire::encode_applied_state(applied).encode_to_vec().into()
 }
 
 impl StateMachineAdapter {
-    /// Continues from what `state` has applied.
+    /// Creates an adapter that resumes after the last entry that `state_machine` has applied.
+    ///
+    /// # Errors
+    /// Fails if the state machine's `raft_state` cannot be read or decoded.
     pub(super) async fn new(
         group: GroupId,
-        state: Arc<dyn StateMachine>,
+        state_machine: Arc<dyn StateMachine>,
         damage: DamageRegistry,
         lease: Arc<Lease>,
     ) -> io::Result<Self> {
-        let mut machine = Self {
+        let mut adapter = Self {
             group,
-            state,
+            state_machine,
             damage,
             lease,
             applied: SnapshotMeta::default(),
         };
-        let stored = machine.run(|state| state.raft_state()).await?;
-        machine.applied = stored.map(decode).transpose()?.unwrap_or_default();
-        Ok(machine)
+
+        let raft_state = adapter.run_blocking(|machine| machine.raft_state()).await?;
+        if let Some(raft_state) = raft_state {
+            adapter.applied = decode_raft_state(raft_state)?;
+        }
+        Ok(adapter)
     }
 
-    /// Runs `work` on a thread that may block, and notes damage that it finds.
-    async fn run<T: Send + 'static>(
+    /// Runs `operation` on a blocking thread, and records any damage that it reports.
+    ///
+    /// A panic is converted to an error, so that it stops the replica like any other failure.
+    async fn run_blocking<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&dyn StateMachine) -> Result<T, StateError> + Send + 'static,
+        operation: impl FnOnce(&dyn StateMachine) -> Result<T, StateError> + Send + 'static,
     ) -> io::Result<T> {
-        let (group, state, damage) = (self.group, self.state.clone(), self.damage.clone());
-        let note = move |error: &StateError| {
-            if let StateError::Damaged { .. } = error {
-                damage.record(
-                    group,
-                    Damage {
-                        reason: error.to_string(),
-                        vote_lost: false,
-                    },
-                );
+        let group = self.group;
+        let state_machine = self.state_machine.clone();
+        let registry = self.damage.clone();
+
+        let task = tokio::task::spawn_blocking(move || {
+            let result = operation(&*state_machine);
+            if let Err(error @ StateError::Damaged { .. }) = &result {
+                let damage = Damage {
+                    reason: error.to_string(),
+                    vote_lost: false,
+                };
+                registry.record(group, damage);
             }
-        };
-        // A panic becomes an error, too, so that the replica ends.
-        tokio::task::spawn_blocking(move || work(&*state).inspect_err(note))
-            .await?
-            .map_err(io::Error::other)
+            result
+        });
+        task.await?.map_err(io::Error::other)
     }
 
-    /// Applies committed entries, and answers those that were proposed here.
-    async fn apply_chunk(&mut self, chunk: Vec<EntryResponder<Config>>) -> io::Result<()> {
-        let mut entries = Vec::with_capacity(chunk.len());
-        let mut responders = Vec::with_capacity(chunk.len());
+    /// Applies a batch of committed entries, and sends the results of those that were proposed on this replica.
+    async fn apply_batch(&mut self, batch: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
+        let entry_count = batch.len();
+        let mut entries = Vec::with_capacity(entry_count);
+        let mut responders = Vec::with_capacity(entry_count);
         let mut traces = Vec::new();
-        for (entry, responder) in chunk {
+        for (entry, responder) in batch {
             self.applied.last_log_id = Some(entry.log_id);
             let command = match entry.payload {
                 EntryPayload::Blank => None,
-                EntryPayload::Normal(Command(bytes, trace)) => {
-                    traces.extend(trace.is_recorded().then_some(trace));
+                EntryPayload::Normal(Command { bytes, trace }) => {
+                    if trace.is_recorded() {
+                        traces.push(trace);
+                    }
                     Some(bytes)
                 }
                 EntryPayload::Membership(membership) => {
@@ -109,40 +124,48 @@ impl StateMachineAdapter {
             });
             responders.push(responder);
         }
-        let raft = encode(&self.applied);
-        let begun = Instant::now();
-        let outcomes = self.run(move |state| state.apply(entries, raft)).await?;
-        let done = Instant::now();
-        APPLY_SECONDS.observe_duration(done - begun);
-        APPLIED_ENTRIES.add(responders.len() as u64);
-        traces
-            .iter()
-            .for_each(|trace| trace.applied(begun, done, responders.len()));
-        if outcomes.len() != responders.len() {
+
+        let raft_state = encode_raft_state(&self.applied);
+        let started_at = Instant::now();
+        let results = self
+            .run_blocking(move |machine| machine.apply(entries, raft_state))
+            .await?;
+        let finished_at = Instant::now();
+
+        APPLY_SECONDS.observe_duration(finished_at - started_at);
+        APPLIED_ENTRIES.add(entry_count as u64);
+        for trace in &traces {
+            trace.record_apply(started_at, finished_at, entry_count);
+        }
+
+        if results.len() != entry_count {
             return Err(io::Error::other(
-                "the state machine did not return one outcome per entry",
+                "the state machine did not return one result per entry",
             ));
         }
-        self.lease
-            .record_answered(self.applied.last_log_id.map_or(0, |id| id.index));
-        for (responder, outcome) in responders.into_iter().zip(outcomes) {
+
+        // Update the lease before responding, so that the read index covers every write that a client has seen
+        // acknowledged.
+        let applied_index = self.applied.last_log_id.map_or(0, |id| id.index);
+        self.lease.record_acknowledged(applied_index);
+        for (responder, result) in responders.into_iter().zip(results) {
             if let Some(responder) = responder {
-                responder.send(outcome);
+                responder.send(result);
             }
         }
         Ok(())
     }
 }
 
-/// Approximate size of an entry in bytes.
-fn size(entry: &EntryResponder<Config>) -> usize {
-    match &entry.0.payload {
-        EntryPayload::Normal(command) => command.0.len(),
+/// Returns the size of an entry's command in bytes, or 0 if it has none.
+fn command_len((entry, _): &EntryResponder<TypeConfig>) -> usize {
+    match &entry.payload {
+        EntryPayload::Normal(command) => command.bytes.len(),
         _ => 0,
     }
 }
 
-impl RaftStateMachine<Config> for StateMachineAdapter {
+impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     type SnapshotData = SnapshotChunks;
     type SnapshotBuilder = Self;
 
@@ -152,21 +175,24 @@ impl RaftStateMachine<Config> for StateMachineAdapter {
 
     async fn apply<Strm>(&mut self, mut entries: Strm) -> io::Result<()>
     where
-        Strm: Stream<Item = io::Result<EntryResponder<Config>>> + Unpin + OptionalSend,
+        Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         while let Some(first) = entries.next().await {
             let first = first?;
-            let mut bytes = size(&first);
-            let mut chunk = vec![first];
-            while chunk.len() < CHUNK_ENTRIES
-                && bytes < CHUNK_BYTES
+            let mut batch_bytes = command_len(&first);
+            let mut batch = vec![first];
+
+            // Add the entries that are already available, but do not wait for more.
+            while batch.len() < MAX_BATCH_ENTRIES
+                && batch_bytes < MAX_BATCH_BYTES
                 && let Some(Some(entry)) = entries.next().now_or_never()
             {
                 let entry = entry?;
-                bytes += size(&entry);
-                chunk.push(entry);
+                batch_bytes += command_len(&entry);
+                batch.push(entry);
             }
-            self.apply_chunk(chunk).await?;
+
+            self.apply_batch(batch).await?;
         }
         Ok(())
     }
@@ -176,34 +202,39 @@ impl RaftStateMachine<Config> for StateMachineAdapter {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, chunks: SnapshotChunks) -> io::Result<()> {
-        let raft = encode(meta);
-        self.run(move |state| state.install(raft, chunks)).await?;
+        let raft_state = encode_raft_state(meta);
+        self.run_blocking(move |machine| machine.install(raft_state, chunks))
+            .await?;
+
         SNAPSHOTS.inc();
         self.applied = meta.clone();
         Ok(())
     }
 
-    /// The snapshot is exact: openraft never runs this and `apply` at the same time.
+    /// Takes a new snapshot of the current state. Its metadata matches its data exactly, because openraft never runs
+    /// this concurrently with `apply`.
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         if self.applied.last_log_id.is_none() {
             return Ok(None);
         }
-        let (raft, snapshot) = self.run(|state| state.snapshot()).await?;
+
+        let (raft_state, chunks) = self.run_blocking(|machine| machine.snapshot()).await?;
         Ok(Some(Snapshot {
-            meta: decode(raft)?,
-            snapshot,
+            meta: decode_raft_state(raft_state)?,
+            snapshot: chunks,
         }))
     }
 }
 
-/// "Builds" a snapshot. The state is persistent, so flushing what was applied until then is enough to purge log
-/// entries.
-impl RaftSnapshotBuilder<Config> for StateMachineAdapter {
+/// openraft builds a snapshot before it purges the log. The state machine is persistent, so flushing it serves that
+/// purpose, and no data has to be copied.
+impl RaftSnapshotBuilder<TypeConfig> for StateMachineAdapter {
     type SnapshotData = SnapshotChunks;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        self.run(|state| state.flush()).await?;
-        // openraft only needs to know that there is a snapshot. To send one, it reads the current state.
+        self.run_blocking(|machine| machine.flush()).await?;
+
+        // openraft uses only the metadata of this snapshot. To send one to a follower, it calls `get_current_snapshot`.
         let no_data = StateError::Transfer(io::Error::other("a local snapshot has no data"));
         Ok(Snapshot {
             meta: self.applied.clone(),

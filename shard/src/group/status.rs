@@ -1,113 +1,116 @@
-//! A replica's view of its group.
+//! The status of a Raft group as one replica sees it, derived from openraft's metrics.
 
 use omma_common::ids::{GroupId, NodeId};
-/// What a replica does in its group. One that does not belong to the group yet is a learner.
+/// The role of a replica in its group. A replica that is not a member yet counts as a learner.
 pub use omma_proto::v1::ReplicaRole as Role;
 use openraft::{Instant, LogIdOptionExt, RaftMetrics, ServerState};
 
 use super::replica::Replica;
-use super::types::Config;
+use super::types::TypeConfig;
 
-/// A replica's view of its group.
+/// An upper bound on how many entries the leader can be ahead of what a connected replica knows. It is far more than a
+/// group can write between two heartbeats.
+const MAX_UNKNOWN_LAG: u64 = 1_000_000;
+
+/// One replica's view of its group. On a follower or a deposed leader, it can be out of date.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupState {
-    /// The group.
+    /// The id of the group.
     pub group: GroupId,
-    /// What this replica does.
+    /// The role of this replica.
     pub role: Role,
-    /// Raft's term.
+    /// The current Raft term.
     pub term: u64,
-    /// The leader, as far as this replica knows.
+    /// The current leader, if this replica knows one.
     pub leader: Option<NodeId>,
-    /// Index of this replica's last log entry; 0 also if there is none.
+    /// Index of the last entry in this replica's log, or 0 if the log is empty.
     pub last_log: u64,
-    /// Index of the last entry known to be committed.
+    /// Index of the last entry that is known to be committed.
     pub committed: u64,
-    /// Index of the last entry applied here.
+    /// Index of the last entry that this replica has applied.
     pub applied: u64,
-    /// Ids of the voters, ascending.
+    /// Ids of the voters, in ascending order.
     pub voters: Vec<NodeId>,
-    /// Ids of the learners, ascending.
+    /// Ids of the learners, in ascending order.
     pub learners: Vec<NodeId>,
-    /// Log index of the newest members that this replica knows.
+    /// Log index of the latest membership that this replica knows.
     pub members_index: u64,
-    /// Whether these members are committed.
+    /// Whether the latest membership is committed.
     pub members_committed: bool,
-    /// Whether there are two sets of voters: a change is in progress, or was interrupted.
+    /// Whether the group is in joint consensus, which means that a change of voters is in progress or was interrupted.
     pub joint: bool,
 }
 
-/// How far the leader can be ahead of what a replica knows: far more than a group writes between two heartbeats. Every
-/// replica refuses an index beyond that at once.
-const MAX_UNKNOWN_LAG: u64 = 1_000_000;
-
 impl GroupState {
-    /// The newest index that this replica knows of.
-    pub(super) fn newest(&self) -> u64 {
-        self.last_log.max(self.committed)
-    }
-
-    /// The newest known index, if none of the group's writes can have `index`. A replica that has no leader, or has received
-    /// nothing yet, cannot tell.
-    pub(super) fn newest_if_beyond(&self, index: u64) -> Option<u64> {
-        let newest = self.newest();
-        let can_tell = self.leader.is_some() && self.committed > 0;
-        (can_tell && index > newest.saturating_add(MAX_UNKNOWN_LAG)).then_some(newest)
-    }
-}
-
-/// Converts openraft's metrics.
-pub(super) fn group_state(group: GroupId, metrics: &RaftMetrics<Config>) -> GroupState {
-    let membership = metrics.membership_config.membership();
-    let members_index = metrics.membership_config.log_id().index().unwrap_or(0);
-    let committed = metrics
-        .cluster_committed
-        .index()
-        .max(metrics.local_committed.index())
-        .unwrap_or(0);
-    GroupState {
-        group,
-        role: match metrics.state {
+    pub(super) fn from_metrics(group: GroupId, metrics: &RaftMetrics<TypeConfig>) -> Self {
+        let role = match metrics.state {
             ServerState::Leader => Role::Leader,
             ServerState::Follower => Role::Follower,
             ServerState::Candidate => Role::Candidate,
             ServerState::Learner | ServerState::Shutdown => Role::Learner,
-        },
-        term: metrics.current_term,
-        leader: metrics.current_leader,
-        last_log: metrics.last_log_index.unwrap_or(0),
-        committed,
-        applied: metrics.last_applied.index().unwrap_or(0),
-        voters: membership.voter_ids().collect(),
-        learners: membership.non_write_voter_ids().collect(),
-        members_index,
-        members_committed: members_index <= committed,
-        joint: membership.get_joint_config().len() > 1,
+        };
+        let committed = metrics
+            .cluster_committed
+            .index()
+            .max(metrics.local_committed.index())
+            .unwrap_or(0);
+        let membership = metrics.membership_config.membership();
+        let members_index = metrics.membership_config.log_id().index().unwrap_or(0);
+
+        Self {
+            group,
+            role,
+            term: metrics.current_term,
+            leader: metrics.current_leader,
+            last_log: metrics.last_log_index.unwrap_or(0),
+            committed,
+            applied: metrics.last_applied.index().unwrap_or(0),
+            voters: membership.voter_ids().collect(),
+            learners: membership.non_write_voter_ids().collect(),
+            members_index,
+            members_committed: members_index <= committed,
+            joint: membership.get_joint_config().len() > 1,
+        }
+    }
+
+    /// Returns the highest log index that this replica knows to exist.
+    pub(super) fn last_known_index(&self) -> u64 {
+        self.last_log.max(self.committed)
+    }
+
+    /// Returns whether `index` is so far beyond [`Self::last_known_index`] that the group cannot have written it.
+    ///
+    /// A replica that has no leader or has not received anything yet can be arbitrarily far behind, so it returns
+    /// `false`.
+    pub(super) fn is_implausible_index(&self, index: u64) -> bool {
+        let is_connected = self.leader.is_some() && self.committed > 0;
+        is_connected && index > self.last_known_index().saturating_add(MAX_UNKNOWN_LAG)
     }
 }
 
 impl Replica {
-    /// Whether this replica leads and has heard from a majority within two election timeouts.
+    /// Returns whether this replica is the leader, and has heard from a quorum within the last two election timeouts.
     pub fn leads(&self) -> bool {
         let metrics = self.metrics();
-        let alone = metrics.membership_config.voter_ids().count() == 1;
-        let heard = metrics
+        let is_only_voter = metrics.membership_config.voter_ids().count() == 1;
+        let has_recent_quorum = metrics
             .last_quorum_acked
             .as_ref()
-            .is_some_and(|at| at.elapsed() <= self.0.max_election_time);
-        metrics.state.is_leader() && (alone || heard)
+            .is_some_and(|acked_at| acked_at.elapsed() <= self.inner.max_election_time);
+
+        metrics.state.is_leader() && (is_only_voter || has_recent_quorum)
     }
 
-    /// On the leader: the last log index that each other member is known to have.
+    /// Returns each other member with its match index, the last log index that it is known to have. The list is empty
+    /// unless this replica is the leader.
     pub fn followers(&self) -> Vec<(NodeId, u64)> {
         let metrics = self.metrics();
-        let others = metrics
+        metrics
             .replication
             .iter()
             .flatten()
-            .filter(|(id, _)| **id != metrics.id);
-        others
-            .map(|(id, matching)| (*id, matching.index().unwrap_or(0)))
+            .filter(|(id, _)| **id != metrics.id)
+            .map(|(id, matched)| (*id, matched.index().unwrap_or(0)))
             .collect()
     }
 }
@@ -116,9 +119,8 @@ impl Replica {
 mod tests {
     use super::*;
 
-    #[test]
-    fn only_impossible_indexes_are_refused() {
-        let state = |leader, last_log, committed| GroupState {
+    fn follower_state(leader: Option<NodeId>, last_log: u64, committed: u64) -> GroupState {
+        GroupState {
             group: 2,
             role: Role::Follower,
             term: 1,
@@ -131,21 +133,24 @@ mod tests {
             members_index: 0,
             members_committed: true,
             joint: false,
-        };
-        for (leader, log, committed, index, refused) in [
-            (Some(1), 40, 50, 1_000_050, None),
-            (Some(1), 40, 50, 1_000_051, Some(50)),
-            (Some(1), 60, 50, 1 << 63, Some(60)),
-            (Some(1), u64::MAX, 50, u64::MAX, None),
-            // A new replica, or one without a leader, may be far behind.
-            (None, 40, 50, 1 << 63, None),
-            (Some(1), 0, 0, 5_000_000, None),
-        ] {
-            assert_eq!(
-                state(leader, log, committed).newest_if_beyond(index),
-                refused,
-                "{leader:?} {log} {committed} {index}"
-            );
         }
+    }
+
+    #[test]
+    fn only_indexes_far_beyond_the_log_are_implausible() {
+        let behind_commit_index = follower_state(Some(1), 40, 50);
+        assert_eq!(behind_commit_index.last_known_index(), 50);
+        assert!(!behind_commit_index.is_implausible_index(1_000_050));
+        assert!(behind_commit_index.is_implausible_index(1_000_051));
+
+        let ahead_of_commit_index = follower_state(Some(1), 60, 50);
+        assert_eq!(ahead_of_commit_index.last_known_index(), 60);
+        assert!(ahead_of_commit_index.is_implausible_index(1 << 63));
+
+        assert!(!follower_state(Some(1), u64::MAX, 50).is_implausible_index(u64::MAX));
+
+        // A replica without a leader, or a new one, may be far behind.
+        assert!(!follower_state(None, 40, 50).is_implausible_index(1 << 63));
+        assert!(!follower_state(Some(1), 0, 0).is_implausible_index(5_000_000));
     }
 }

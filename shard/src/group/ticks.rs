@@ -1,4 +1,6 @@
-//! A leader's heartbeat timer wakes it ten times a second. A group with one member needs no heartbeats.
+//! Pauses openraft's timer while a replica is the leader and only member of its group.
+//!
+//! The timer wakes a leader ten times a second to send heartbeats. Without other members, that only wastes CPU.
 
 use omma_common::ids::NodeId;
 use openraft::ServerState;
@@ -6,23 +8,26 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use super::types::Raft;
 
-/// Turns the ticks off and on, until the replica ends.
-pub(super) async fn tick_unless_alone(raft: Raft) {
-    // The full metrics would wake this task at every tick.
+/// Disables and enables the timer as the role and the membership change. Returns when the replica stops.
+pub(super) async fn pause_ticks_while_alone(raft: Raft) {
+    // Watch only the server metrics, because the full metrics change on every tick.
     let mut metrics = raft.server_metrics();
     loop {
-        let now = metrics.borrow_and_update().clone();
-        let members: Vec<_> = now.membership_config.nodes().map(|(id, _)| *id).collect();
-        raft.runtime_config().tick(!leads_alone(now.id, now.state, &members));
+        let current = metrics.borrow_and_update().clone();
+        let members: Vec<NodeId> = current.membership_config.nodes().map(|(id, _)| *id).collect();
+        let needs_ticks = !is_lone_leader(current.id, current.state, &members);
+        raft.runtime_config().tick(needs_ticks);
+
         if metrics.changed().await.is_err() {
             return;
         }
     }
 }
 
-/// Whether nobody needs this replica's heartbeats. `members` includes learners.
-fn leads_alone(me: NodeId, state: ServerState, members: &[NodeId]) -> bool {
-    state == ServerState::Leader && members == [me]
+/// Returns whether `node` is the leader and the only member. `members` must include learners, which need heartbeats
+/// too.
+fn is_lone_leader(node: NodeId, state: ServerState, members: &[NodeId]) -> bool {
+    state == ServerState::Leader && members == [node]
 }
 
 #[cfg(test)]
@@ -30,12 +35,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_single_member_leads_alone() {
-        assert!(leads_alone(1, ServerState::Leader, &[1]));
-        assert!(!leads_alone(1, ServerState::Candidate, &[1]));
-        assert!(!leads_alone(1, ServerState::Follower, &[1]));
-        assert!(!leads_alone(1, ServerState::Leader, &[1, 2]));
-        // It has voted itself out, and leads until that is committed.
-        assert!(!leads_alone(1, ServerState::Leader, &[2]));
+    fn lone_leader_must_be_both_leader_and_only_member() {
+        assert!(is_lone_leader(1, ServerState::Leader, &[1]));
+        assert!(!is_lone_leader(1, ServerState::Candidate, &[1]));
+        assert!(!is_lone_leader(1, ServerState::Follower, &[1]));
+        assert!(!is_lone_leader(1, ServerState::Leader, &[1, 2]));
+        // A leader that has removed itself from the group remains the leader until that change is committed.
+        assert!(!is_lone_leader(1, ServerState::Leader, &[2]));
     }
 }

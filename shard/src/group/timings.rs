@@ -1,24 +1,38 @@
-//! How fast a group reacts, and how much log it keeps.
+//! Raft timeouts and log retention, and the openraft configuration that is derived from them.
 
 use std::time::Duration;
 
+use omma_common::ids::GroupId;
 use openraft::SnapshotPolicy;
 
-/// Timings and log sizes of all groups of a process. Every node of a cluster should have the same.
+/// Default for [`RaftTimings::election_max`]. With it, writes resume about a second after a leader fails.
+pub(crate) const DEFAULT_ELECTION_MILLIS: u64 = 700;
+/// Maximum number of entries in one AppendEntries request. The log reader separately limits their total size.
+const MAX_ENTRIES_PER_MESSAGE: u64 = 512;
+/// Overall timeout for sending and installing a snapshot. It must suffice for any size; a stalled transfer is aborted
+/// much earlier, by its own timeout.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+/// Capacity of the channels into a replica's Raft task.
+const CHANNEL_CAPACITY: u64 = 4096;
+
+/// Timeouts and log retention for all groups of a node. All nodes of a cluster should use the same values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftTimings {
-    /// Time between two heartbeats of a leader to a follower that does not answer. Others get half as many.
+    /// Interval between heartbeats to a follower that is not responding, and the timeout for each response. A
+    /// responsive follower gets heartbeats half as often.
     pub heartbeat: Duration,
-    /// Shortest time before a failed election is repeated; also the time limit for the answer to a request for a vote. Each replica
-    /// draws a new time before each election, so that two candidates do not split the votes forever.
+    /// Minimum election timeout, which is also the timeout for vote requests. Each replica draws a new random timeout
+    /// before each election, so that split votes do not repeat.
     pub election_min: Duration,
-    /// Longest such time. It is also the leader's lease: the silence after which its followers elect another one.
+    /// Maximum election timeout. It also bounds the leader lease: followers elect no other leader until they have not
+    /// heard from the current one for this long.
     pub election_max: Duration,
-    /// Entries after which a replica flushes its state and may purge its log.
+    /// Number of applied entries after which a replica flushes its state machine, which allows it to purge its log.
     pub snapshot_every: u64,
-    /// Entries that stay for slow followers although the flushed state covers them.
+    /// Number of entries that are kept for slow followers, although the flushed state machine already contains them.
     pub keep_logs: u64,
-    /// Bytes of entries above which the state is flushed and the log purged, whatever the number of entries.
+    /// Size of a group's log, in bytes, above which the state machine is flushed and the log purged regardless of the
+    /// number of entries.
     pub keep_log_bytes: u64,
 }
 
@@ -28,36 +42,27 @@ impl Default for RaftTimings {
     }
 }
 
-/// With this election timeout, writes resume about a second after a leader's death.
-pub(crate) const DEFAULT_ELECTION_MILLIS: u64 = 700;
-/// Most entries per append message. The log's reader limits their bytes.
-const MAX_ENTRIES_PER_MESSAGE: u64 = 512;
-/// Time limit for sending and installing a snapshot of any size. A transfer that stalls is aborted long before.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
-/// Capacity of the queues between the tasks of one replica.
-const CHANNEL_SIZE: u64 = 4096;
-
 impl RaftTimings {
-    /// Default timings for an election timeout of at most `longest`.
-    pub fn with_election_timeout(longest: Duration) -> Self {
+    /// Derives all timeouts from the maximum election timeout, and uses the default log retention.
+    pub fn with_election_timeout(election_max: Duration) -> Self {
         Self {
-            // Also the time limit for a heartbeat's answer.
-            heartbeat: (longest / 7).min(Duration::from_millis(100)),
-            election_min: longest / 2,
-            election_max: longest,
+            heartbeat: (election_max / 7).min(Duration::from_millis(100)),
+            election_min: election_max / 2,
+            election_max,
             snapshot_every: 5_000,
             keep_logs: 4_000,
             keep_log_bytes: 256 << 20,
         }
     }
 
-    /// openraft's configuration for a replica of `group`.
-    pub(super) fn config(&self, group: omma_common::ids::GroupId) -> openraft::Config {
-        let millis = |d: Duration| d.as_millis() as u64;
+    /// Returns openraft's configuration for a replica of `group`.
+    pub(super) fn raft_config(&self, group: GroupId) -> openraft::Config {
+        let millis = |duration: Duration| duration.as_millis() as u64;
         openraft::Config {
             cluster_name: format!("group {group}"),
             heartbeat_interval: millis(self.heartbeat),
-            // A follower that has just answered needs no heartbeat. So an idle group sends every other one, and each after a loss.
+            // Skip the heartbeat to a follower that has just responded. An idle group then sends only every second
+            // heartbeat, but retries a lost one after a single interval.
             heartbeat_min_interval: Some(millis(self.heartbeat * 3 / 2)),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),
@@ -66,18 +71,19 @@ impl RaftTimings {
             max_append_entries: Some(MAX_ENTRIES_PER_MESSAGE),
             replication_lag_threshold: self.snapshot_every + self.keep_logs,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
-            // `purging` decides what is purged, and when.
+            // Disable openraft's own purging in favor of `storage::purging`.
             max_in_snapshot_log_to_keep: u64::MAX,
-            api_channel_size: Some(CHANNEL_SIZE),
-            notification_channel_size: Some(CHANNEL_SIZE),
+            api_channel_size: Some(CHANNEL_CAPACITY),
+            notification_channel_size: Some(CHANNEL_CAPACITY),
             state_machine_channel_size: Some(256),
             enable_pre_vote: Some(true),
-            // The state is flushed later than it is applied, so a restarted leader must be elected again.
+            // A restart can roll the state machine back to its last flush, so a restarted leader must win a new
+            // election.
             enable_leader_restore: Some(false),
-            // Wait between attempts to reach a peer. It is short, so that a returning peer is found at once.
+            // Retry an unreachable peer at a short, constant interval, so that it is found as soon as it returns.
             backoff: Some("100ms ...100ms".to_owned()),
-            // A damaged replica starts again with an empty log. It votes only once it has all the entries that it had
-            // before.
+            // A damaged replica restarts with an empty log. That is safe because it does not vote for a candidate that
+            // lacks entries that it had before; see `LogStore::may_vote_for`.
             allow_log_reversion: Some(true),
             ..openraft::Config::default()
         }
@@ -88,12 +94,12 @@ impl RaftTimings {
 mod tests {
     use super::*;
 
-    /// All values that `--election-timeout` accepts.
+    /// Covers the low end of the range that `--election-timeout` accepts, where rounding matters, and its maximum.
     #[test]
-    fn every_election_timeout_is_valid() {
+    fn openraft_accepts_every_election_timeout() {
         for millis in (100..1_000).chain([60_000]) {
             let timings = RaftTimings::with_election_timeout(Duration::from_millis(millis));
-            assert!(timings.config(1).validate().is_ok(), "{millis}: {timings:?}");
+            assert!(timings.raft_config(1).validate().is_ok(), "{millis} ms: {timings:?}");
         }
     }
 }

@@ -1,9 +1,10 @@
-//! After a restart, a replica neither votes nor stands for election for one lease. A replica whose log was erased does not
-//! stand for election until it has caught up.
+//! After a restart, a replica neither votes nor campaigns for the length of one leader lease.
 //!
-//! A leader serves linearizable reads by its lease: replicas that answered its last heartbeat elect no other until the lease
-//! expires. Replicas do not store the time of their last answer, because that would take a write for each heartbeat. So a
-//! restarted replica waits for the longest lease.
+//! Lease reads (see [`super::lease`]) rely on each follower's promise not to elect another leader for some time after
+//! it has acknowledged a heartbeat. Followers do not persist that promise, because it would cost a disk write for every
+//! heartbeat. A restarted replica must therefore assume that it made one just before it stopped.
+//!
+//! A replica whose log was erased additionally does not campaign until it has caught up.
 
 use omma_common::ids::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -12,39 +13,49 @@ use tokio::time::Instant;
 
 use super::storage::log_store::LogStore;
 use super::timings::RaftTimings;
-use super::types::{Config, Raft};
+use super::types::{Raft, TypeConfig};
 
-/// For a replica that may have answered a leader just before its restart; returns from when on it may vote. `raft` must
-/// be built without elections. This allows them once the lease has expired and the log has caught up, or at once if the
-/// replica is the only voter.
-pub(super) async fn begin(
+/// Starts the blackout of a restarted replica, and returns the time until which it must reject vote requests.
+///
+/// `raft` must have been created with elections disabled. They are enabled once the blackout has ended and the log has
+/// caught up. The only voter of a group has made no promise to another leader, so its blackout ends immediately.
+///
+/// # Errors
+/// Fails if the Raft task has stopped.
+pub(super) async fn start(
     raft: &Raft,
     log: &LogStore,
-    me: NodeId,
+    local_node: NodeId,
     timings: &RaftTimings,
-) -> Result<Instant, Fatal<Config>> {
-    // The metrics have no members until the replica's task has reported them.
-    let alone = raft.with_raft_state(move |state| {
-        let members = &state.membership_state;
-        members.committed().voter_ids().eq([me]) && members.effective().voter_ids().eq([me])
-    });
-    if alone.await? {
+) -> Result<Instant, Fatal<TypeConfig>> {
+    // Query the Raft task directly, because it may not have published the membership in its metrics yet.
+    let is_only_voter = raft
+        .with_raft_state(move |state| {
+            let membership = &state.membership_state;
+            membership.committed().voter_ids().eq([local_node]) && membership.effective().voter_ids().eq([local_node])
+        })
+        .await?;
+    if is_only_voter {
         raft.runtime_config().elect(true);
         return Ok(Instant::now());
     }
-    let until = Instant::now() + timings.election_max;
-    let (raft, log) = (raft.clone(), log.clone());
-    tokio::spawn(async move {
-        tokio::time::sleep_until(until).await;
-        let mut metrics = raft.metrics();
-        // Until it has all entries of the erased log, it may lack some that it acknowledged. The metrics change with
-        // the log, and end with the replica.
-        while !log.may_vote_for(None) {
-            if metrics.changed().await.is_err() {
-                return;
-            }
+
+    let blackout_end = Instant::now() + timings.election_max;
+    tokio::spawn(enable_elections_after(blackout_end, raft.clone(), log.clone()));
+    Ok(blackout_end)
+}
+
+async fn enable_elections_after(blackout_end: Instant, raft: Raft, log: LogStore) {
+    tokio::time::sleep_until(blackout_end).await;
+
+    // If the log was erased, the replica may lack entries that it has acknowledged, and must not become leader until it
+    // has them again. The metrics change whenever the log does, and their channel closes when the replica stops.
+    let mut metrics = raft.metrics();
+    while !log.may_vote_for(None) {
+        if metrics.changed().await.is_err() {
+            return;
         }
-        raft.runtime_config().elect(true);
-    });
-    Ok(until)
+    }
+
+    raft.runtime_config().elect(true);
 }

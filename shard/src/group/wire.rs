@@ -1,4 +1,7 @@
-//! Converts openraft's types to messages of `raft_service.proto` and back. The same messages are stored. Pure.
+//! Converts between openraft's types and the protobuf messages in `raft_service.proto`. This module performs no I/O.
+//!
+//! The same messages are used on the network and on disk. The `decode_*` functions also validate their input, because
+//! openraft assumes that messages are well-formed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,23 +13,27 @@ use openraft::raft::{
 };
 use openraft::{BasicNode, EntryPayload, LogIdOptionExt};
 
-use super::proposal_trace::ProposalTrace;
-use super::types::{Command, Config, Entry, Leader, LogId, Membership, SnapshotMeta, StoredMembership, Vote};
+use super::types::{Command, Entry, LeaderId, LogId, Membership, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 
-/// A message or record that is incomplete or contradicts itself.
+/// The error for a message or stored record that is incomplete or inconsistent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("malformed Raft message: {0}")]
 pub(super) struct Malformed(pub(super) String);
 
 impl Malformed {
-    fn lacks(what: &str) -> Self {
-        Self(format!("{what} is missing"))
+    fn missing(field: &str) -> Self {
+        Self(format!("{field} is missing"))
     }
 }
 
-type Decoded<T> = Result<T, Malformed>;
+/// Whether a vote request is binding, or only asks whether the vote would be granted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum VoteKind {
+    Vote,
+    PreVote,
+}
 
-pub(super) fn vote(vote: Vote) -> proto::RaftVote {
+pub(super) fn encode_vote(vote: Vote) -> proto::RaftVote {
     proto::RaftVote {
         term: vote.leader_id.term,
         node_id: vote.leader_id.node_id,
@@ -34,9 +41,9 @@ pub(super) fn vote(vote: Vote) -> proto::RaftVote {
     }
 }
 
-pub(super) fn read_vote(vote: proto::RaftVote) -> Vote {
+pub(super) fn decode_vote(vote: proto::RaftVote) -> Vote {
     Vote {
-        leader_id: Leader {
+        leader_id: LeaderId {
             term: vote.term,
             node_id: vote.node_id,
         },
@@ -44,21 +51,21 @@ pub(super) fn read_vote(vote: proto::RaftVote) -> Vote {
     }
 }
 
-fn need_vote(vote: Option<proto::RaftVote>) -> Decoded<Vote> {
-    vote.map(read_vote).ok_or_else(|| Malformed::lacks("the vote"))
+fn decode_required_vote(vote: Option<proto::RaftVote>) -> Result<Vote, Malformed> {
+    vote.map(decode_vote).ok_or_else(|| Malformed::missing("the vote"))
 }
 
-/// The vote of a sender that has to lead: openraft panics if a majority has not accepted it.
-fn need_leaders_vote(vote: Option<proto::RaftVote>) -> Decoded<Vote> {
-    let vote = need_vote(vote)?;
-    if vote.committed {
-        Ok(vote)
-    } else {
-        Err(Malformed("a candidate's vote instead of a leader's".into()))
+/// Decodes the vote in a message that only a leader may send. The vote must be *committed*, that is, granted by a
+/// quorum; openraft panics otherwise.
+fn decode_leader_vote(vote: Option<proto::RaftVote>) -> Result<Vote, Malformed> {
+    let vote = decode_required_vote(vote)?;
+    if !vote.committed {
+        return Err(Malformed("the sender is a candidate, not a leader".into()));
     }
+    Ok(vote)
 }
 
-pub(super) fn log_id(id: LogId) -> proto::RaftLogId {
+pub(super) fn encode_log_id(id: LogId) -> proto::RaftLogId {
     proto::RaftLogId {
         term: id.leader_id.term,
         node_id: id.leader_id.node_id,
@@ -66,9 +73,9 @@ pub(super) fn log_id(id: LogId) -> proto::RaftLogId {
     }
 }
 
-pub(super) fn read_log_id(id: proto::RaftLogId) -> LogId {
+pub(super) fn decode_log_id(id: proto::RaftLogId) -> LogId {
     LogId {
-        leader_id: Leader {
+        leader_id: LeaderId {
             term: id.term,
             node_id: id.node_id,
         },
@@ -76,277 +83,297 @@ pub(super) fn read_log_id(id: proto::RaftLogId) -> LogId {
     }
 }
 
-pub(super) fn membership(membership: &Membership) -> proto::RaftMembership {
-    let configs = membership.get_joint_config().iter();
-    proto::RaftMembership {
-        configs: configs
-            .map(|ids| proto::NodeSet {
-                node_ids: ids.iter().copied().collect(),
-            })
-            .collect(),
-        nodes: membership
-            .nodes()
-            .map(|(&node_id, node)| proto::RaftNode {
-                node_id,
-                address: node.addr.clone(),
-            })
-            .collect(),
-    }
+pub(super) fn encode_membership(membership: &Membership) -> proto::RaftMembership {
+    let configs = membership
+        .get_joint_config()
+        .iter()
+        .map(|voters| proto::NodeSet {
+            node_ids: voters.iter().copied().collect(),
+        })
+        .collect();
+    let nodes = membership
+        .nodes()
+        .map(|(&node_id, node)| proto::RaftNode {
+            node_id,
+            address: node.addr.clone(),
+        })
+        .collect();
+    proto::RaftMembership { configs, nodes }
 }
 
-pub(super) fn read_membership(membership: &proto::RaftMembership) -> Decoded<Membership> {
-    let configs: Vec<BTreeSet<u64>> = membership
+pub(super) fn decode_membership(membership: &proto::RaftMembership) -> Result<Membership, Malformed> {
+    let configs: Vec<BTreeSet<NodeId>> = membership
         .configs
         .iter()
-        .map(|set| set.node_ids.iter().copied().collect())
+        .map(|voters| voters.node_ids.iter().copied().collect())
         .collect();
-    let nodes: BTreeMap<u64, BasicNode> = membership
+    let nodes: BTreeMap<NodeId, BasicNode> = membership
         .nodes
         .iter()
-        .map(|n| (n.node_id, BasicNode::new(&n.address)))
+        .map(|node| (node.node_id, BasicNode::new(&node.address)))
         .collect();
-    // A replica that belongs to no group yet has the empty membership, which openraft's constructor refuses.
+
+    // An uninitialized replica has the empty membership, which openraft's constructor rejects.
     if configs.is_empty() && nodes.is_empty() {
         return Ok(Membership::default());
     }
-    Membership::new(configs, nodes).map_err(|e| Malformed(format!("membership: {e}")))
+    Membership::new(configs, nodes).map_err(|error| Malformed(format!("invalid membership: {error}")))
 }
 
-pub(super) fn entry(entry: &Entry) -> proto::RaftEntry {
+pub(super) fn encode_entry(entry: &Entry) -> proto::RaftEntry {
     use proto::raft_entry::Payload;
+
     let payload = match &entry.payload {
         EntryPayload::Blank => Payload::Blank(proto::RaftBlank {}),
-        EntryPayload::Normal(command) => Payload::Command(command.0.clone()),
-        EntryPayload::Membership(m) => Payload::Membership(membership(m)),
+        EntryPayload::Normal(command) => Payload::Command(command.bytes.clone()),
+        EntryPayload::Membership(membership) => Payload::Membership(encode_membership(membership)),
     };
     proto::RaftEntry {
-        log_id: Some(log_id(entry.log_id)),
+        log_id: Some(encode_log_id(entry.log_id)),
         payload: Some(payload),
     }
 }
 
-pub(super) fn read_entry(entry: proto::RaftEntry) -> Decoded<Entry> {
+pub(super) fn decode_entry(entry: proto::RaftEntry) -> Result<Entry, Malformed> {
     use proto::raft_entry::Payload;
-    let id = entry.log_id.ok_or_else(|| Malformed::lacks("an entry's log id"))?;
-    let payload = match entry.payload.ok_or_else(|| Malformed::lacks("an entry's payload"))? {
+
+    let log_id = entry.log_id.ok_or_else(|| Malformed::missing("an entry's log id"))?;
+    let payload = match entry.payload.ok_or_else(|| Malformed::missing("an entry's payload"))? {
         Payload::Blank(_) => EntryPayload::Blank,
-        Payload::Command(bytes) => EntryPayload::Normal(Command(bytes, ProposalTrace::default())),
-        Payload::Membership(m) => EntryPayload::Membership(read_membership(&m)?),
+        Payload::Command(bytes) => EntryPayload::Normal(Command::untraced(bytes)),
+        Payload::Membership(membership) => EntryPayload::Membership(decode_membership(&membership)?),
     };
     Ok(Entry {
-        log_id: read_log_id(id),
+        log_id: decode_log_id(log_id),
         payload,
     })
 }
 
-/// What a state machine stores for Raft.
-pub(super) fn applied(meta: &SnapshotMeta) -> proto::RaftApplied {
-    let members = &meta.last_membership;
-    let stored = proto::RaftStoredMembership {
-        log_id: members.log_id().map(log_id),
-        membership: Some(membership(members.membership())),
+/// Encodes the last applied log id and the membership. State machines store this message, and snapshot headers carry
+/// it.
+pub(super) fn encode_applied_state(meta: &SnapshotMeta) -> proto::RaftApplied {
+    let stored_membership = proto::RaftStoredMembership {
+        log_id: meta.last_membership.log_id().map(encode_log_id),
+        membership: Some(encode_membership(meta.last_membership.membership())),
     };
     proto::RaftApplied {
-        last_applied: meta.last_log_id.map(log_id),
-        membership: Some(stored),
+        last_applied: meta.last_log_id.map(encode_log_id),
+        membership: Some(stored_membership),
     }
 }
 
-pub(super) fn read_applied(applied: &proto::RaftApplied) -> Decoded<SnapshotMeta> {
-    let stored = applied
-        .membership
-        .as_ref()
-        .ok_or_else(|| Malformed::lacks("the membership"))?;
-    let inner = stored
-        .membership
-        .as_ref()
-        .ok_or_else(|| Malformed::lacks("the membership's nodes"))?;
+pub(super) fn decode_applied_state(applied: &proto::RaftApplied) -> Result<SnapshotMeta, Malformed> {
+    let Some(stored_membership) = &applied.membership else {
+        return Err(Malformed::missing("the membership"));
+    };
+    let Some(membership) = &stored_membership.membership else {
+        return Err(Malformed::missing("the list of members"));
+    };
+
+    let membership_log_id = stored_membership.log_id.map(decode_log_id);
     Ok(SnapshotMeta {
-        last_log_id: applied.last_applied.map(read_log_id),
-        last_membership: StoredMembership::new(stored.log_id.map(read_log_id), read_membership(inner)?),
+        last_log_id: applied.last_applied.map(decode_log_id),
+        last_membership: StoredMembership::new(membership_log_id, decode_membership(membership)?),
     })
 }
 
-pub(super) fn vote_request(
+pub(super) fn encode_vote_request(
     group: GroupId,
-    to: NodeId,
-    request: &VoteRequest<Config>,
-    pre_vote: bool,
+    recipient: NodeId,
+    request: &VoteRequest<TypeConfig>,
+    kind: VoteKind,
 ) -> proto::VoteRequest {
     proto::VoteRequest {
         group_id: group,
-        vote: Some(vote(request.vote)),
-        last_log_id: request.last_log_id.map(log_id),
-        transfer_from: request.leadership_transfer_from.map(vote),
-        pre_vote,
-        to,
+        vote: Some(encode_vote(request.vote)),
+        last_log_id: request.last_log_id.map(encode_log_id),
+        transfer_from: request.leadership_transfer_from.map(encode_vote),
+        pre_vote: kind == VoteKind::PreVote,
+        to: recipient,
     }
 }
 
-pub(super) fn read_vote_request(request: &proto::VoteRequest) -> Decoded<VoteRequest<Config>> {
-    let mut read = VoteRequest::new(need_vote(request.vote)?, request.last_log_id.map(read_log_id));
-    read.leadership_transfer_from = request.transfer_from.map(read_vote);
-    Ok(read)
+pub(super) fn decode_vote_request(request: &proto::VoteRequest) -> Result<VoteRequest<TypeConfig>, Malformed> {
+    let vote = decode_required_vote(request.vote)?;
+    let mut decoded = VoteRequest::new(vote, request.last_log_id.map(decode_log_id));
+    decoded.leadership_transfer_from = request.transfer_from.map(decode_vote);
+    Ok(decoded)
 }
 
-pub(super) fn vote_response(response: &VoteResponse<Config>) -> proto::VoteResponse {
+pub(super) fn encode_vote_response(response: &VoteResponse<TypeConfig>) -> proto::VoteResponse {
     proto::VoteResponse {
-        vote: Some(vote(response.vote)),
+        vote: Some(encode_vote(response.vote)),
         vote_granted: response.vote_granted,
-        last_log_id: response.last_log_id.map(log_id),
+        last_log_id: response.last_log_id.map(encode_log_id),
     }
 }
 
-pub(super) fn read_vote_response(response: &proto::VoteResponse) -> Decoded<VoteResponse<Config>> {
-    let vote = need_vote(response.vote)?;
-    Ok(VoteResponse::new(
-        vote,
-        response.last_log_id.map(read_log_id),
-        response.vote_granted,
-    ))
+pub(super) fn decode_vote_response(response: &proto::VoteResponse) -> Result<VoteResponse<TypeConfig>, Malformed> {
+    let vote = decode_required_vote(response.vote)?;
+    let last_log_id = response.last_log_id.map(decode_log_id);
+    Ok(VoteResponse::new(vote, last_log_id, response.vote_granted))
 }
 
-pub(super) fn append_request(
+pub(super) fn encode_append_request(
     group: GroupId,
-    to: NodeId,
-    request: &AppendEntriesRequest<Config>,
+    recipient: NodeId,
+    request: &AppendEntriesRequest<TypeConfig>,
 ) -> proto::AppendRequest {
     proto::AppendRequest {
         group_id: group,
-        vote: Some(vote(request.vote)),
-        prev_log_id: request.prev_log_id.map(log_id),
-        leader_commit: request.leader_commit.map(log_id),
-        entries: request.entries.iter().map(entry).collect(),
-        to,
+        vote: Some(encode_vote(request.vote)),
+        prev_log_id: request.prev_log_id.map(encode_log_id),
+        leader_commit: request.leader_commit.map(encode_log_id),
+        entries: request.entries.iter().map(encode_entry).collect(),
+        to: recipient,
     }
 }
 
-pub(super) fn read_append_request(request: proto::AppendRequest) -> Decoded<AppendEntriesRequest<Config>> {
-    let request = AppendEntriesRequest::<Config> {
-        vote: need_leaders_vote(request.vote)?,
-        prev_log_id: request.prev_log_id.map(read_log_id),
-        leader_commit: request.leader_commit.map(read_log_id),
+pub(super) fn decode_append_request(
+    request: proto::AppendRequest,
+) -> Result<AppendEntriesRequest<TypeConfig>, Malformed> {
+    let request = AppendEntriesRequest::<TypeConfig> {
+        vote: decode_leader_vote(request.vote)?,
+        prev_log_id: request.prev_log_id.map(decode_log_id),
+        leader_commit: request.leader_commit.map(decode_log_id),
         entries: request
             .entries
             .into_iter()
-            .map(read_entry)
-            .collect::<Decoded<Vec<_>>>()?,
+            .map(decode_entry)
+            .collect::<Result<Vec<_>, _>>()?,
     };
-    // openraft relies on it: a gap would leave a hole in the log.
-    let first = request.prev_log_id.next_index();
-    for (next, entry) in (first..).zip(&request.entries) {
-        if entry.log_id.index != next {
-            return Err(Malformed(format!("entry {} instead of {next}", entry.log_id.index)));
+
+    // openraft assumes that the entries directly follow `prev_log_id`. A gap would leave a hole in the log.
+    let first_index = request.prev_log_id.next_index();
+    for (expected_index, entry) in (first_index..).zip(&request.entries) {
+        let index = entry.log_id.index;
+        if index != expected_index {
+            return Err(Malformed(format!(
+                "expected entry {expected_index}, found entry {index}"
+            )));
         }
     }
     Ok(request)
 }
 
-/// Leaves out the hint of a conflict: the leader finds the last common entry by a binary search.
-pub(super) fn append_response(result: &AppendResult<Config>) -> proto::AppendResponse {
-    use proto::append_response::Result as R;
+/// Encodes the result of an AppendEntries request. The hint of a conflict is omitted, because the leader finds the last
+/// matching entry by binary search.
+pub(super) fn encode_append_response(result: &AppendResult<TypeConfig>) -> proto::AppendResponse {
+    use proto::append_response::Result as ProtoResult;
+
     let result = match result {
-        Ok(id) => R::Accepted(proto::AppendAccepted {
-            matching: id.map(log_id),
+        Ok(matching) => ProtoResult::Accepted(proto::AppendAccepted {
+            matching: matching.map(encode_log_id),
         }),
-        Err(AppendError::Conflict { log_id: id, hint: _ }) => R::Conflict(log_id(*id)),
-        Err(AppendError::HigherVote(v)) => R::HigherVote(vote(*v)),
+        Err(AppendError::Conflict { log_id, hint: _ }) => ProtoResult::Conflict(encode_log_id(*log_id)),
+        Err(AppendError::HigherVote(vote)) => ProtoResult::HigherVote(encode_vote(*vote)),
     };
     proto::AppendResponse { result: Some(result) }
 }
 
-pub(super) fn read_append_response(response: &proto::AppendResponse) -> Decoded<AppendResult<Config>> {
-    use proto::append_response::Result as R;
-    Ok(match response.result.ok_or_else(|| Malformed::lacks("the result"))? {
-        R::Accepted(accepted) => Ok(accepted.matching.map(read_log_id)),
-        R::Conflict(id) => Err(AppendError::Conflict {
-            log_id: read_log_id(id),
+pub(super) fn decode_append_response(response: &proto::AppendResponse) -> Result<AppendResult<TypeConfig>, Malformed> {
+    use proto::append_response::Result as ProtoResult;
+
+    let result = response.result.ok_or_else(|| Malformed::missing("the result"))?;
+    Ok(match result {
+        ProtoResult::Accepted(accepted) => Ok(accepted.matching.map(decode_log_id)),
+        ProtoResult::Conflict(log_id) => Err(AppendError::Conflict {
+            log_id: decode_log_id(log_id),
             hint: None,
         }),
-        R::HigherVote(v) => Err(AppendError::HigherVote(read_vote(v))),
+        ProtoResult::HigherVote(vote) => Err(AppendError::HigherVote(decode_vote(vote))),
     })
 }
 
-pub(super) fn snapshot_header(group: GroupId, to: NodeId, leader: &Vote, meta: &SnapshotMeta) -> proto::SnapshotHeader {
+pub(super) fn encode_snapshot_header(
+    group: GroupId,
+    recipient: NodeId,
+    leader_vote: &Vote,
+    meta: &SnapshotMeta,
+) -> proto::SnapshotHeader {
     proto::SnapshotHeader {
         group_id: group,
-        vote: Some(vote(*leader)),
-        applied: Some(applied(meta)),
-        to,
+        vote: Some(encode_vote(*leader_vote)),
+        applied: Some(encode_applied_state(meta)),
+        to: recipient,
     }
 }
 
-pub(super) fn read_snapshot_header(header: &proto::SnapshotHeader) -> Decoded<(Vote, SnapshotMeta)> {
-    let applied = header
-        .applied
-        .as_ref()
-        .ok_or_else(|| Malformed::lacks("what the snapshot covers"))?;
-    Ok((need_leaders_vote(header.vote)?, read_applied(applied)?))
+/// Returns the leader's vote and the snapshot's metadata.
+pub(super) fn decode_snapshot_header(header: &proto::SnapshotHeader) -> Result<(Vote, SnapshotMeta), Malformed> {
+    let Some(applied) = &header.applied else {
+        return Err(Malformed::missing("the snapshot's applied state"));
+    };
+    let leader_vote = decode_leader_vote(header.vote)?;
+    let meta = decode_applied_state(applied)?;
+    Ok((leader_vote, meta))
 }
 
-pub(super) fn snapshot_response(vote_now: &Vote) -> proto::InstallSnapshotResponse {
+pub(super) fn encode_snapshot_response(follower_vote: &Vote) -> proto::InstallSnapshotResponse {
     proto::InstallSnapshotResponse {
-        vote: Some(vote(*vote_now)),
+        vote: Some(encode_vote(*follower_vote)),
     }
 }
 
-pub(super) fn read_snapshot_response(response: &proto::InstallSnapshotResponse) -> Decoded<Vote> {
-    need_vote(response.vote)
+pub(super) fn decode_snapshot_response(response: &proto::InstallSnapshotResponse) -> Result<Vote, Malformed> {
+    decode_required_vote(response.vote)
 }
 
-pub(super) fn transfer_request(
+pub(super) fn encode_transfer_request(
     group: GroupId,
-    request: &TransferLeaderRequest<Config>,
+    request: &TransferLeaderRequest<TypeConfig>,
 ) -> proto::TransferLeaderRequest {
     proto::TransferLeaderRequest {
         group_id: group,
-        from: Some(vote(*request.from_leader())),
+        from: Some(encode_vote(*request.from_leader())),
         to: *request.to_node_id(),
-        last_log_id: request.last_log_id().copied().map(log_id),
+        last_log_id: request.last_log_id().copied().map(encode_log_id),
     }
 }
 
-pub(super) fn read_transfer_request(request: &proto::TransferLeaderRequest) -> Decoded<TransferLeaderRequest<Config>> {
-    let from = need_vote(request.from)?;
-    Ok(TransferLeaderRequest::new(
-        from,
-        request.to,
-        request.last_log_id.map(read_log_id),
-    ))
+pub(super) fn decode_transfer_request(
+    request: &proto::TransferLeaderRequest,
+) -> Result<TransferLeaderRequest<TypeConfig>, Malformed> {
+    let leader_vote = decode_required_vote(request.from)?;
+    let last_log_id = request.last_log_id.map(decode_log_id);
+    Ok(TransferLeaderRequest::new(leader_vote, request.to, last_log_id))
 }
 
-pub(super) fn transfer_response(response: &TransferLeaderResponse<Config>) -> proto::TransferLeaderResponse {
+pub(super) fn encode_transfer_response(response: &TransferLeaderResponse<TypeConfig>) -> proto::TransferLeaderResponse {
     use proto::transfer_leader_response::Refusal;
+
     let refusal = match response {
         Ok(()) => None,
         Err(TransferLeaderError::VoteChanged { expected, actual }) => {
-            let (expected, actual) = (Some(vote(*expected)), Some(vote(*actual)));
-            Some(Refusal::VoteChanged(proto::TransferVoteChanged { expected, actual }))
+            Some(Refusal::VoteChanged(proto::TransferVoteChanged {
+                expected: Some(encode_vote(*expected)),
+                actual: Some(encode_vote(*actual)),
+            }))
         }
         Err(TransferLeaderError::LogNotFlushed { expected, actual }) => {
-            let (expected, actual) = (expected.map(log_id), actual.map(log_id));
             Some(Refusal::LogNotFlushed(proto::TransferLogNotFlushed {
-                expected,
-                actual,
+                expected: expected.map(encode_log_id),
+                actual: actual.map(encode_log_id),
             }))
         }
     };
     proto::TransferLeaderResponse { refusal }
 }
 
-pub(super) fn read_transfer_response(
+pub(super) fn decode_transfer_response(
     response: &proto::TransferLeaderResponse,
-) -> Decoded<TransferLeaderResponse<Config>> {
+) -> Result<TransferLeaderResponse<TypeConfig>, Malformed> {
     use proto::transfer_leader_response::Refusal;
+
     Ok(match response.refusal {
         None => Ok(()),
-        Some(Refusal::VoteChanged(r)) => Err(TransferLeaderError::VoteChanged {
-            expected: need_vote(r.expected)?,
-            actual: need_vote(r.actual)?,
+        Some(Refusal::VoteChanged(details)) => Err(TransferLeaderError::VoteChanged {
+            expected: decode_required_vote(details.expected)?,
+            actual: decode_required_vote(details.actual)?,
         }),
-        Some(Refusal::LogNotFlushed(r)) => Err(TransferLeaderError::LogNotFlushed {
-            expected: r.expected.map(read_log_id),
-            actual: r.actual.map(read_log_id),
+        Some(Refusal::LogNotFlushed(details)) => Err(TransferLeaderError::LogNotFlushed {
+            expected: details.expected.map(decode_log_id),
+            actual: details.actual.map(decode_log_id),
         }),
     })
 }

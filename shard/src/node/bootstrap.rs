@@ -70,7 +70,7 @@ async fn attempt(node: &Node) -> Result<(), String> {
     }
     if node
         .metadata_replica
-        .is_initialised()
+        .is_initialized()
         .await
         .map_err(|e| e.to_string())?
     {
@@ -102,7 +102,7 @@ async fn attempt(node: &Node) -> Result<(), String> {
                 .into_iter()
                 .map(|n| (n.node_id, n.address.clone()));
             node.metadata_replica
-                .initialise(&members.collect::<Vec<_>>())
+                .initialize(&members.collect::<Vec<_>>())
                 .await
                 .map_err(|e| e.to_string())
         }

@@ -84,7 +84,7 @@ async fn compare_group(node: &Node, replica: &Replica, round: &mut DigestRound) 
     let theirs: Vec<_> = all.into_iter().map(|(_, marks)| marks).collect();
     if let Some(index) = diverged_at(&ours, &theirs, members.len()).filter(|_| group != METADATA_GROUP) {
         let reason = format!("at applied index {index} its digest differs from that of most replicas of group {group}");
-        node.host.note_damage(group, reason);
+        node.host.record_damage(group, reason);
     }
 }
 

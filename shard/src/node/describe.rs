@@ -70,7 +70,7 @@ impl Node {
             encoder: Some(self.encoder_status()),
             zone: self.config.flags.zone.clone(),
             // If this is unknown, peers must not form another cluster.
-            forming: self.metadata_replica.is_initialised().await.unwrap_or(true),
+            forming: self.metadata_replica.is_initialized().await.unwrap_or(true),
             feature_level: NEWEST,
         }
     }

@@ -323,7 +323,7 @@ impl Node {
 
     /// Hands each leadership to another replica, if there is one.
     pub(crate) async fn hand_over(&self) {
-        join_all(self.replicas().iter().map(Replica::hand_over)).await;
+        join_all(self.replicas().iter().map(Replica::hand_over_leadership)).await;
     }
 
     /// Stops all replicas and closes the stores.

@@ -172,7 +172,7 @@ impl LocalReplica {
         }
         let proposed = self
             .replica
-            .propose_in_turn(bytes.into(), Arc::new(turn), deadline)
+            .propose_with_permit(bytes.into(), Arc::new(turn), deadline)
             .await?;
         let outcome = command::decode_outcome(&proposed.outcome);
         match outcome.refusal() {

@@ -53,7 +53,7 @@ pub(super) async fn follow(node: &Node) {
 async fn run_replica(node: &Node, metadata: &Metadata, group: &Group, seen: Instant) {
     if let Err(error) = try_run_replica(node, metadata, group, seen).await {
         if let NodeError::State(damage @ StateError::Damaged { .. }) = &error {
-            node.host.note_damage(group.group_id, damage.to_string());
+            node.host.record_damage(group.group_id, damage.to_string());
         }
         tracing::error!(group = group.group_id, %error, "a replica does not run; trying again");
     }
@@ -64,7 +64,7 @@ async fn try_run_replica(node: &Node, metadata: &Metadata, group: &Group, seen: 
     // A group whose replicas have moved was initialised long ago. Its leader tells new members about it.
     let founding = group.finished_moves == 0 && group.replicas.contains(&node.node_id);
     let my_turn = group.replicas.first() == Some(&node.node_id) || seen.elapsed() > ANY_REPLICA_AFTER;
-    if founding && my_turn && !shard.replica.is_initialised().await? {
+    if founding && my_turn && !shard.replica.is_initialized().await? {
         // All nodes that initialise a group must name the same members, so these depend on the first placement alone.
         let address = |id: &NodeId| {
             metadata
@@ -74,7 +74,7 @@ async fn try_run_replica(node: &Node, metadata: &Metadata, group: &Group, seen: 
                 .map(|n| n.address.clone())
         };
         let members = group.replicas.iter().map(|id| (*id, address(id).unwrap_or_default()));
-        shard.replica.initialise(&members.collect::<Vec<_>>()).await?;
+        shard.replica.initialize(&members.collect::<Vec<_>>()).await?;
     }
     Ok(())
 }

@@ -30,7 +30,7 @@ impl Node {
                 .local_replica(*group)
                 .filter(|s| s.replica.status().role == Role::Leader)
             {
-                shard.replica.hand_over().await;
+                shard.replica.hand_over_leadership().await;
             }
         }
         let groups_led_elsewhere =
@@ -43,7 +43,7 @@ impl Node {
                 tracing::error!(group, %error, "cannot discard a damaged replica; trying again");
                 continue;
             }
-            self.host.forget_damage(group);
+            self.host.clear_damage(group);
             REBUILT.inc();
             tracing::error!(
                 group,
@@ -68,7 +68,7 @@ impl Node {
     pub(crate) fn note_read_damage(&self, group: GroupId, error: &StateError) -> bool {
         let others = !self.is_only_copy(group);
         if others && matches!(error, StateError::Damaged { .. }) {
-            self.host.note_damage(group, error.to_string());
+            self.host.record_damage(group, error.to_string());
         }
         others
     }

@@ -71,7 +71,7 @@ impl Node {
         }
         read_outcome(
             self.metadata_replica
-                .propose_in_turn(bytes.into(), Arc::new(turn), deadline)
+                .propose_with_permit(bytes.into(), Arc::new(turn), deadline)
                 .await?,
         )
     }

@@ -1,4 +1,4 @@
-//! The newest entries of one group's log, in memory.
+//! An in-memory cache of the most recent entries of one group's log.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -6,171 +6,182 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::group::types::Entry;
 
-/// Most bytes of entries that all groups together keep in memory, besides those that wait for the writer.
-const MAX_BYTES_OF_ALL: usize = 256 << 20;
+/// Size limit for the caches of all groups together. Entries that are not durable yet can exceed it.
+const MAX_TOTAL_BYTES: usize = 256 << 20;
 
 struct CachedEntry {
     entry: Entry,
     bytes: usize,
-    /// Number of the operation that writes it to the store.
-    operation: u64,
+    /// Sequence number of the write operation that makes the entry durable.
+    sequence: u64,
 }
 
-/// Consecutive entries up to the log's last. The store has all entries before them.
+impl CachedEntry {
+    fn index(&self) -> u64 {
+        self.entry.log_id.index
+    }
+}
+
+/// A suffix of a group's log. All entries before it are on disk.
 #[derive(Default)]
 pub(in crate::group) struct EntryCache {
     entries: VecDeque<CachedEntry>,
+    /// Size of the entries in this cache.
     pub(in crate::group) bytes: usize,
-    /// Bytes of the entries of all groups.
-    all_bytes: Arc<AtomicUsize>,
+    /// Size of the entries in the caches of all groups.
+    total_bytes: Arc<AtomicUsize>,
 }
 
 impl EntryCache {
-    pub(in crate::group) fn new(all_bytes: Arc<AtomicUsize>) -> Self {
+    /// Creates an empty cache that adds its size to the node-wide counter `total_bytes`.
+    pub(in crate::group) fn new(total_bytes: Arc<AtomicUsize>) -> Self {
         Self {
             entries: VecDeque::new(),
             bytes: 0,
-            all_bytes,
+            total_bytes,
         }
     }
 
-    /// Index of the first entry in memory.
-    pub(in crate::group) fn first(&self) -> Option<u64> {
-        self.entries.front().map(|k| k.entry.log_id.index)
+    /// Returns the index of the oldest cached entry.
+    pub(in crate::group) fn first_index(&self) -> Option<u64> {
+        self.entries.front().map(CachedEntry::index)
     }
 
-    /// Adds the entry that follows the last one.
-    pub(in crate::group) fn push(&mut self, entry: Entry, bytes: usize, operation: u64) {
-        assert!(
-            self.entries
-                .back()
-                .is_none_or(|k| k.entry.log_id.index + 1 == entry.log_id.index)
-        );
+    /// Appends an entry of the size `bytes`, which the write operation `sequence` will make durable.
+    ///
+    /// # Panics
+    /// Panics if the entry does not directly follow the last cached one.
+    pub(in crate::group) fn push(&mut self, entry: Entry, bytes: usize, sequence: u64) {
+        if let Some(last) = self.entries.back() {
+            assert_eq!(last.index() + 1, entry.log_id.index, "log entries must be consecutive");
+        }
+
         self.bytes += bytes;
-        self.all_bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.entries.push_back(CachedEntry {
-            entry,
-            bytes,
-            operation,
-        });
+        self.total_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.entries.push_back(CachedEntry { entry, bytes, sequence });
     }
 
-    /// Entries of `from..end`: about `budget` bytes, but at least one. Empty if `from` is not in memory.
-    pub(in crate::group) fn read(&self, from: u64, end: u64, budget: usize) -> Vec<Entry> {
-        let Some(skip) = self.first().and_then(|first| from.checked_sub(first)) else {
+    /// Returns the entries `start..end`, and stops before their size exceeds `max_bytes`. The first entry is returned
+    /// regardless of its size. The result is empty if `start` is not cached.
+    pub(in crate::group) fn read(&self, start: u64, end: u64, max_bytes: usize) -> Vec<Entry> {
+        let Some(position) = self.first_index().and_then(|first| start.checked_sub(first)) else {
             return Vec::new();
         };
+        let max_count = end.saturating_sub(start) as usize;
+
+        let mut entries = Vec::new();
         let mut bytes = 0;
-        let fitting = self
-            .entries
-            .iter()
-            .skip(skip as usize)
-            .take(end.saturating_sub(from) as usize);
-        fitting
-            .enumerate()
-            .take_while(|(nth, cached)| {
-                bytes += cached.bytes;
-                *nth == 0 || bytes <= budget
-            })
-            .map(|(_, cached)| cached.entry.clone())
-            .collect()
+        for cached in self.entries.iter().skip(position as usize).take(max_count) {
+            bytes += cached.bytes;
+            if bytes > max_bytes && !entries.is_empty() {
+                break;
+            }
+            entries.push(cached.entry.clone());
+        }
+        entries
     }
 
-    fn removed(&mut self, bytes: usize) {
-        self.bytes -= bytes;
-        self.all_bytes.fetch_sub(bytes, Ordering::Relaxed);
-    }
-
-    /// While the entries take more than `most` bytes, or those of all groups too many, drops the first if operation
-    /// `written` or an earlier one wrote it.
-    pub(super) fn evict(&mut self, written: u64, most: usize) {
-        while (self.bytes > most || self.all_bytes.load(Ordering::Relaxed) > MAX_BYTES_OF_ALL)
-            && let Some(first) = self.entries.pop_front_if(|first| first.operation <= written)
+    /// Evicts the oldest entries while this cache exceeds `max_bytes`, or all caches together exceed their limit.
+    ///
+    /// An entry is evicted only once it is on disk, that is, if its write operation is not later than
+    /// `durable_sequence`.
+    pub(super) fn evict(&mut self, durable_sequence: u64, max_bytes: usize) {
+        while (self.bytes > max_bytes || self.total_bytes.load(Ordering::Relaxed) > MAX_TOTAL_BYTES)
+            && let Some(evicted) = self.entries.pop_front_if(|first| first.sequence <= durable_sequence)
         {
-            self.removed(first.bytes);
+            self.subtract_bytes(evicted.bytes);
         }
     }
 
-    /// Drops entries from index `keep` on.
-    pub(in crate::group) fn truncate(&mut self, keep: u64) {
-        while let Some(last) = self.entries.pop_back_if(|last| last.entry.log_id.index >= keep) {
-            self.removed(last.bytes);
+    /// Removes the entries with `index >= from`.
+    pub(in crate::group) fn truncate(&mut self, from: u64) {
+        while let Some(removed) = self.entries.pop_back_if(|last| last.index() >= from) {
+            self.subtract_bytes(removed.bytes);
         }
     }
 
-    /// Drops entries up to index `upto`.
-    pub(super) fn purge(&mut self, upto: u64) {
-        while let Some(first) = self.entries.pop_front_if(|first| first.entry.log_id.index <= upto) {
-            self.removed(first.bytes);
+    /// Removes the entries with `index <= up_to`.
+    pub(super) fn purge(&mut self, up_to: u64) {
+        while let Some(removed) = self.entries.pop_front_if(|first| first.index() <= up_to) {
+            self.subtract_bytes(removed.bytes);
         }
+    }
+
+    fn subtract_bytes(&mut self, bytes: usize) {
+        self.bytes -= bytes;
+        self.total_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 
 impl Drop for EntryCache {
     fn drop(&mut self) {
-        self.removed(self.bytes);
+        self.subtract_bytes(self.bytes);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::group::types::{Leader, LogId};
+    use crate::group::types::{LeaderId, LogId};
     use openraft::EntryPayload;
 
-    fn cache(indices: std::ops::Range<u64>) -> EntryCache {
+    /// Returns a cache with entries of 10 bytes each. The sequence number of each entry is its index.
+    fn cache_with(indexes: std::ops::Range<u64>) -> EntryCache {
         let mut cache = EntryCache::default();
-        for index in indices {
-            let log_id = LogId {
-                leader_id: Leader { term: 1, node_id: 1 },
-                index,
-            };
-            cache.push(
-                Entry {
-                    log_id,
-                    payload: EntryPayload::Blank,
+        for index in indexes {
+            let entry = Entry {
+                log_id: LogId {
+                    leader_id: LeaderId { term: 1, node_id: 1 },
+                    index,
                 },
-                10,
-                index,
-            );
+                payload: EntryPayload::Blank,
+            };
+            cache.push(entry, 10, index);
         }
         cache
     }
 
-    fn indices(entries: Vec<Entry>) -> Vec<u64> {
-        entries.iter().map(|e| e.log_id.index).collect()
+    fn indexes(entries: Vec<Entry>) -> Vec<u64> {
+        entries.iter().map(|entry| entry.log_id.index).collect()
     }
 
     #[test]
-    fn reads_within_the_budget_but_at_least_one_entry() {
-        let cache = cache(5..10);
-        assert_eq!(indices(cache.read(6, 9, 1000)), [6, 7, 8]);
-        assert_eq!(indices(cache.read(6, 99, 20)), [6, 7]);
-        assert_eq!(indices(cache.read(6, 99, 1)), [6]);
-        assert!(cache.read(4, 9, 1000).is_empty() && cache.read(10, 12, 1000).is_empty());
+    fn read_respects_the_size_limit_but_returns_at_least_one_entry() {
+        let cache = cache_with(5..10);
+        assert_eq!(indexes(cache.read(6, 9, 1000)), [6, 7, 8]);
+        assert_eq!(indexes(cache.read(6, 99, 20)), [6, 7]);
+        assert_eq!(indexes(cache.read(6, 99, 1)), [6]);
+
+        assert!(cache.read(4, 9, 1000).is_empty());
+        assert!(cache.read(10, 12, 1000).is_empty());
     }
 
     #[test]
-    fn unwritten_entries_stay_in_memory() {
-        let mut cache = cache(5..10);
+    fn entries_are_evicted_only_when_durable_and_over_the_limit() {
+        let mut cache = cache_with(5..10);
+
+        // First everything is durable but within the limit, then over the limit but not durable.
         cache.evict(9, 50);
         cache.evict(4, 0);
-        assert_eq!((cache.first(), cache.bytes), (Some(5), 50));
+        assert_eq!(cache.first_index(), Some(5));
+        assert_eq!(cache.bytes, 50);
+
         cache.evict(5, 0);
-        assert_eq!((cache.first(), cache.bytes), (Some(6), 40));
+        assert_eq!(cache.first_index(), Some(6));
+        assert_eq!(cache.bytes, 40);
     }
 
     #[test]
-    fn truncates_and_purges() {
-        let mut cache = cache(5..10);
-        let all_bytes = cache.all_bytes.clone();
+    fn truncate_purge_and_drop_update_the_total_size() {
+        let mut cache = cache_with(5..10);
+        let total_bytes = cache.total_bytes.clone();
+
         cache.truncate(8);
         cache.purge(5);
-        assert_eq!(
-            (indices(cache.read(6, 99, 1000)), all_bytes.load(Ordering::Relaxed)),
-            (vec![6, 7], 20)
-        );
+        assert_eq!(indexes(cache.read(6, 99, 1000)), [6, 7]);
+        assert_eq!(total_bytes.load(Ordering::Relaxed), 20);
+
         drop(cache);
-        assert_eq!(all_bytes.load(Ordering::Relaxed), 0);
+        assert_eq!(total_bytes.load(Ordering::Relaxed), 0);
     }
 }

@@ -1,12 +1,15 @@
-//! One group's log and vote, in the store that all groups share.
+//! openraft's log storage for one group, backed by the write-ahead log (WAL) that all groups share.
 //!
-//! Every change is made in memory and then queued for the writer, so appended entries can be read at once. Memory keeps all
-//! entries that are not in the store's files yet, and as many recent ones as fit. So replication and applying rarely read
-//! the store.
+//! A change is first applied in memory and then queued for the WAL's writer thread, so appended entries are readable
+//! immediately. The cache holds every entry that is not durable yet, and as many recent entries as fit. Replication and
+//! the state machine therefore rarely read from disk.
+//!
+//! Every write reserves its slot in the writer's queue before it changes the in-memory state. There is no await point
+//! between the change and its queueing, so memory and disk stay consistent even if the future is canceled.
 
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -20,185 +23,243 @@ use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::mpsc;
 
-use super::loaded_log::LoadedLog;
-use super::log_db::LogDb;
+use super::log_state::GroupLogState;
+use super::shared_log::SharedLog;
 use crate::group::error::GroupError;
 use crate::group::proposal_trace::ProposalTrace;
-use crate::group::types::{Config, Entry, LogId, Vote};
+use crate::group::types::{Entry, LogId, TypeConfig, Vote};
 use crate::group::wire;
 use crate::log::Change;
 use crate::log::queue::{CompletionCallback, WriteOperation, WriterRequest};
 use crate::log::record::{RecordKind, encode_record};
 
-/// Most bytes of entries that a group keeps in memory, besides those that wait for the writer.
+/// Size limit for one group's entry cache. Entries that are not durable yet can exceed it.
 const MAX_CACHED_BYTES: usize = 32 << 20;
-/// Most bytes of entries per read, for one message or one step of applying. A read returns at least one entry.
-const READ_BYTES: usize = 1 << 20;
+/// Size limit for the entries of one read, which become one AppendEntries request or are applied together. A read
+/// returns at least one entry, however large it is.
+const MAX_READ_BYTES: usize = 1 << 20;
 
-/// One group's log, for openraft to write and read. Clones share it.
+/// A reserved slot in the writer's queue.
+type QueueSlot<'a> = mpsc::Permit<'a, WriterRequest>;
+
+/// The log and the vote of one group. Clones refer to the same log.
 #[derive(Clone)]
 pub(in crate::group) struct LogStore {
-    db: Arc<LogDb>,
+    shared_log: Arc<SharedLog>,
     group: GroupId,
-    pub(in crate::group) log: Arc<Mutex<LoadedLog>>,
-    /// Number of the last operation that the store's files contain.
-    written: Arc<AtomicU64>,
+    pub(in crate::group) state: Arc<Mutex<GroupLogState>>,
+    /// Sequence number of this group's latest write operation that is durable. The writer thread advances it.
+    durable_sequence: Arc<AtomicU64>,
 }
 
-fn closed<E>(_: E) -> io::Error {
+fn closed_error() -> io::Error {
     io::Error::other("the Raft log is closed")
 }
 
 impl LogStore {
-    /// Opens the log of `group`. Call this once per group: only clones of the result share its memory. Blocks.
-    pub(in crate::group) fn open(db: &Arc<LogDb>, group: GroupId) -> Result<Self, GroupError> {
-        Ok(Self::new(db, group, LoadedLog::load(db, group)?))
+    /// Opens the log of `group`. Performs blocking I/O.
+    ///
+    /// Call this only once for each group, because only clones of the result share its in-memory state.
+    ///
+    /// # Errors
+    /// Fails if the group's log is damaged, or if the WAL is closed or unreadable.
+    pub(in crate::group) fn open(shared_log: &Arc<SharedLog>, group: GroupId) -> Result<Self, GroupError> {
+        let state = GroupLogState::load(shared_log, group)?;
+        Ok(Self::new(shared_log, group, state))
     }
 
-    /// Opens what is left of a damaged log, only to erase it.
-    pub(in crate::group) fn damaged_log(db: &Arc<LogDb>, group: GroupId) -> Result<Self, GroupError> {
-        Ok(Self::new(db, group, LoadedLog::load_damaged(db, group)?))
+    /// Opens a damaged log. The result may only be used to call [`Self::erase`].
+    ///
+    /// # Errors
+    /// Fails if the vote is damaged too.
+    pub(in crate::group) fn open_damaged(shared_log: &Arc<SharedLog>, group: GroupId) -> Result<Self, GroupError> {
+        let state = GroupLogState::load_damaged(shared_log, group)?;
+        Ok(Self::new(shared_log, group, state))
     }
 
-    fn new(db: &Arc<LogDb>, group: GroupId, log: LoadedLog) -> Self {
+    fn new(shared_log: &Arc<SharedLog>, group: GroupId, state: GroupLogState) -> Self {
         Self {
-            db: db.clone(),
+            shared_log: shared_log.clone(),
             group,
-            log: Arc::new(Mutex::new(log)),
-            written: Arc::default(),
+            state: Arc::new(Mutex::new(state)),
+            durable_sequence: Arc::default(),
         }
     }
 
-    /// Sets or removes a record of the group that is not an entry.
+    /// Returns the change that sets the group's metadata record of the given `kind`, or removes it if `message` is
+    /// `None`.
     fn metadata_change(&self, kind: RecordKind, message: Option<impl Message>) -> Change {
-        let value = message.map(|message| encode_record(self.group, kind, 0, &message));
+        let record = message.map(|message| encode_record(self.group, kind, 0, &message));
         Change::GroupMetadata {
             group: self.group,
             kind: kind as u8,
-            value: value.unwrap_or_default(),
+            value: record.unwrap_or_default(),
         }
     }
 
-    /// Reserves space in the writer's queue. Callers do that first, so that memory and queue change together even if
-    /// the caller is cancelled.
-    async fn permit(&self) -> io::Result<mpsc::Permit<'_, WriterRequest>> {
-        self.db.jobs.reserve().await.map_err(closed)
+    /// Returns the change that sets or removes a metadata record that holds a log id.
+    fn log_id_change(&self, kind: RecordKind, log_id: Option<LogId>) -> Change {
+        self.metadata_change(kind, log_id.map(wire::encode_log_id))
     }
 
-    fn job(
+    /// Returns the change that stores `entry`.
+    fn entry_change(&self, entry: &Entry) -> Change {
+        let index = entry.log_id.index;
+        Change::Entry {
+            group: self.group,
+            index,
+            value: encode_record(self.group, RecordKind::Entry, index, &wire::encode_entry(entry)),
+        }
+    }
+
+    /// Waits for a free slot in the writer's queue. Call this before changing the in-memory state.
+    async fn reserve_slot(&self) -> io::Result<QueueSlot<'_>> {
+        let slot = self.shared_log.writer_queue.reserve().await;
+        slot.map_err(|_| closed_error())
+    }
+
+    /// Queues the write operation `sequence`. Once it is durable or has failed, the writer thread adds the flush to the
+    /// `traces` and completes `callback`.
+    fn enqueue(
         &self,
-        number: u64,
+        slot: QueueSlot<'_>,
+        sequence: u64,
         changes: Vec<Change>,
-        callback: IOFlushed<Config>,
+        callback: IOFlushed<TypeConfig>,
         traces: Vec<ProposalTrace>,
-    ) -> WriterRequest {
-        let queued = Instant::now();
-        let done: CompletionCallback = Box::new(move |flush, result| {
-            traces.iter().for_each(|trace| trace.flushed(queued, flush));
+    ) {
+        let queued_at = Instant::now();
+        let on_complete: CompletionCallback = Box::new(move |flush, result| {
+            for trace in &traces {
+                trace.record_flush(queued_at, flush);
+            }
             callback.io_completed(result);
         });
-        WriterRequest::Write(WriteOperation {
+
+        slot.send(WriterRequest::Write(WriteOperation {
             changes,
-            sequence: number,
-            durable_sequence: self.written.clone(),
-            on_complete: done,
-        })
+            sequence,
+            durable_sequence: self.durable_sequence.clone(),
+            on_complete,
+        }));
     }
 
-    /// Queues an operation, and waits until it is on disk.
-    async fn write(
-        &self,
-        permit: mpsc::Permit<'_, WriterRequest>,
-        number: u64,
-        changes: Vec<Change>,
-    ) -> io::Result<()> {
-        let (sender, done) = Config::oneshot::<io::Result<()>>();
-        permit.send(self.job(number, changes, IOFlushed::signal(sender), Vec::new()));
-        done.await.map_err(closed)?
+    /// Queues the write operation `sequence`, and waits until it is durable.
+    async fn write_durably(&self, slot: QueueSlot<'_>, sequence: u64, changes: Vec<Change>) -> io::Result<()> {
+        let (sender, receiver) = TypeConfig::oneshot::<io::Result<()>>();
+        self.enqueue(slot, sequence, changes, IOFlushed::signal(sender), Vec::new());
+        receiver.await.map_err(|_| closed_error())?
     }
 
-    /// Whether this replica may vote for a candidate whose last log id is `last`. With the erased log it would have refused
-    /// a candidate that lacks entries of it (Ongaro, "Consensus: bridging theory and practice", 3.6.1).
-    pub(in crate::group) fn may_vote_for(&self, last: Option<LogId>) -> bool {
-        let log = self.log.lock();
-        log.last.max(last) >= log.erased
+    /// Returns whether this replica may vote for a candidate whose log ends at `candidate_last_log_id`. Pass `None` to
+    /// check whether it may vote for itself.
+    ///
+    /// Raft's election restriction forbids voting for a candidate whose log is less up to date than the voter's
+    /// (section 3.6.1 of Ongaro, "Consensus: Bridging Theory and Practice"). Erasing the log must not weaken that, so
+    /// until this replica has caught up again, the candidate is also compared with the erased log.
+    pub(in crate::group) fn may_vote_for(&self, candidate_last_log_id: Option<LogId>) -> bool {
+        let state = self.state.lock();
+        state.last_log_id.max(candidate_last_log_id) >= state.erased
     }
 
-    /// Removes everything but the vote, durably. No replica may use the log meanwhile.
+    /// Durably removes all entries. It keeps the vote, and records the last log id for [`Self::may_vote_for`]. The
+    /// replica must not be running.
+    ///
+    /// # Errors
+    /// Fails if the WAL is closed or cannot be written.
     pub(in crate::group) async fn erase(&self) -> io::Result<()> {
-        let permit = self.permit().await?;
-        let (number, erased) = {
-            let mut log = self.log.lock();
-            log.cache.truncate(0);
-            log.erased = log.erased.max(log.last);
-            (log.committed, log.committed_stored, log.purged, log.last, log.first) = (None, None, None, None, 0);
-            log.removals += 1;
-            (log.next_operation(), log.erased)
+        let slot = self.reserve_slot().await?;
+        let (sequence, erased) = {
+            let mut state = self.state.lock();
+            state.cache.truncate(0);
+            state.erased = state.erased.max(state.last_log_id);
+            state.committed = None;
+            state.persisted_committed = None;
+            state.purged = None;
+            state.last_log_id = None;
+            state.first_index = 0;
+            state.removal_count += 1;
+            (state.next_sequence(), state.erased)
         };
-        let metadata = [
-            (RecordKind::Committed, None),
-            (RecordKind::Purged, None),
-            (RecordKind::Erased, erased),
+
+        let changes = vec![
+            self.log_id_change(RecordKind::Committed, None),
+            self.log_id_change(RecordKind::Purged, None),
+            self.log_id_change(RecordKind::Erased, erased),
+            Change::Truncate {
+                group: self.group,
+                from: 0,
+            },
         ];
-        let metadata = metadata.map(|(kind, id)| self.metadata_change(kind, id.map(wire::log_id)));
-        let entries = Change::Truncate {
-            group: self.group,
-            from: 0,
-        };
-        self.write(permit, number, metadata.into_iter().chain([entries]).collect())
-            .await
+        self.write_durably(slot, sequence, changes).await
     }
 
-    /// Reads entries of `from..end`, beginning with the first that the log has: about `budget` bytes, but at least one.
-    async fn read(&self, from: u64, end: u64, budget: usize) -> io::Result<Vec<Entry>> {
+    /// Reads the entries in `range` that the log has, from disk and then from the cache, up to about
+    /// [`MAX_READ_BYTES`]. Returns at least one entry if there is one.
+    async fn read(&self, range: Range<u64>) -> io::Result<Vec<Entry>> {
         loop {
-            let (from, stored_end, end, removals) = {
-                let log = self.log.lock();
-                let (from, end) = (from.max(log.first), end.min(log.end()));
-                let stored_end = log.cache.first().unwrap_or(log.end()).min(end);
-                if from >= stored_end {
-                    return Ok(log.cache.read(from, end, budget));
+            let start;
+            let end;
+            // The entries `start..disk_end` are only on disk, and the entries `disk_end..end` are cached.
+            let disk_end;
+            let removal_count;
+            {
+                let state = self.state.lock();
+                start = range.start.max(state.first_index);
+                end = range.end.min(state.end_index());
+                disk_end = state.cache.first_index().unwrap_or(state.end_index()).min(end);
+                removal_count = state.removal_count;
+                if start >= disk_end {
+                    return Ok(state.cache.read(start, end, MAX_READ_BYTES));
                 }
-                (from, stored_end, end, log.removals)
-            };
-            let (db, group) = (self.db.clone(), self.group);
-            let read = tokio::task::spawn_blocking(move || db.read(group, from, stored_end, budget)).await;
-            let log = self.log.lock();
-            if log.removals != removals {
+            }
+
+            let shared_log = self.shared_log.clone();
+            let group = self.group;
+            let read_from_disk = move || shared_log.read_entries(group, start, disk_end, MAX_READ_BYTES);
+            let disk_result = tokio::task::spawn_blocking(read_from_disk).await;
+
+            // The lock was released during the read. If entries were removed meanwhile, the result, or its error, may
+            // be stale.
+            let state = self.state.lock();
+            if state.removal_count != removal_count {
                 continue;
             }
-            let (mut entries, bytes) = read.map_err(io::Error::other)??;
-            if entries.len() as u64 == stored_end - from && bytes < budget {
-                entries.extend(log.cache.read(stored_end, end, budget - bytes));
+
+            let (mut entries, bytes_read) = disk_result.map_err(io::Error::other)??;
+            let reached_cache = entries.len() as u64 == disk_end - start;
+            if reached_cache && bytes_read < MAX_READ_BYTES {
+                entries.extend(state.cache.read(disk_end, end, MAX_READ_BYTES - bytes_read));
             }
             return Ok(entries);
         }
     }
 }
 
-/// The trace of an entry's command, if it is recorded.
-fn recorded(entry: &Entry) -> Option<ProposalTrace> {
+/// Returns the trace of an entry's command, if it is being recorded.
+fn recorded_trace(entry: &Entry) -> Option<ProposalTrace> {
     match &entry.payload {
-        EntryPayload::Normal(command) if command.1.is_recorded() => Some(command.1.clone()),
+        EntryPayload::Normal(command) if command.trace.is_recorded() => Some(command.trace.clone()),
         _ => None,
     }
 }
 
-fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
-    let from = match range.start_bound() {
-        Bound::Included(&i) => i,
-        Bound::Excluded(&i) => i.saturating_add(1),
+/// Converts any range of log indexes to a half-open one.
+fn to_half_open(range: &impl RangeBounds<u64>) -> Range<u64> {
+    let start = match range.start_bound() {
+        Bound::Included(&index) => index,
+        Bound::Excluded(&index) => index.saturating_add(1),
         Bound::Unbounded => 0,
     };
     let end = match range.end_bound() {
-        Bound::Included(&i) => i.saturating_add(1),
-        Bound::Excluded(&i) => i,
+        Bound::Included(&index) => index.saturating_add(1),
+        Bound::Excluded(&index) => index,
         Bound::Unbounded => u64::MAX,
     };
-    (from, end)
+    start..end
 }
 
-impl RaftLogReader<Config> for LogStore {
+impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<Entry>>
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -210,36 +271,37 @@ impl RaftLogReader<Config> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let (from, end) = bounds(&range);
-        let log = self.clone();
-        let pieces = stream::try_unfold((log, from), move |(log, from)| async move {
-            let entries = log.read(from, end, READ_BYTES).await?;
+        let Range { start, end } = to_half_open(&range);
+        let batches = stream::try_unfold((self.clone(), start), move |(log, start)| async move {
+            let entries = log.read(start..end).await?;
             let Some(last) = entries.last() else {
                 return Ok::<_, io::Error>(None);
             };
-            let next = last.log_id.index + 1;
-            Ok(Some((stream::iter(entries.into_iter().map(Ok)), (log, next))))
+
+            let next_start = last.log_id.index + 1;
+            let batch = stream::iter(entries.into_iter().map(Ok));
+            Ok(Some((batch, (log, next_start))))
         });
-        Box::pin(pieces.try_flatten())
+        Box::pin(batches.try_flatten())
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start, end, READ_BYTES).await
+        self.read(start..end).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.log.lock().vote)
+        Ok(self.state.lock().vote)
     }
 }
 
-impl RaftLogStorage<Config> for LogStore {
+impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> io::Result<LogState<Config>> {
-        let log = self.log.lock();
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
+        let state = self.state.lock();
         Ok(LogState {
-            last_purged_log_id: log.purged,
-            last_log_id: log.last,
+            last_purged_log_id: state.purged,
+            last_log_id: state.last_log_id,
         })
     }
 
@@ -248,107 +310,111 @@ impl RaftLogStorage<Config> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        let permit = self.permit().await?;
-        let number = self.log.lock().next_operation();
-        let changes = vec![self.metadata_change(RecordKind::Vote, Some(wire::vote(*vote)))];
-        self.write(permit, number, changes).await?;
-        // Set only after the write: replication must not act under a vote that a crash could lose.
-        self.log.lock().vote = Some(*vote);
+        let slot = self.reserve_slot().await?;
+        let sequence = self.state.lock().next_sequence();
+        let changes = vec![self.metadata_change(RecordKind::Vote, Some(wire::encode_vote(*vote)))];
+        self.write_durably(slot, sequence, changes).await?;
+
+        // Publish the vote only once it is durable. Replication must not act on a vote that a crash could lose.
+        self.state.lock().vote = Some(*vote);
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        // The next append writes it. Without it, a restarted replica only has to wait for the leader.
-        self.log.lock().committed = committed;
+        // The next append persists the value. Losing it is safe: after a restart, the replica learns it again from the
+        // leader.
+        self.state.lock().committed = committed;
         Ok(())
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        Ok(self.log.lock().committed)
+        Ok(self.state.lock().committed)
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Config>) -> io::Result<()>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        let encoded = entries.iter().map(|entry| {
-            let (group, index) = (self.group, entry.log_id.index);
-            Change::Entry {
-                group,
-                index,
-                value: encode_record(group, RecordKind::Entry, index, &wire::entry(entry)),
+        let mut changes: Vec<Change> = entries.iter().map(|entry| self.entry_change(entry)).collect();
+        let traces: Vec<ProposalTrace> = entries.iter().filter_map(recorded_trace).collect();
+
+        let slot = self.reserve_slot().await?;
+        let sequence = {
+            let mut state = self.state.lock();
+            let sequence = state.next_sequence();
+
+            let was_empty = state.end_index() == state.first_index;
+            if was_empty && let Some(first) = entries.first() {
+                state.first_index = first.log_id.index;
             }
-        });
-        let mut changes: Vec<_> = encoded.collect();
-        let traces = entries.iter().filter_map(recorded).collect();
-        let permit = self.permit().await?;
-        let number = {
-            let mut log = self.log.lock();
-            let number = log.next_operation();
-            if let (Some(first), true) = (entries.first(), log.end() == log.first) {
-                log.first = first.log_id.index;
+            for (entry, change) in entries.into_iter().zip(&changes) {
+                state.last_log_id = Some(entry.log_id);
+                state.cache.push(entry, change.encoded_len(), sequence);
             }
-            for (entry, bytes) in entries.into_iter().zip(changes.iter().map(Change::encoded_len)) {
-                log.last = Some(entry.log_id);
-                log.cache.push(entry, bytes, number);
+
+            if state.committed != state.persisted_committed {
+                state.persisted_committed = state.committed;
+                changes.push(self.log_id_change(RecordKind::Committed, state.committed));
             }
-            if log.committed != log.committed_stored {
-                log.committed_stored = log.committed;
-                changes.push(self.metadata_change(RecordKind::Committed, log.committed.map(wire::log_id)));
-            }
-            log.cache.evict(self.written.load(Ordering::Acquire), MAX_CACHED_BYTES);
-            number
+
+            let durable_sequence = self.durable_sequence.load(Ordering::Acquire);
+            state.cache.evict(durable_sequence, MAX_CACHED_BYTES);
+            sequence
         };
-        permit.send(self.job(number, changes, callback, traces));
+
+        self.enqueue(slot, sequence, changes, callback, traces);
         Ok(())
     }
 
-    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        let permit = self.permit().await?;
-        let (number, keep) = {
-            let mut log = self.log.lock();
-            let keep = last.next_index().max(log.first);
-            if keep >= log.end() {
+    async fn truncate_after(&mut self, last_kept: Option<LogId>) -> io::Result<()> {
+        let slot = self.reserve_slot().await?;
+        let (sequence, first_removed) = {
+            let mut state = self.state.lock();
+            let first_removed = last_kept.next_index().max(state.first_index);
+            if first_removed >= state.end_index() {
                 return Ok(());
             }
-            log.cache.truncate(keep);
-            log.last = last.max(log.purged);
-            log.removals += 1;
-            (log.next_operation(), keep)
+
+            state.cache.truncate(first_removed);
+            state.last_log_id = last_kept.max(state.purged);
+            state.removal_count += 1;
+            (state.next_sequence(), first_removed)
         };
+
         let changes = vec![Change::Truncate {
             group: self.group,
-            from: keep,
+            from: first_removed,
         }];
-        permit.send(self.job(number, changes, IOFlushed::noop(), Vec::new()));
+        self.enqueue(slot, sequence, changes, IOFlushed::noop(), Vec::new());
         Ok(())
     }
 
-    async fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        let permit = self.permit().await?;
-        let number = {
-            let mut log = self.log.lock();
-            if log.purged >= Some(upto) {
+    async fn purge(&mut self, last_purged: LogId) -> io::Result<()> {
+        let slot = self.reserve_slot().await?;
+        let sequence = {
+            let mut state = self.state.lock();
+            if state.purged >= Some(last_purged) {
                 return Ok(());
             }
-            log.cache.purge(upto.index);
-            log.purged = Some(upto);
-            log.first = upto.index + 1;
-            log.last = log.last.max(Some(upto));
-            log.removals += 1;
-            log.next_operation()
+
+            state.cache.purge(last_purged.index);
+            state.purged = Some(last_purged);
+            state.first_index = last_purged.index + 1;
+            state.last_log_id = state.last_log_id.max(Some(last_purged));
+            state.removal_count += 1;
+            state.next_sequence()
         };
-        let removed = Change::Purge {
-            group: self.group,
-            to: upto.index + 1,
-        };
+
         let changes = vec![
-            removed,
-            self.metadata_change(RecordKind::Purged, Some(wire::log_id(upto))),
+            Change::Purge {
+                group: self.group,
+                to: last_purged.index + 1,
+            },
+            self.log_id_change(RecordKind::Purged, Some(last_purged)),
         ];
-        permit.send(self.job(number, changes, IOFlushed::noop(), Vec::new()));
+        self.enqueue(slot, sequence, changes, IOFlushed::noop(), Vec::new());
         Ok(())
     }
 }

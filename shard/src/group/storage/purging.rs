@@ -1,9 +1,12 @@
-//! Purges the beginning of a log once the flushed state covers it. Some entries stay for slow followers, and more while a
-//! follower receives a snapshot. Hardly any stay once the group is idle and no follower lags.
+//! Log compaction: purges the entries at the start of a group's log once the flushed state machine contains them.
 //!
-//! A snapshot covers the log up to the index at which its transfer began. If later entries were purged before it has
-//! arrived, the leader would have to send another one, and so on under constant writes. When disk space gets scarce, they
-//! are purged anyway, because writes matter more.
+//! Some of these entries are retained, so that a slow follower can catch up without a snapshot. How many depends on the
+//! group's [`Activity`]: more while a snapshot is being sent, and almost none once the group is idle and no follower
+//! lags.
+//!
+//! A snapshot covers the log up to the point at which its transfer started. If the entries after that were purged
+//! before the follower needs them, the leader would have to send another snapshot, and under constant writes this would
+//! never end. When disk space runs low, they are purged regardless, because accepting writes is more important.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,162 +24,216 @@ use crate::group::types::Raft;
 use crate::log::Reader;
 use crate::runtime::blocking;
 
-/// Factor by which more entries are kept while a follower receives a snapshot.
-const TRANSFER_KEEP_FACTOR: u64 = 100;
-/// How long a follower needs the entries after its snapshot.
-const KEEP_AFTER_TRANSFER: Duration = Duration::from_secs(60);
-/// A group without new entries for this long is idle, and keeps a log of [`IDLE_LOG_BYTES`] at most.
+/// During a snapshot transfer, the number of retained entries is multiplied by this factor.
+const TRANSFER_RETENTION_FACTOR: u64 = 100;
+/// How long the higher retention continues after a transfer, so that the follower can fetch the entries after its
+/// snapshot.
+const RETENTION_AFTER_TRANSFER: Duration = Duration::from_secs(60);
+/// A group is idle once it has had no new entries for this long.
 const IDLE_AFTER: Duration = Duration::from_secs(20);
+/// Size limit for the log of an idle group.
 const IDLE_LOG_BYTES: u64 = 256 << 10;
-/// Interval between checks.
+/// Minimum time between two checks of a group's log.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Snapshot transfers from one replica. Clones share them.
+/// Tracks the outgoing snapshot transfers of one replica. Clones share the state.
 #[derive(Debug, Clone, Default)]
-pub(in crate::group) struct SnapshotTransfers(Arc<Mutex<TransferState>>);
+pub(in crate::group) struct SnapshotTransfers {
+    state: Arc<Mutex<TransferState>>,
+}
 
 #[derive(Debug, Default)]
 struct TransferState {
-    running: usize,
-    last_ended: Option<Instant>,
+    running_count: usize,
+    last_ended_at: Option<Instant>,
 }
 
 impl SnapshotTransfers {
-    /// Starts a transfer, which ends when the result is dropped.
+    /// Registers a transfer, which counts as running until the guard is dropped.
     pub(in crate::group) fn begin(&self) -> TransferGuard {
-        self.0.lock().running += 1;
-        TransferGuard(self.clone())
+        self.state.lock().running_count += 1;
+        TransferGuard {
+            state: self.state.clone(),
+        }
     }
 
-    /// Whether a transfer is running, or ended shortly before `now`.
+    /// Returns whether a transfer is running, or ended less than [`RETENTION_AFTER_TRANSFER`] before `now`.
     fn is_running_or_recent(&self, now: Instant) -> bool {
-        let transfers = self.0.lock();
-        transfers.running > 0
-            || transfers
-                .last_ended
-                .is_some_and(|ended| now.duration_since(ended) < KEEP_AFTER_TRANSFER)
+        let state = self.state.lock();
+        let ended_recently = state
+            .last_ended_at
+            .is_some_and(|ended_at| now.duration_since(ended_at) < RETENTION_AFTER_TRANSFER);
+        state.running_count > 0 || ended_recently
     }
 }
 
-/// A running transfer.
-pub(in crate::group) struct TransferGuard(SnapshotTransfers);
+/// Marks a snapshot transfer as running until it is dropped.
+pub(in crate::group) struct TransferGuard {
+    state: Arc<Mutex<TransferState>>,
+}
 
 impl Drop for TransferGuard {
     fn drop(&mut self) {
-        let mut transfers = self.0.0.lock();
-        transfers.running -= 1;
-        transfers.last_ended = Some(Instant::now());
+        let mut state = self.state.lock();
+        state.running_count -= 1;
+        state.last_ended_at = Some(Instant::now());
     }
 }
 
-/// The index up to which to purge the log now, if enough can be purged. `flushed` and `purged` are indexes, `keep` and
-/// `batch` numbers of entries. From index `trim_index` on, the log is small enough.
-fn purge_limit(
-    flushed: Option<u64>,
-    purged: Option<u64>,
+/// Returns the index of the last entry to purge now, or `None` if no purge is due. It is never above `flushed_index`.
+///
+/// There are two rules, and the one that purges more wins:
+///
+/// - By count: retain `retained_entries` before `flushed_index`, and purge only if more than `min_batch` entries can
+///   go.
+/// - By size: if the log is too large, `trim_index` is the first entry to retain.
+fn purge_target(
+    flushed_index: Option<u64>,
+    purged_index: Option<u64>,
     trim_index: Option<u64>,
-    keep: u64,
-    batch: u64,
+    retained_entries: u64,
+    min_batch: u64,
 ) -> Option<u64> {
-    let (flushed, first) = (flushed?, purged.map_or(0, |purged| purged + 1));
-    let by_number = flushed.checked_sub(keep).filter(|upto| *upto >= first + batch);
-    let by_bytes = trim_index
-        .and_then(|from| from.checked_sub(1))
-        .map(|upto| upto.min(flushed))
-        .filter(|at| *at >= first);
-    by_number.max(by_bytes)
+    let flushed_index = flushed_index?;
+    let first_index = purged_index.map_or(0, |purged| purged + 1);
+
+    let by_count = flushed_index
+        .checked_sub(retained_entries)
+        .filter(|target| *target >= first_index + min_batch);
+    let by_size = trim_index
+        .and_then(|first_retained| first_retained.checked_sub(1))
+        .map(|target| target.min(flushed_index))
+        .filter(|target| *target >= first_index);
+    by_count.max(by_size)
 }
 
-/// What a group is doing, as far as it decides which entries followers may still need.
+/// What a group is doing, which determines how many entries its followers may still need.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Activity {
+    /// A snapshot transfer is running, or has ended recently.
     SendingSnapshot,
+    /// The group has new entries, or a follower lags.
     Replicating,
+    /// The group has had no new entries for [`IDLE_AFTER`], and no follower is known to lag.
     Idle,
 }
 
 impl Activity {
-    /// `unchanged`: time since the last new entry. Only a leader knows whether a follower lags.
-    fn of(sending: bool, follower_lags: bool, unchanged: Duration) -> Self {
-        match (sending, follower_lags || unchanged < IDLE_AFTER) {
-            (true, _) => Self::SendingSnapshot,
-            (false, true) => Self::Replicating,
-            (false, false) => Self::Idle,
+    fn classify(is_sending_snapshot: bool, follower_lags: bool, since_last_entry: Duration) -> Self {
+        if is_sending_snapshot {
+            Self::SendingSnapshot
+        } else if follower_lags || since_last_entry < IDLE_AFTER {
+            Self::Replicating
+        } else {
+            Self::Idle
         }
     }
 }
 
-/// How many entries and bytes to keep now.
-fn retention(activity: Activity, disk_space: DiskSpaceLevel, timings: &RaftTimings) -> (u64, u64) {
-    let RaftTimings {
-        keep_logs,
-        keep_log_bytes,
-        ..
-    } = *timings;
-    match (disk_space == DiskSpaceLevel::Ample, activity) {
-        (_, Activity::Idle) => (keep_logs, IDLE_LOG_BYTES.min(keep_log_bytes / 4)),
-        (true, Activity::SendingSnapshot) => (keep_logs.saturating_mul(TRANSFER_KEEP_FACTOR), u64::MAX),
-        (true, Activity::Replicating) => (keep_logs, keep_log_bytes),
-        (false, _) => (keep_logs, keep_log_bytes / 4),
+/// How much of a group's log to retain.
+struct Retention {
+    /// Number of entries to retain although the flushed state machine contains them.
+    entries: u64,
+    /// Size limit for the log. It takes precedence over `entries`.
+    max_bytes: u64,
+}
+
+impl Retention {
+    fn new(activity: Activity, disk_space: DiskSpaceLevel, timings: &RaftTimings) -> Self {
+        let has_ample_space = disk_space == DiskSpaceLevel::Ample;
+        let reduced_max_bytes = timings.keep_log_bytes / 4;
+        match activity {
+            Activity::Idle => Self {
+                entries: timings.keep_logs,
+                max_bytes: IDLE_LOG_BYTES.min(reduced_max_bytes),
+            },
+            Activity::SendingSnapshot if has_ample_space => Self {
+                entries: timings.keep_logs.saturating_mul(TRANSFER_RETENTION_FACTOR),
+                max_bytes: u64::MAX,
+            },
+            Activity::Replicating if has_ample_space => Self {
+                entries: timings.keep_logs,
+                max_bytes: timings.keep_log_bytes,
+            },
+            Activity::SendingSnapshot | Activity::Replicating => Self {
+                entries: timings.keep_logs,
+                max_bytes: reduced_max_bytes,
+            },
+        }
     }
 }
 
-/// Purges the log of one replica whenever it is due, until the replica ends.
-pub(in crate::group) async fn purge_log(
+/// Purges the log of one replica whenever a purge is due. Returns when the replica stops.
+pub(in crate::group) async fn run_purge_loop(
     group: GroupId,
     raft: Raft,
-    state: Arc<dyn StateMachine>,
-    log: Reader,
-    sending: SnapshotTransfers,
+    state_machine: Arc<dyn StateMachine>,
+    log_reader: Reader,
+    snapshot_transfers: SnapshotTransfers,
     timings: RaftTimings,
     disk_space: DiskSpace,
 ) {
-    // After a start, Raft applies the entries that the state lacks, and counts them all as a snapshot. Until the state
-    // is flushed, only the log has these entries on disk.
-    if let Err(error) = blocking(move || state.flush()).await {
-        tracing::error!(%error, "cannot flush the state, so its log is not purged");
+    // At startup, openraft replays the entries that the state machine lacks, and then reports all of them as part of
+    // its snapshot. But until the state machine is flushed, the log is their only durable copy.
+    if let Err(error) = blocking(move || state_machine.flush()).await {
+        tracing::error!(%error, "cannot flush the state machine, so its Raft log will not be purged");
         return;
     }
+
     let mut metrics = raft.metrics();
-    let batch = (timings.snapshot_every / 8).max(1);
-    let (mut last_index, mut last_changed) = (None, Instant::now());
+    let min_batch = (timings.snapshot_every / 8).max(1);
+    let mut last_log_index = None;
+    let mut last_entry_at = Instant::now();
     loop {
+        // Only a leader has replication metrics, so on any other replica no follower appears to lag.
         let follower_lags = {
-            let now = metrics.borrow_watched();
-            if now.last_log_index != last_index {
-                (last_index, last_changed) = (now.last_log_index, Instant::now());
+            let current = metrics.borrow_watched();
+            if current.last_log_index != last_log_index {
+                last_log_index = current.last_log_index;
+                last_entry_at = Instant::now();
             }
-            now.replication
+            current
+                .replication
                 .iter()
                 .flatten()
-                .any(|(_, matched)| matched.index() < last_index)
+                .any(|(_, matched)| matched.index() < last_log_index)
         };
-        let activity = Activity::of(
-            sending.is_running_or_recent(Instant::now()),
-            follower_lags,
-            last_changed.elapsed(),
-        );
-        let (log, timings, disk_space) = (log.clone(), timings.clone(), disk_space.clone());
-        // Looking at the disk and the whole log blocks.
-        let assessed = blocking(move || {
-            let (keep, bytes) = retention(activity, disk_space.assess(), &timings);
-            (keep, log.index().trim_index(group, bytes))
-        });
-        let (keep, trim_index) = assessed.await;
-        let (flushed, purged) = {
-            let now = metrics.borrow_watched();
-            (now.snapshot.index(), now.purged.index())
+        let is_sending_snapshot = snapshot_transfers.is_running_or_recent(Instant::now());
+        let activity = Activity::classify(is_sending_snapshot, follower_lags, last_entry_at.elapsed());
+
+        // Checking the free disk space and summing the sizes of all entries can block.
+        let (retention, trim_index) = {
+            let log_reader = log_reader.clone();
+            let timings = timings.clone();
+            let disk_space = disk_space.clone();
+            blocking(move || {
+                let retention = Retention::new(activity, disk_space.assess(), &timings);
+                let trim_index = log_reader.index().trim_index(group, retention.max_bytes);
+                (retention, trim_index)
+            })
+            .await
         };
-        let mut ended = match purge_limit(flushed, purged, trim_index, keep, batch) {
-            Some(upto) => raft.trigger().purge_log(upto).await.is_err(),
-            None => false,
+
+        // For this state machine, openraft's latest snapshot is the latest flush.
+        let (flushed_index, purged_index) = {
+            let current = metrics.borrow_watched();
+            (current.snapshot.index(), current.purged.index())
         };
-        if trim_index.is_some_and(|from| flushed.is_none_or(|flushed| flushed + 1 < from)) {
-            // Flushes the state, unless a flush is running.
-            ended |= raft.trigger().snapshot().await.is_err();
+
+        let mut has_stopped = false;
+        if let Some(target) = purge_target(flushed_index, purged_index, trim_index, retention.entries, min_batch) {
+            has_stopped = raft.trigger().purge_log(target).await.is_err();
         }
-        // After its end a replica's metrics never change.
-        if ended || metrics.changed().await.is_err() {
+
+        // If the size limit requires purging entries that are not flushed yet, start a flush, unless one is already
+        // running.
+        let needs_flush = trim_index.is_some_and(|trim| flushed_index.is_none_or(|flushed| flushed + 1 < trim));
+        if needs_flush {
+            has_stopped |= raft.trigger().snapshot().await.is_err();
+        }
+
+        // The metrics of a stopped replica never change again, so do not wait for them.
+        if has_stopped || metrics.changed().await.is_err() {
             return;
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -188,72 +245,75 @@ mod tests {
     use super::*;
 
     #[test]
-    fn purging_keeps_entries_for_followers_and_waits_for_a_batch() {
-        assert_eq!(purge_limit(None, None, None, 10, 5), None);
-        assert_eq!(purge_limit(Some(9), None, None, 10, 5), None, "less than is kept");
-        assert_eq!(purge_limit(Some(14), None, None, 10, 5), None, "too little");
-        assert_eq!(purge_limit(Some(15), None, None, 10, 5), Some(5));
-        assert_eq!(purge_limit(Some(15), Some(5), None, 10, 5), None);
-        assert_eq!(purge_limit(Some(30), Some(5), None, 10, 5), Some(20));
-        assert_eq!(purge_limit(Some(30), Some(5), None, 1000, 5), None, "held");
+    fn purge_by_count_retains_entries_and_waits_for_a_full_batch() {
+        let retaining_ten = |flushed, purged| purge_target(flushed, purged, None, 10, 5);
+
+        assert_eq!(retaining_ten(None, None), None);
+        assert_eq!(retaining_ten(Some(9), None), None, "all entries are retained");
+        assert_eq!(retaining_ten(Some(14), None), None, "less than a batch can be purged");
+        assert_eq!(retaining_ten(Some(15), None), Some(5));
+        assert_eq!(retaining_ten(Some(15), Some(5)), None);
+        assert_eq!(retaining_ten(Some(30), Some(5)), Some(20));
+
+        assert_eq!(purge_target(Some(30), Some(5), None, 1000, 5), None, "higher retention");
     }
 
     #[test]
-    fn a_snapshot_transfer_keeps_more_entries_if_the_disk_has_space() {
-        let (sending, timings) = (
-            SnapshotTransfers::default(),
-            RaftTimings {
-                keep_logs: 7,
-                ..RaftTimings::default()
-            },
-        );
-        let entries = |free| {
-            let disk_space = DiskSpace::with_free(1_000, free);
-            let activity = Activity::of(sending.is_running_or_recent(Instant::now()), false, IDLE_AFTER);
-            retention(activity, disk_space.assess(), &timings).0
+    fn purge_by_size_stops_at_the_flushed_index() {
+        let trimming = |flushed, purged, trim_index| purge_target(flushed, purged, Some(trim_index), 10, 5);
+
+        assert_eq!(trimming(Some(9), None, 8), Some(7));
+        assert_eq!(trimming(Some(9), None, 20), Some(9));
+        assert_eq!(trimming(Some(9), Some(9), 20), None, "a flush must come first");
+        assert_eq!(trimming(None, None, 8), None);
+        assert_eq!(trimming(Some(30), Some(5), 8), Some(20), "the count purges more");
+    }
+
+    #[test]
+    fn snapshot_transfer_raises_retention_only_with_ample_disk_space() {
+        let transfers = SnapshotTransfers::default();
+        let timings = RaftTimings {
+            keep_logs: 7,
+            ..RaftTimings::default()
         };
-        assert_eq!(entries(9_000), 7);
-        let _sent = sending.begin();
-        assert_eq!(entries(9_000), 7 * TRANSFER_KEEP_FACTOR);
-        assert_eq!(entries(1_100), 7, "new images would soon be refused");
+        let retained_entries = |free_bytes| {
+            let disk_space = DiskSpace::with_free(1_000, free_bytes);
+            let activity = Activity::classify(transfers.is_running_or_recent(Instant::now()), false, IDLE_AFTER);
+            Retention::new(activity, disk_space.assess(), &timings).entries
+        };
+        assert_eq!(retained_entries(9_000), 7);
+
+        let _transfer = transfers.begin();
+        assert_eq!(retained_entries(9_000), 7 * TRANSFER_RETENTION_FACTOR);
+        assert_eq!(retained_entries(1_100), 7, "new images would soon be rejected");
     }
 
     #[test]
-    fn an_idle_group_keeps_its_log_only_for_a_follower_that_lags() {
+    fn group_without_new_entries_keeps_its_log_only_for_a_lagging_follower() {
         let timings = RaftTimings::default();
-        let bytes =
-            |lags, unchanged| retention(Activity::of(false, lags, unchanged), DiskSpaceLevel::Ample, &timings).1;
-        assert_eq!(bytes(false, IDLE_AFTER), IDLE_LOG_BYTES);
-        assert_eq!(bytes(true, IDLE_AFTER), timings.keep_log_bytes);
-        assert_eq!(bytes(false, IDLE_AFTER / 2), timings.keep_log_bytes);
+        let max_bytes = |follower_lags, since_last_entry| {
+            let activity = Activity::classify(false, follower_lags, since_last_entry);
+            Retention::new(activity, DiskSpaceLevel::Ample, &timings).max_bytes
+        };
+
+        assert_eq!(max_bytes(false, IDLE_AFTER), IDLE_LOG_BYTES);
+        assert_eq!(max_bytes(true, IDLE_AFTER), timings.keep_log_bytes);
+        assert_eq!(max_bytes(false, IDLE_AFTER / 2), timings.keep_log_bytes);
     }
 
     #[test]
-    fn large_entries_are_purged_up_to_the_flushed_index() {
-        assert_eq!(purge_limit(Some(9), None, Some(8), 10, 5), Some(7));
-        assert_eq!(purge_limit(Some(9), None, Some(20), 10, 5), Some(9));
-        assert_eq!(
-            purge_limit(Some(9), Some(9), Some(20), 10, 5),
-            None,
-            "to be flushed first"
-        );
-        assert_eq!(purge_limit(None, None, Some(8), 10, 5), None);
-        assert_eq!(
-            purge_limit(Some(30), Some(5), Some(8), 10, 5),
-            Some(20),
-            "more are there than are kept"
-        );
-    }
+    fn higher_retention_continues_for_a_while_after_the_last_transfer() {
+        let transfers = SnapshotTransfers::default();
+        let now = Instant::now();
+        assert!(!transfers.is_running_or_recent(now));
 
-    #[test]
-    fn a_transfer_keeps_the_log_until_some_time_after_its_end() {
-        let (sending, now) = (SnapshotTransfers::default(), Instant::now());
-        assert!(!sending.is_running_or_recent(now));
-        let (one, other) = (sending.begin(), sending.begin());
-        drop(one);
-        assert!(sending.is_running_or_recent(now + KEEP_AFTER_TRANSFER * 2));
-        drop(other);
-        assert!(sending.is_running_or_recent(Instant::now()));
-        assert!(!sending.is_running_or_recent(Instant::now() + KEEP_AFTER_TRANSFER));
+        let first = transfers.begin();
+        let second = transfers.begin();
+        drop(first);
+        assert!(transfers.is_running_or_recent(now + RETENTION_AFTER_TRANSFER * 2));
+
+        drop(second);
+        assert!(transfers.is_running_or_recent(Instant::now()));
+        assert!(!transfers.is_running_or_recent(Instant::now() + RETENTION_AFTER_TRANSFER));
     }
 }

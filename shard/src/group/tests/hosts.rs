@@ -1,48 +1,44 @@
-//! A host with several groups, stops and restarts, failures, and invalid messages.
+//! Tests of a node's `GroupHost`: invalid requests, log purging, stopping and restarting replicas, and multiple groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use omma_common::error::{Reason, reason_of};
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1 as proto;
+use omma_proto::internal::v1::install_snapshot_request::Message;
 use omma_proto::internal::v1::raft_service_server::RaftService;
 use tokio::task::JoinSet;
+use tonic::Code;
 
 use super::memory_state::MemoryState;
-use super::{Cluster, GROUP, soon};
-use crate::group::RaftApi;
-use crate::group::state_machine::StateMachine;
-use crate::group::{Barrier, RaftTimings, Replica};
+use super::{Cluster, GROUP, POLL_INTERVAL, TEST_TIMEOUT, next_node, test_deadline, wait_until};
+use crate::group::{Barrier, RaftApi, RaftTimings, Replica};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn unknown_groups_and_malformed_messages_are_refused() {
-    let cluster = Cluster::idle(1, RaftTimings::default()).await;
+async fn unknown_groups_and_malformed_messages_are_rejected() {
+    let cluster = Cluster::uninitialized(1, RaftTimings::default()).await;
     let host = &cluster.nodes[&1].host;
-    let request = proto::VoteRequest {
+
+    let for_unknown_group = proto::VoteRequest {
         group_id: 99,
         ..Default::default()
     };
-    assert_eq!(
-        reason_of(&host.handle_vote(request).await.unwrap_err()),
-        Some(Reason::UnknownGroup)
-    );
-    let request = proto::AppendRequest {
+    let status = host.handle_vote(for_unknown_group).await.unwrap_err();
+    assert_eq!(reason_of(&status), Some(Reason::UnknownGroup));
+
+    let without_vote = proto::AppendRequest {
         group_id: GROUP,
         to: 1,
         ..Default::default()
     };
-    assert_eq!(
-        RaftApi(host.clone())
-            .append(tonic::Request::new(request.clone()))
-            .await
-            .unwrap_err()
-            .code(),
-        tonic::Code::InvalidArgument
-    );
-    let header = proto::SnapshotHeader {
+    let api = RaftApi(host.clone());
+    let status = api.append(tonic::Request::new(without_vote)).await.unwrap_err();
+    assert_eq!(status.code(), Code::InvalidArgument);
+
+    let header = Message::Header(proto::SnapshotHeader {
         group_id: GROUP,
         vote: Some(proto::RaftVote {
             term: 1,
@@ -57,206 +53,195 @@ async fn unknown_groups_and_malformed_messages_are_refused() {
             }),
         }),
         to: 1,
-    };
-    use proto::install_snapshot_request::Message;
+    });
     let chunk = Message::Chunk(Bytes::from_static(b"chunk"));
-    let lies = Message::Trailer(proto::SnapshotTrailer {
+    let wrong_trailer = Message::Trailer(proto::SnapshotTrailer {
         bytes: 5,
         digest: Bytes::from(vec![0; 32]),
     });
-    for (messages, code) in [
-        (vec![chunk.clone()], tonic::Code::InvalidArgument),
-        (vec![Message::Header(header.clone())], tonic::Code::InvalidArgument),
-        (
-            vec![Message::Header(header.clone()), chunk.clone(), lies],
-            tonic::Code::Internal,
-        ),
-    ] {
-        let messages = messages
+    let invalid_transfers = [
+        (vec![chunk.clone()], Code::InvalidArgument),
+        (vec![header.clone()], Code::InvalidArgument),
+        (vec![header, chunk, wrong_trailer], Code::Internal),
+    ];
+    for (messages, expected_code) in invalid_transfers {
+        let requests = messages
             .into_iter()
-            .map(|m| Ok(proto::InstallSnapshotRequest { message: Some(m) }));
-        let refused = host
-            .handle_snapshot(Box::pin(futures::stream::iter(messages)))
+            .map(|message| Ok(proto::InstallSnapshotRequest { message: Some(message) }));
+        let status = host
+            .handle_snapshot(Box::pin(futures::stream::iter(requests)))
             .await
             .unwrap_err();
-        assert_eq!(refused.code(), code, "{refused}");
+        assert_eq!(status.code(), expected_code, "{status}");
     }
+
     assert!(cluster.nodes[&1].state.commands().is_empty());
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
-/// After a restart, replayed entries are only in memory, though Raft counts them as a snapshot. The log must keep them for a
-/// second crash.
+/// After a restart, the replayed entries are only in the state machine's memory, although openraft counts them as part
+/// of its snapshot. The log must keep them in case of a second crash.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_is_purged_only_after_the_state_is_flushed() {
+async fn log_is_purged_only_after_the_state_machine_is_flushed() {
     let timings = RaftTimings {
         snapshot_every: 80,
         keep_logs: 2,
         ..RaftTimings::default()
     };
-    let cluster = Cluster::formed(1, timings).await;
-    // Too few entries for a flush.
+    let cluster = Cluster::new(1, timings).await;
+    // These are too few entries to trigger a flush.
     for _ in 0..40 {
         cluster.propose("x").await;
     }
+
+    // Restart with an empty state machine, as after a crash before the first flush.
     let host = cluster.nodes[&1].host.clone();
     host.stop(GROUP).await;
-    // The state as after a crash before the first flush.
     let disk = Arc::default();
-    let replica = host
-        .start(GROUP, MemoryState::on(&disk) as Arc<dyn StateMachine>)
-        .await
-        .unwrap();
-    let begun = Instant::now();
-    while replica.metrics().purged.is_none() {
-        assert!(begun.elapsed() < Duration::from_secs(20), "the log stays");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let replica = host.start(GROUP, MemoryState::recover_from(&disk)).await.unwrap();
+
+    wait_until("the log is purged", || replica.metrics().purged.is_some()).await;
     assert!(
-        MemoryState::on(&disk).commands().len() >= 40,
-        "the log went before the state was on disk"
+        MemoryState::recover_from(&disk).commands().len() >= 40,
+        "the log was purged before the state machine was flushed"
     );
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_of_large_entries_is_purged_by_size() {
+async fn log_of_large_entries_is_purged_by_size() {
     let timings = RaftTimings {
         keep_log_bytes: 1 << 20,
         ..RaftTimings::default()
     };
-    let cluster = Cluster::formed(1, timings).await;
-    let large = "x".repeat(100_000);
+    let cluster = Cluster::new(1, timings).await;
+    let large_command = "x".repeat(100_000);
     for _ in 0..40 {
-        cluster.propose(&large).await;
+        cluster.propose(&large_command).await;
     }
-    let begun = Instant::now();
-    while cluster.replica(1).metrics().purged.is_none_or(|id| id.index < 30) {
-        assert!(begun.elapsed() < Duration::from_secs(20), "the log stays");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    cluster.end().await;
+
+    let is_mostly_purged = || cluster.replica(1).metrics().purged.is_some_and(|id| id.index >= 30);
+    wait_until("most of the log is purged", is_mostly_purged).await;
+    cluster.shutdown().await;
 }
 
-/// The copy is noted as damaged, so that it is rebuilt. Trying to open it again would never succeed.
+/// The replica must be marked as damaged so that it gets rebuilt, because retrying the start would never succeed.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_state_older_than_its_purged_log_is_damage() {
+async fn state_machine_behind_the_purged_log_is_damage() {
     let timings = RaftTimings {
         snapshot_every: 10,
         keep_logs: 2,
         ..RaftTimings::default()
     };
-    let cluster = Cluster::formed(1, timings).await;
-    let begun = Instant::now();
+    let cluster = Cluster::new(1, timings).await;
+    let started_at = Instant::now();
     while cluster.replica(1).metrics().purged.is_none() {
         cluster.propose("x").await;
-        assert!(begun.elapsed() < Duration::from_secs(20), "the log stays");
+        assert!(started_at.elapsed() < TEST_TIMEOUT, "the log is never purged");
     }
+
     let host = cluster.nodes[&1].host.clone();
     host.stop(GROUP).await;
-    let started = host
-        .start(GROUP, MemoryState::on(&Arc::default()) as Arc<dyn StateMachine>)
-        .await;
-    let error = started.map(|_| "a replica").unwrap_err();
-    assert!(error.to_string().contains("the log before"), "{error}");
+    let empty_state = MemoryState::recover_from(&Arc::default());
+    let error = host.start(GROUP, empty_state).await.err().unwrap();
+
+    assert!(error.to_string().contains("the log is purged up to"), "{error}");
     assert!(host.is_damaged(GROUP));
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_stops_and_starts_again_in_its_process() {
-    let cluster = Cluster::formed(3, RaftTimings::default()).await;
+async fn replica_can_be_restarted_in_the_same_process() {
+    let cluster = Cluster::new(3, RaftTimings::default()).await;
     cluster.propose("first").await;
     let leader = cluster.leader().await;
-    let follower = &cluster.nodes[&(leader % 3 + 1)];
+    let follower = &cluster.nodes[&next_node(leader)];
+
     follower.host.stop(GROUP).await;
     assert!(follower.host.get(GROUP).is_none());
-    let index = cluster
-        .replica(leader)
-        .propose(Bytes::from_static(b"second"), soon())
-        .await
-        .unwrap()
-        .index;
-    let state: Arc<dyn StateMachine> = follower.state.clone();
-    let again = follower.host.start(GROUP, state).await.unwrap();
-    again.read_barrier(Barrier::AtLeast(index), soon()).await.unwrap();
+    let command = Bytes::from_static(b"second");
+    let proposed = cluster.replica(leader).propose(command, test_deadline()).await.unwrap();
+
+    let restarted = follower.host.start(GROUP, follower.state.clone()).await.unwrap();
+    let barrier = Barrier::AtLeast(proposed.index);
+    restarted.read_barrier(barrier, test_deadline()).await.unwrap();
     assert_eq!(follower.state.commands(), ["first", "second"]);
-    cluster.end().await;
+    cluster.shutdown().await;
+}
+
+/// Offers `command` to each of the `replicas` in turn until the leader among them accepts it, and returns its log
+/// index.
+async fn propose_on_any(replicas: &[Replica], command: Bytes) -> u64 {
+    let started_at = Instant::now();
+    loop {
+        for replica in replicas {
+            if let Ok(proposed) = replica.propose(command.clone(), test_deadline()).await {
+                return proposed.index;
+            }
+        }
+        assert!(started_at.elapsed() < TEST_TIMEOUT, "no replica accepts {command:?}");
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn groups_share_connections_and_log_but_not_entries() {
-    let mut cluster = Cluster::idle(3, RaftTimings::default()).await;
-    let members: Vec<_> = (1..=3).map(|id| (id, cluster.addresses.get(id).unwrap())).collect();
-    let mut replicas: BTreeMap<GroupId, Vec<(Replica, Arc<MemoryState>)>> = BTreeMap::new();
+async fn groups_on_the_same_nodes_do_not_see_each_others_entries() {
+    let mut cluster = Cluster::uninitialized(3, RaftTimings::default()).await;
+    let members = cluster.members();
+    let mut groups: BTreeMap<GroupId, Vec<(Replica, Arc<MemoryState>)>> = BTreeMap::new();
     for group in [0, 2, 3] {
         for node in cluster.nodes.values() {
             let state = Arc::new(MemoryState::default());
-            let replica = node
-                .host
-                .start(group, state.clone() as Arc<dyn StateMachine>)
-                .await
-                .unwrap();
-            replica.initialise(&members).await.unwrap();
-            replicas.entry(group).or_default().push((replica, state));
+            let replica = node.host.start(group, state.clone()).await.unwrap();
+            replica.initialize(&members).await.unwrap();
+            groups.entry(group).or_default().push((replica, state));
         }
     }
+
+    // Write to all groups concurrently. Each writer returns its last index, because a replica's status can lag behind
+    // it.
     let mut writers = JoinSet::new();
-    for (group, replicas) in replicas.clone() {
+    for (&group, group_members) in &groups {
+        let replicas: Vec<Replica> = group_members.iter().map(|(replica, _)| replica.clone()).collect();
         writers.spawn(async move {
-            let mut index = 0;
+            let mut last_index = 0;
             for n in 0..20 {
-                let begun = Instant::now();
-                // Until one replica of the group accepts it.
-                'tries: loop {
-                    for (replica, _) in &replicas {
-                        if let Ok(proposed) = replica.propose(format!("{group}/{n}").into(), soon()).await {
-                            index = proposed.index;
-                            break 'tries;
-                        }
-                    }
-                    assert!(begun.elapsed() < Duration::from_secs(20), "group {group} takes nothing");
-                    tokio::time::sleep(Duration::from_millis(20)).await;
-                }
+                let command = Bytes::from(format!("{group}/{n}"));
+                last_index = propose_on_any(&replicas, command).await;
             }
-            // A replica's status may still be behind it.
-            (group, index)
+            (group, last_index)
         });
     }
-    for (group, index) in writers.join_all().await {
+
+    for (group, last_index) in writers.join_all().await {
         let expected: BTreeSet<_> = (0..20).map(|n| Bytes::from(format!("{group}/{n}"))).collect();
-        for (replica, state) in &replicas[&group] {
-            replica.read_barrier(Barrier::AtLeast(index), soon()).await.unwrap();
-            assert_eq!(state.commands().into_iter().collect::<BTreeSet<_>>(), expected);
+        for (replica, state) in &groups[&group] {
+            let barrier = Barrier::AtLeast(last_index);
+            replica.read_barrier(barrier, test_deadline()).await.unwrap();
+            let applied: BTreeSet<_> = state.commands().into_iter().collect();
+            assert_eq!(applied, expected);
         }
     }
+
     let host = cluster.nodes[&1].host.clone();
     assert!([0, GROUP, 2, 3].iter().all(|group| host.get(*group).is_some()));
+
+    // A host that has been shut down starts no more replicas.
     cluster.kill(1).await;
-    let refused = host.start(4, Arc::new(MemoryState::default())).await.err().unwrap();
-    assert_eq!(refused.reason(), Reason::ShuttingDown, "{refused}");
-    cluster.end().await;
+    let error = host.start(4, Arc::new(MemoryState::default())).await.err().unwrap();
+    assert_eq!(error.reason(), Reason::ShuttingDown, "{error}");
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_panicked_has_failed() {
-    let cluster = Cluster::formed(1, RaftTimings::default()).await;
+async fn panic_in_the_raft_task_is_reported_as_a_failure() {
+    let cluster = Cluster::new(1, RaftTimings::default()).await;
     let replica = cluster.replica(1);
     assert!(replica.failure().is_none());
-    assert!(
-        replica
-            .0
-            .raft
-            .with_raft_state(|_| -> () { panic!("in a test") })
-            .await
-            .is_err()
-    );
-    let begun = Instant::now();
-    while replica.failure().is_none() {
-        assert!(
-            begun.elapsed() < Duration::from_secs(10),
-            "the failure was not reported"
-        );
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+
+    let raft = &replica.inner.raft;
+    let result = raft.with_raft_state(|_| -> () { panic!("injected by a test") }).await;
+    assert!(result.is_err());
+
+    wait_until("the failure is reported", || replica.failure().is_some()).await;
 }

@@ -1,4 +1,4 @@
-//! Leaders that die, lack a majority or hand over, and the votes for their successors.
+//! Tests of leader failure, quorum loss, leadership transfer, and the voting rules that keep leases safe.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,46 +10,50 @@ use omma_proto::internal::v1 as proto;
 use proto::change_members_request::Change;
 use tokio::time::Instant;
 
-use super::{Cluster, GROUP, set_voters, soon};
-use crate::group::types::Leader;
+use super::{Cluster, GROUP, POLL_INTERVAL, TEST_TIMEOUT, next_node, set_voters, test_deadline};
+use crate::group::types::LeaderId;
 use crate::group::{Barrier, RaftTimings, Role};
 
 /// A lease that does not expire during a test.
 const ENDLESS_LEASE: Duration = Duration::from_secs(3600);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_survives_the_loss_of_its_leader_and_lets_it_return() {
-    let mut cluster = Cluster::formed(3, RaftTimings::default()).await;
+async fn acknowledged_writes_survive_leader_failures() {
+    let mut cluster = Cluster::new(3, RaftTimings::default()).await;
     let mut acknowledged = BTreeSet::new();
+
     for round in 0..3 {
         for n in 0..20 {
             let command = format!("{round}/{n}");
             cluster.propose(&command).await;
             acknowledged.insert(Bytes::from(command));
         }
-        let leader = cluster.leader().await;
-        cluster.kill(leader).await;
+
+        let old_leader = cluster.leader().await;
+        cluster.kill(old_leader).await;
         let command = format!("{round}/after");
         cluster.propose(&command).await;
         acknowledged.insert(Bytes::from(command));
-        assert_ne!(cluster.leader().await, leader);
-        cluster.start(leader).await;
-        let all: BTreeSet<_> = cluster.converged().await.into_iter().collect();
+        assert_ne!(cluster.leader().await, old_leader);
+
+        cluster.start(old_leader).await;
+        let applied: BTreeSet<_> = cluster.wait_for_convergence().await.into_iter().collect();
         assert!(
-            all.is_superset(&acknowledged),
+            applied.is_superset(&acknowledged),
             "lost: {:?}",
-            acknowledged.difference(&all)
+            acknowledged.difference(&applied)
         );
     }
-    cluster.end().await;
+
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restarted_replica_votes_only_after_the_lease() {
-    let mut cluster = Cluster::formed(3, RaftTimings::default()).await;
+async fn restarted_replica_votes_only_after_the_lease_has_expired() {
+    let mut cluster = Cluster::new(3, RaftTimings::default()).await;
     let leader = cluster.leader().await;
-    let restarted = leader % 3 + 1;
-    let candidate = restarted % 3 + 1;
+    let restarted = next_node(leader);
+    let candidate = next_node(restarted);
 
     // The candidate's term and log are ahead of all replicas, so only the lease can prevent the vote.
     let vote_request = |pre_vote, transfer_from| proto::VoteRequest {
@@ -97,181 +101,203 @@ async fn a_restarted_replica_votes_only_after_the_lease() {
     cluster.start(restarted).await;
 
     let node = &cluster.nodes[&restarted];
-    let votes_from = node.replica.0.votes_from;
-    assert!(votes_from >= earliest_expiry, "the blackout is shorter than the lease");
+    let blackout_end = node.replica.inner.vote_blackout_end;
+    assert!(
+        blackout_end >= earliest_expiry,
+        "the blackout is shorter than the lease"
+    );
     loop {
         // Read the role before the clock, so that a delay between the two cannot fail the test.
         let role = node.replica.status().role;
-        if Instant::now() >= votes_from {
+        if Instant::now() >= blackout_end {
             break;
         }
         assert_ne!(role, Role::Candidate);
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 
     let response = node.host.handle_vote(vote_request(false, None)).await.unwrap();
     assert!(response.vote_granted);
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 /// The only voter of a group has granted no lease to another leader, so it has none to wait for.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_single_replica_leads_at_once_after_a_restart() {
+async fn only_voter_becomes_leader_immediately_after_a_restart() {
     let timings = RaftTimings {
         election_max: ENDLESS_LEASE,
         ..RaftTimings::default()
     };
-    let mut cluster = Cluster::formed(1, timings).await;
+    let mut cluster = Cluster::new(1, timings).await;
     cluster.propose("before").await;
 
     cluster.kill(1).await;
     cluster.start(1).await;
 
     assert_eq!(cluster.leader().await, 1);
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_without_majority_refuses_and_recovers_from_disk() {
-    let mut cluster = Cluster::formed(3, RaftTimings::default()).await;
+async fn group_without_quorum_rejects_requests_and_recovers_from_disk() {
+    let mut cluster = Cluster::new(3, RaftTimings::default()).await;
     for n in 0..50 {
         cluster.propose(&n.to_string()).await;
     }
-    let before = cluster.converged().await;
+    let commands_before = cluster.wait_for_convergence().await;
+
     let leader = cluster.leader().await;
-    for id in (1..=3).filter(|id| *id != leader) {
-        cluster.kill(id).await;
+    for follower in (1..=3).filter(|id| *id != leader) {
+        cluster.kill(follower).await;
     }
+
     let replica = cluster.replica(leader);
-    let short = Deadline::after(Duration::from_millis(300));
-    let lost = replica.propose(Bytes::from_static(b"lost?"), short).await.unwrap_err();
+    let deadline = Deadline::after(Duration::from_millis(300));
+    let error = replica
+        .propose(Bytes::from_static(b"unacknowledged"), deadline)
+        .await
+        .unwrap_err();
     assert!(
-        matches!(lost.reason(), Reason::DeadlineExceeded | Reason::GroupUnavailable),
-        "without a majority: {lost:?}"
+        matches!(error.reason(), Reason::DeadlineExceeded | Reason::GroupUnavailable),
+        "write without a quorum: {error:?}"
     );
+
+    // Let the lease expire.
     tokio::time::sleep(Duration::from_millis(1500)).await;
-    let read = replica
-        .read_barrier(Barrier::Linearizable, Deadline::after(Duration::from_secs(3)))
-        .await;
-    assert!(read.is_err(), "a read without a majority: {read:?}");
+    let deadline = Deadline::after(Duration::from_secs(3));
+    let read = replica.read_barrier(Barrier::Linearizable, deadline).await;
+    assert!(read.is_err(), "read without a quorum: {read:?}");
+
     cluster.kill(leader).await;
     for id in 1..=3 {
         cluster.start(id).await;
     }
     cluster.propose("again").await;
-    let after = cluster.converged().await;
-    assert_eq!(after[..50], before[..]);
-    assert_eq!(after.last().unwrap(), "again");
-    cluster.end().await;
+
+    let commands_after = cluster.wait_for_convergence().await;
+    assert_eq!(commands_after[..50], commands_before[..]);
+    assert_eq!(commands_after.last().unwrap(), "again");
+    cluster.shutdown().await;
 }
 
-/// The old leader's lease still lasts when another replica is elected on its request, and in this test no message reaches
-/// it.
+/// The new leader is elected before the old leader's lease would have expired, and the old leader receives no message
+/// that tells it so.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_serves_no_stale_reads_after_a_hand_over() {
+async fn old_leader_serves_no_stale_reads_after_a_leadership_transfer() {
     let timings = RaftTimings {
         heartbeat: Duration::from_millis(500),
         election_min: Duration::from_millis(2000),
         election_max: Duration::from_millis(3000),
         ..RaftTimings::default()
     };
-    let cluster = Cluster::formed(3, timings).await;
+    let cluster = Cluster::new(3, timings).await;
     cluster.propose("first").await;
-    let old = cluster.leader().await;
-    let (new, third) = (old % 3 + 1, (old + 1) % 3 + 1);
-    cluster.nodes[&old].server.abort();
-    let handing = tokio::spawn({
-        let replica = cluster.replica(old).clone();
-        async move { replica.transfer_leader(new).await }
+    let old_leader = cluster.leader().await;
+    let new_leader = next_node(old_leader);
+
+    cluster.nodes[&old_leader].server.abort();
+    let transfer = tokio::spawn({
+        let replica = cluster.replica(old_leader).clone();
+        async move { replica.transfer_leader(new_leader).await }
     });
-    let begun = Instant::now();
-    let written = loop {
-        if let Ok(written) = cluster.replica(new).propose(Bytes::from_static(b"new"), soon()).await {
-            break written.index;
+
+    let started_at = Instant::now();
+    let written_index = loop {
+        let command = Bytes::from_static(b"new");
+        if let Ok(proposed) = cluster.replica(new_leader).propose(command, test_deadline()).await {
+            break proposed.index;
         }
-        assert!(begun.elapsed() < Duration::from_secs(20), "{new} does not lead");
+        assert!(
+            started_at.elapsed() < TEST_TIMEOUT,
+            "node {new_leader} did not become leader"
+        );
         tokio::time::sleep(Duration::from_millis(2)).await;
     };
+
+    let deadline = Deadline::after(Duration::from_secs(3));
     let read = cluster
-        .replica(old)
-        .read_barrier(Barrier::Linearizable, Deadline::after(Duration::from_secs(3)))
+        .replica(old_leader)
+        .read_barrier(Barrier::Linearizable, deadline)
         .await;
-    println!("read {:?} after the hand-over began: {read:?}", begun.elapsed());
-    assert!(
-        read.as_ref().map_or(true, |index| *index >= written),
-        "entry {written} is committed, but read: {read:?}"
-    );
-    let _ = handing.await;
-    assert_ne!(cluster.leader().await, old, "of {new} and {third}");
-    cluster.end().await;
+    println!("read {:?} after the transfer started: {read:?}", started_at.elapsed());
+    if let Ok(read_index) = read {
+        assert!(
+            read_index >= written_index,
+            "entry {written_index} is committed, but the read saw only {read_index}"
+        );
+    }
+
+    let _ = transfer.await;
+    assert_ne!(cluster.leader().await, old_leader);
+    cluster.shutdown().await;
 }
 
-/// Until then the leader answers reads by its lease.
+/// Until it has stepped down, the leader serves reads from its lease.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_votes_only_after_it_has_stepped_down() {
-    let cluster = Cluster::formed(3, RaftTimings::default()).await;
-    let begun = Instant::now();
-    // All members of a new group stand for election, so its first leader may be deposed at once, and then rightly votes.
-    // Such a round proves nothing.
-    let (replica, other, term) = 'round: loop {
-        assert!(begun.elapsed() < Duration::from_secs(60), "no leader lasts");
+async fn leader_votes_only_after_it_has_stepped_down() {
+    let cluster = Cluster::new(3, RaftTimings::default()).await;
+    let started_at = Instant::now();
+
+    // All members of a new group campaign, so its first leader may be deposed immediately, and is then right to vote.
+    // Such a round proves nothing, and is repeated.
+    let (old_leader, successor) = 'round: loop {
+        assert!(started_at.elapsed() < Duration::from_secs(60), "no leader is stable");
         let leader = cluster.leader().await;
-        let (replica, other) = (cluster.replica(leader), leader % 3 + 1);
+        let replica = cluster.replica(leader);
         let vote = replica.metrics().vote;
-        let term = vote.leader_id.term;
-        for candidate in [
-            Leader {
-                term: term + 1,
-                node_id: other,
-            },
-            Leader {
-                term,
-                node_id: u64::MAX,
-            },
-        ] {
-            let waited = tokio::time::timeout(Duration::from_millis(200), replica.wait_until_stepped_down(candidate));
-            if let Ok(Ok(())) = waited.await {
-                let now = replica.metrics();
+
+        let later_term = LeaderId {
+            term: vote.leader_id.term + 1,
+            node_id: next_node(leader),
+        };
+        let same_term_higher_node = LeaderId {
+            term: vote.leader_id.term,
+            node_id: u64::MAX,
+        };
+        for candidate in [later_term, same_term_higher_node] {
+            let wait = tokio::time::timeout(Duration::from_millis(200), replica.wait_until_stepped_down(candidate));
+            if let Ok(Ok(())) = wait.await {
+                let metrics = replica.metrics();
                 assert!(
-                    !now.state.is_leader() || now.vote != vote,
-                    "it leads as {vote:?}, and {candidate:?} has its vote"
+                    !metrics.state.is_leader() || metrics.vote != vote,
+                    "the replica would vote for {candidate:?} while it is still the leader with {vote:?}"
                 );
                 continue 'round;
             }
         }
-        if replica.transfer_leader(other).await.is_ok() {
-            break (replica, other, term);
+
+        if replica.transfer_leader(later_term.node_id).await.is_ok() {
+            break (replica, later_term);
         }
     };
-    replica
-        .wait_until_stepped_down(Leader {
-            term: term + 1,
-            node_id: other,
-        })
-        .await
-        .unwrap();
-    cluster.end().await;
+
+    old_leader.wait_until_stepped_down(successor).await.unwrap();
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_can_change_right_after_a_leadership_transfer() {
-    let mut cluster = Cluster::formed(3, RaftTimings::default()).await;
+async fn membership_can_change_right_after_a_leadership_transfer() {
+    let mut cluster = Cluster::new(3, RaftTimings::default()).await;
     cluster.start(4).await;
+
     for _ in 0..3 {
-        let leader = cluster.leader().await;
-        let next = leader % 3 + 1;
-        cluster.replica(leader).transfer_leader(next).await.unwrap();
-        assert_eq!(cluster.leader().await, next);
-        cluster.add_learner(next, 4).await;
+        let old_leader = cluster.leader().await;
+        let new_leader = next_node(old_leader);
+        cluster.replica(old_leader).transfer_leader(new_leader).await.unwrap();
+        assert_eq!(cluster.leader().await, new_leader);
+
+        cluster.add_learner(new_leader, 4).await;
         cluster.propose("x").await;
-        cluster.change(next, set_voters([1, 2, 3])).await;
-        cluster.change(next, Change::RemoveLearner(4)).await;
-        assert!(cluster.replica(next).status().learners.is_empty());
+        cluster.change_members(new_leader, set_voters([1, 2, 3])).await;
+        cluster.change_members(new_leader, Change::RemoveLearner(4)).await;
+        assert!(cluster.replica(new_leader).status().learners.is_empty());
     }
-    let leader = cluster.leader().await;
-    cluster.replica(leader).hand_over().await;
-    assert_ne!(cluster.leader().await, leader);
-    let outsider = cluster.replica(leader).transfer_leader(9).await.unwrap_err();
-    assert_eq!(outsider.reason(), Reason::NotLeader, "{outsider}");
-    cluster.end().await;
+
+    let old_leader = cluster.leader().await;
+    cluster.replica(old_leader).hand_over_leadership().await;
+    assert_ne!(cluster.leader().await, old_leader);
+
+    let error = cluster.replica(old_leader).transfer_leader(9).await.unwrap_err();
+    assert_eq!(error.reason(), Reason::NotLeader, "{error}");
+    cluster.shutdown().await;
 }

@@ -1,4 +1,4 @@
-//! Replicas that lag, are new or have lost their data; and changes of members.
+//! Tests of membership changes, and of replicas that lag, are new, or have lost their data.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,35 +13,40 @@ use omma_proto::internal::v1 as proto;
 use proto::change_members_request::Change;
 
 use super::memory_state::MemoryState;
-use super::{Cluster, GROUP, set_voters, soon};
-use crate::group::state_machine::StateMachine;
+use super::{Cluster, GROUP, POLL_INTERVAL, TEST_TIMEOUT, next_node, set_voters, test_deadline};
 use crate::group::{Barrier, RaftTimings};
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_lagging_and_a_new_replica_catch_up_by_snapshot() {
-    let timings = RaftTimings {
+/// Returns timings that purge the log early, so that a lagging replica needs a snapshot.
+fn short_log_retention() -> RaftTimings {
+    RaftTimings {
         snapshot_every: 50,
         keep_logs: 10,
         ..RaftTimings::default()
-    };
-    let mut cluster = Cluster::formed(3, timings).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lagging_and_new_replicas_catch_up_by_snapshot() {
+    let mut cluster = Cluster::new(3, short_log_retention()).await;
     cluster.propose("first").await;
     let leader = cluster.leader().await;
     let lagging = (1..=3).find(|id| *id != leader).unwrap();
+
     cluster.kill(lagging).await;
     for n in 0..300 {
         cluster.propose(&n.to_string()).await;
     }
     cluster.start(lagging).await;
-    // These are written while the snapshot is sent.
+    // These are written while the snapshot is being sent.
     for n in 300..400 {
         cluster.propose(&n.to_string()).await;
     }
-    assert_eq!(cluster.converged().await.len(), 401);
+    assert_eq!(cluster.wait_for_convergence().await.len(), 401);
     assert!(
-        cluster.nodes[&lagging].state.installs.load(Ordering::Relaxed) > 0,
-        "it caught up without a snapshot"
+        cluster.nodes[&lagging].state.installed_snapshots() > 0,
+        "the lagging replica caught up without a snapshot"
     );
+
     // A wiped node must return under a new id, because its old votes are lost.
     cluster.kill(lagging).await;
     cluster.wipe(lagging);
@@ -49,261 +54,273 @@ async fn a_lagging_and_a_new_replica_catch_up_by_snapshot() {
     let leader = cluster.leader().await;
     cluster.add_learner(leader, 4).await;
     assert_eq!(cluster.replica(leader).status().learners, [4]);
-    let voters: BTreeSet<NodeId> = [1, 2, 3, 4].into_iter().filter(|id| *id != lagging).collect();
-    cluster.change(leader, set_voters(voters.clone())).await;
-    assert_eq!(
-        cluster.replica(leader).status().voters,
-        voters.into_iter().collect::<Vec<_>>()
-    );
+
+    let voters: Vec<NodeId> = (1..=4).filter(|id| *id != lagging).collect();
+    cluster.change_members(leader, set_voters(voters.clone())).await;
+    assert_eq!(cluster.replica(leader).status().voters, voters);
+
     cluster.propose("last").await;
-    assert_eq!(cluster.converged().await.len(), 402);
+    assert_eq!(cluster.wait_for_convergence().await.len(), 402);
     assert!(
-        cluster.nodes[&4].state.installs.load(Ordering::Relaxed) > 0,
-        "it caught up without a snapshot"
+        cluster.nodes[&4].state.installed_snapshots() > 0,
+        "the new replica caught up without a snapshot"
     );
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_slow_replica_needs_only_one_snapshot_under_constant_writes() {
-    let timings = RaftTimings {
-        snapshot_every: 50,
-        keep_logs: 10,
-        ..RaftTimings::default()
-    };
-    let mut cluster = Cluster::formed(3, timings).await;
+async fn slow_replica_needs_only_one_snapshot_under_constant_writes() {
+    let mut cluster = Cluster::new(3, short_log_retention()).await;
     cluster.propose("first").await;
-    let lagging = cluster.leader().await % 3 + 1;
+    let lagging = next_node(cluster.leader().await);
     cluster.kill(lagging).await;
     for n in 0..300 {
         cluster.propose(&n.to_string()).await;
     }
-    cluster.storage[&lagging]
-        .disk
-        .install_ms
-        .store(3_000, Ordering::Relaxed);
-    let begun = Instant::now();
+
+    let disk = &cluster.storage[&lagging].disk;
+    disk.install_delay_ms.store(3_000, Ordering::Relaxed);
+    let started_at = Instant::now();
     cluster.start(lagging).await;
-    let mut written = 301;
-    while begun.elapsed() < Duration::from_secs(3) {
-        cluster.propose(&written.to_string()).await;
-        written += 1;
-        // At most 600: the leader keeps 1,000 entries for a replica that receives a snapshot.
+
+    // Keep writing while the snapshot is installed. The pause limits this to 600 entries, and the leader retains 1,000
+    // during a snapshot transfer.
+    let mut command_count = 301;
+    while started_at.elapsed() < Duration::from_secs(3) {
+        cluster.propose(&command_count.to_string()).await;
+        command_count += 1;
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    assert_eq!(cluster.converged().await.len(), written);
-    assert_eq!(cluster.nodes[&lagging].state.installs.load(Ordering::Relaxed), 1);
-    cluster.end().await;
+
+    assert_eq!(cluster.wait_for_convergence().await.len(), command_count);
+    assert_eq!(cluster.nodes[&lagging].state.installed_snapshots(), 1);
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_that_drops_connections_is_retried_with_a_pause() {
+async fn peer_that_drops_connections_is_retried_with_backoff() {
     const ATTEMPTS: u32 = 30;
-    let cluster = Cluster::formed(1, RaftTimings::default()).await;
-    let peer = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    cluster.addresses.set(2, peer.local_addr().unwrap().to_string());
-    let begun = Instant::now();
+
+    let cluster = Cluster::new(1, RaftTimings::default()).await;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    cluster.addresses.set(2, listener.local_addr().unwrap().to_string());
+
+    let started_at = Instant::now();
     cluster.add_learner(1, 2).await;
     for _ in 0..ATTEMPTS {
-        drop(
-            tokio::time::timeout(soon().left(), peer.accept())
-                .await
-                .unwrap()
-                .unwrap(),
-        );
+        let accepted = tokio::time::timeout(TEST_TIMEOUT, listener.accept()).await.unwrap();
+        let (connection, _) = accepted.unwrap();
+        drop(connection);
     }
-    // Heartbeats and entries are each tried ten times a second.
-    assert!(
-        begun.elapsed() > ATTEMPTS * Duration::from_millis(10),
-        "{:?}",
-        begun.elapsed()
-    );
-    cluster.end().await;
+
+    // Heartbeats and replication each retry ten times a second, so this lower bound only rules out a busy loop.
+    let elapsed = started_at.elapsed();
+    assert!(elapsed > ATTEMPTS * Duration::from_millis(10), "{elapsed:?}");
+    cluster.shutdown().await;
 }
 
-/// A wiped node returns under a new id at its old address. It must refuse messages for the old id.
+/// Replaces the node `old_id` with the empty node 4 at the same address, as if its disk had been wiped.
+async fn replace_with_empty_node(cluster: &mut Cluster, old_id: NodeId) {
+    cluster.kill(old_id).await;
+    cluster.wipe(old_id);
+    cluster.start(4).await;
+    cluster.addresses.set(old_id, cluster.addresses.get(4).unwrap());
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wiped_node_does_not_acknowledge_for_its_old_id() {
-    let mut cluster = Cluster::formed(3, RaftTimings::default()).await;
+async fn wiped_node_does_not_acknowledge_writes_for_its_old_id() {
+    let mut cluster = Cluster::new(3, RaftTimings::default()).await;
     cluster.propose("first").await;
     let leader = cluster.leader().await;
-    let (wiped, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    cluster.kill(wiped).await;
-    cluster.wipe(wiped);
-    cluster.start(4).await;
-    cluster.addresses.set(wiped, cluster.addresses.get(4).unwrap());
+    let wiped = next_node(leader);
+    let other_follower = next_node(wiped);
+
+    replace_with_empty_node(&mut cluster, wiped).await;
     cluster.propose("with two of three").await;
-    cluster.kill(other).await;
-    // Only the leader is left of the old members. If the new node counted as the wiped one, this would be acknowledged.
-    let alone = Deadline::after(Duration::from_secs(3));
-    let refused = cluster
-        .replica(leader)
-        .propose(Bytes::from_static(b"with one of three"), alone)
-        .await;
-    assert!(refused.is_err(), "{refused:?}");
+    cluster.kill(other_follower).await;
+
+    // The leader is the only voter left. If the new node counted as the wiped one, this write would be acknowledged.
+    let command = Bytes::from_static(b"with one of three");
+    let deadline = Deadline::after(Duration::from_secs(3));
+    let result = cluster.replica(leader).propose(command, deadline).await;
+    assert!(result.is_err(), "{result:?}");
     assert!(
-        !cluster.replica(4).is_initialised().await.unwrap(),
-        "it took a log that is not its own"
+        !cluster.replica(4).is_initialized().await.unwrap(),
+        "the new node accepted the old node's log"
     );
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_node_at_an_old_address_gets_no_entries_of_the_old_node() {
-    let mut cluster = Cluster::formed(3, RaftTimings::default()).await;
+async fn new_node_at_an_old_address_accepts_no_entries_for_the_old_node() {
+    let mut cluster = Cluster::new(3, RaftTimings::default()).await;
     cluster.propose("before").await;
-    cluster.converged().await;
+    cluster.wait_for_convergence().await;
     let leader = cluster.leader().await;
-    let lost = leader % 3 + 1;
-    cluster.kill(lost).await;
-    cluster.wipe(lost);
-    cluster.start(4).await;
-    cluster.addresses.set(lost, cluster.addresses.get(4).unwrap());
+
+    replace_with_empty_node(&mut cluster, next_node(leader)).await;
     for n in 0..20 {
         cluster.propose(&n.to_string()).await;
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+
     assert_eq!(
         cluster.replica(4).status().last_log,
         0,
-        "it took what was meant for the other"
+        "the new node accepted entries for the old node"
     );
     assert_eq!(cluster.replica(leader).status().voters, [1, 2, 3]);
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_late_or_repeated_change_of_members_is_refused() {
-    let mut cluster = Cluster::formed(3, RaftTimings::default()).await;
+async fn outdated_membership_change_is_rejected() {
+    let mut cluster = Cluster::new(3, RaftTimings::default()).await;
     cluster.start(4).await;
     cluster.propose("x").await;
     let leader = cluster.leader().await;
-    let before = cluster.replica(leader).status().members_index;
+    let outdated_index = cluster.replica(leader).status().members_index;
     cluster.add_learner(leader, 4).await;
-    let again = cluster
+
+    let error = cluster
         .replica(leader)
-        .change_members(before, Change::RemoveLearner(4), soon())
+        .change_members(outdated_index, Change::RemoveLearner(4), test_deadline())
         .await
         .unwrap_err();
-    assert_eq!(again.reason(), Reason::MembersChanged, "{again}");
+    assert_eq!(error.reason(), Reason::MembersChanged, "{error}");
     let state = cluster.replica(leader).status();
     assert!(
         state.members_committed && !state.joint && state.learners == [4],
         "{state:?}"
     );
-    // The leader itself leaves, and the others elect a new one.
-    let voters: BTreeSet<NodeId> = (1..=4).filter(|id| *id != leader).collect();
-    cluster.change(leader, set_voters(voters.clone())).await;
+
+    // A current change is still accepted, even one that removes the leader. The remaining voters elect a new one.
+    let voters: Vec<NodeId> = (1..=4).filter(|id| *id != leader).collect();
+    cluster.change_members(leader, set_voters(voters.clone())).await;
     cluster.kill(leader).await;
     cluster.propose("y").await;
-    assert_eq!(
-        cluster.replica(cluster.leader().await).status().voters,
-        voters.into_iter().collect::<Vec<_>>()
-    );
-    cluster.end().await;
+    let new_leader = cluster.leader().await;
+    assert_eq!(cluster.replica(new_leader).status().voters, voters);
+    cluster.shutdown().await;
 }
 
-/// The only voter leads at once, although the lease that it promised the old leader lasts.
+/// The only remaining voter becomes leader immediately, without waiting for the old leader's lease to expire.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_leaves_its_group_serves_no_stale_reads() {
+async fn leader_that_leaves_its_group_serves_no_stale_reads() {
     for round in 0..5 {
-        let mut cluster = Cluster::formed(1, RaftTimings::default()).await;
+        let mut cluster = Cluster::new(1, RaftTimings::default()).await;
         cluster.propose("before").await;
         cluster.start(2).await;
         cluster.add_learner(1, 2).await;
-        let changed = async {
-            let (one, change) = (cluster.replica(1), set_voters([2]));
-            while let Err(error) = one
-                .change_members(one.status().members_index, change.clone(), soon())
+        let old_leader = cluster.replica(1);
+        let new_leader = cluster.replica(2);
+
+        let replace_leader = async {
+            // Retry while node 2 has not caught up.
+            while let Err(error) = old_leader
+                .change_members(old_leader.status().members_index, set_voters([2]), test_deadline())
                 .await
                 && error.reason() == Reason::MembersChanged
             {
-                tokio::time::sleep(Duration::from_millis(20)).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             std::future::pending::<()>().await
         };
-        let written = async {
-            let begun = Instant::now();
-            loop {
-                if let Ok(written) = cluster.replica(2).propose(Bytes::from_static(b"after"), soon()).await {
-                    return written.index;
+
+        let write_then_read = async {
+            let started_at = Instant::now();
+            let written_index = loop {
+                if let Ok(proposed) = new_leader.propose(Bytes::from_static(b"after"), test_deadline()).await {
+                    break proposed.index;
                 }
-                assert!(begun.elapsed() < Duration::from_secs(20), "no replica leads");
+                assert!(started_at.elapsed() < TEST_TIMEOUT, "node 2 did not become leader");
                 tokio::time::sleep(Duration::from_millis(1)).await;
-            }
-        };
-        let read = async {
-            let written = written.await;
+            };
+
             for _ in 0..100 {
-                let left = Deadline::after(Duration::from_millis(100));
-                if let Ok(applied) = cluster.replica(1).read_barrier(Barrier::Linearizable, left).await {
-                    assert!(applied >= written, "round {round}: {applied} of {written}");
+                let deadline = Deadline::after(Duration::from_millis(100));
+                if let Ok(read_index) = old_leader.read_barrier(Barrier::Linearizable, deadline).await {
+                    assert!(
+                        read_index >= written_index,
+                        "round {round}: entry {written_index} is committed, but the read saw only {read_index}"
+                    );
                 }
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         };
-        // The old leader may never learn that the change was made: the new one sends nothing to non-members.
+
+        // Do not wait for the change to return. The new leader sends nothing to non-members, so the old leader may
+        // never learn that it was committed.
         tokio::select! {
-            () = changed => {}
-            () = read => {}
+            () = replace_leader => {}
+            () = write_then_read => {}
         }
-        cluster.end().await;
+        cluster.shutdown().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_emptied_member_votes_only_after_it_has_caught_up() {
-    let mut cluster = Cluster::formed(3, RaftTimings::default()).await;
+async fn erased_replica_votes_only_after_it_has_caught_up() {
+    let mut cluster = Cluster::new(3, RaftTimings::default()).await;
     for n in 0..20 {
         cluster.propose(&n.to_string()).await;
     }
-    cluster.converged().await;
+    cluster.wait_for_convergence().await;
+
+    // Remove a follower from the group, erase its log, and start it again.
     let leader = cluster.leader().await;
-    let gone = leader % 3 + 1;
-    let stays: BTreeSet<NodeId> = (1..=3).filter(|id| *id != gone).collect();
-    cluster.change(leader, set_voters(stays)).await;
-    let node = &cluster.nodes[&gone];
-    assert!(node.host.erase(GROUP).await.is_err(), "while its replica runs");
-    node.host.stop(GROUP).await;
-    node.host.erase(GROUP).await.unwrap();
-    let state = MemoryState::on(&Arc::default());
-    let empty = node
-        .host
-        .start(GROUP, state.clone() as Arc<dyn StateMachine>)
-        .await
-        .unwrap();
-    assert_eq!((empty.status().last_log, empty.0.log.may_vote_for(None)), (0, false));
-    let ask = proto::VoteRequest {
+    let erased = next_node(leader);
+    let remaining: BTreeSet<NodeId> = (1..=3).filter(|id| *id != erased).collect();
+    cluster.change_members(leader, set_voters(remaining)).await;
+
+    let host = &cluster.nodes[&erased].host;
+    assert!(host.erase(GROUP).await.is_err(), "the replica is still running");
+    host.stop(GROUP).await;
+    host.erase(GROUP).await.unwrap();
+    let empty_state = MemoryState::recover_from(&Arc::default());
+    let replica = host.start(GROUP, empty_state).await.unwrap();
+    assert_eq!(replica.status().last_log, 0);
+    assert!(!replica.inner.log.may_vote_for(None));
+
+    let request_with_empty_log = proto::VoteRequest {
         group_id: GROUP,
-        to: gone,
+        to: erased,
         vote: Some(proto::RaftVote {
             term: 99,
-            node_id: gone % 3 + 1,
+            node_id: next_node(erased),
             committed: false,
         }),
         pre_vote: true,
         ..Default::default()
     };
     assert!(
-        node.host.handle_vote(ask).await.is_err(),
-        "it would elect a candidate that lacks acknowledged entries"
+        host.handle_vote(request_with_empty_log).await.is_err(),
+        "the replica would elect a candidate that lacks acknowledged entries"
     );
-    // The same after a restart.
-    cluster.kill(gone).await;
-    cluster.storage.get_mut(&gone).unwrap().disk = Arc::default();
-    cluster.start(gone).await;
-    assert!(!cluster.replica(gone).0.log.may_vote_for(None));
+
+    // The restriction survives a restart of the node.
+    cluster.kill(erased).await;
+    cluster.storage.get_mut(&erased).unwrap().disk = Arc::default();
+    cluster.start(erased).await;
+    assert!(!cluster.replica(erased).inner.log.may_vote_for(None));
+
+    // It ends once the replica has rejoined the group and caught up.
     let leader = cluster.leader().await;
-    cluster.add_learner(leader, gone).await;
-    cluster.change(leader, set_voters([1, 2, 3])).await;
+    cluster.add_learner(leader, erased).await;
+    cluster.change_members(leader, set_voters([1, 2, 3])).await;
     cluster.propose("last").await;
-    cluster.converged().await;
-    assert!(cluster.replica(gone).0.log.may_vote_for(None));
-    // After its restart it first waits until the longest lease has expired.
-    let begun = Instant::now();
-    while cluster.nodes[&gone].host.handle_vote(ask).await.is_err() {
-        assert!(begun.elapsed() < Duration::from_secs(10), "it never votes again");
+    cluster.wait_for_convergence().await;
+    assert!(cluster.replica(erased).inner.log.may_vote_for(None));
+
+    // The vote blackout of the restart may still be in effect.
+    let host = &cluster.nodes[&erased].host;
+    let started_at = Instant::now();
+    while host.handle_vote(request_with_empty_log).await.is_err() {
+        assert!(
+            started_at.elapsed() < Duration::from_secs(10),
+            "the replica never votes again"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    cluster.end().await;
+    cluster.shutdown().await;
 }

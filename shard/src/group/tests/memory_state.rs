@@ -1,68 +1,81 @@
-//! A small state machine for tests: a list of commands, in memory or with a "disk" that survives a restart.
+//! A minimal state machine for tests: an in-memory list of commands, optionally with a simulated disk that survives
+//! restarts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
 
-/// Commands by log index, and Raft's bytes.
 #[derive(Clone, Default)]
 struct Contents {
+    /// The applied commands, by log index.
     commands: BTreeMap<u64, Bytes>,
-    raft: Option<Bytes>,
+    raft_state: Option<Bytes>,
 }
 
-/// What `flush` made durable. The test keeps it over restarts.
+/// Holds what a [`MemoryState`] has flushed. A test keeps it across restarts.
 #[derive(Default)]
-pub(in crate::group) struct Disk {
+pub(in crate::group) struct SimulatedDisk {
     contents: Mutex<Contents>,
-    /// How long it takes to install a snapshot, in milliseconds.
-    pub(in crate::group) install_ms: std::sync::atomic::AtomicU64,
+    /// An artificial delay for installing a snapshot, in milliseconds.
+    pub(in crate::group) install_delay_ms: AtomicU64,
 }
 
+/// A state machine that stores each command, and returns `did COMMAND` as its result.
 #[derive(Default)]
 pub(in crate::group) struct MemoryState {
     contents: Arc<Mutex<Contents>>,
-    disk: Option<Arc<Disk>>,
-    pub(in crate::group) installs: std::sync::atomic::AtomicUsize,
+    disk: Option<Arc<SimulatedDisk>>,
+    installed_snapshots: AtomicUsize,
 }
 
 impl MemoryState {
-    /// The state after a crash: what was flushed.
-    pub(in crate::group) fn on(disk: &Arc<Disk>) -> Arc<Self> {
-        let contents = Arc::new(Mutex::new(disk.contents.lock().clone()));
+    /// Creates the state that a node would have after a crash: whatever was last flushed to `disk`.
+    pub(in crate::group) fn recover_from(disk: &Arc<SimulatedDisk>) -> Arc<Self> {
+        let contents = disk.contents.lock().clone();
         Arc::new(Self {
-            contents,
+            contents: Arc::new(Mutex::new(contents)),
             disk: Some(disk.clone()),
-            installs: Default::default(),
+            installed_snapshots: AtomicUsize::new(0),
         })
     }
 
+    /// Returns the applied commands in log order.
     pub(in crate::group) fn commands(&self) -> Vec<Bytes> {
         self.contents.lock().commands.values().cloned().collect()
+    }
+
+    /// Returns how many snapshots this instance has installed.
+    pub(in crate::group) fn installed_snapshots(&self) -> usize {
+        self.installed_snapshots.load(Ordering::Relaxed)
     }
 }
 
 impl StateMachine for MemoryState {
     fn raft_state(&self) -> Result<Option<Bytes>, StateError> {
-        Ok(self.contents.lock().raft.clone())
+        Ok(self.contents.lock().raft_state.clone())
     }
 
-    fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
+    fn apply(&self, entries: Vec<CommittedEntry>, raft_state: Bytes) -> Result<Vec<Bytes>, StateError> {
         let mut contents = self.contents.lock();
-        contents.raft = Some(raft);
-        let apply = |entry: CommittedEntry| match entry.command {
-            None => Bytes::new(),
-            Some(command) => {
-                let outcome = [b"did ", command.as_ref()].concat().into();
-                contents.commands.insert(entry.index, command);
-                outcome
+        contents.raft_state = Some(raft_state);
+
+        let mut results = Vec::new();
+        for entry in entries {
+            match entry.command {
+                None => results.push(Bytes::new()),
+                Some(command) => {
+                    results.push(Bytes::from([&b"did "[..], &command[..]].concat()));
+                    contents.commands.insert(entry.index, command);
+                }
             }
-        };
-        Ok(entries.into_iter().map(apply).collect())
+        }
+        Ok(results)
     }
 
     fn flush(&self) -> Result<(), StateError> {
@@ -72,37 +85,42 @@ impl StateMachine for MemoryState {
         Ok(())
     }
 
-    /// Not exact: a chunk is read when it is sent, with what was applied meanwhile. That does no harm, as commands have
-    /// fixed indexes.
+    /// Each chunk is a log index (8 bytes, big-endian) followed by its command.
+    ///
+    /// The snapshot is not isolated, so it can include commands that were applied later. That is harmless here, because
+    /// applying a command again stores it under the same index.
     fn snapshot(&self) -> Result<(Bytes, SnapshotChunks), StateError> {
-        let (contents, mut next) = (self.contents.clone(), 0);
-        let raft = contents.lock().raft.clone().unwrap_or_default();
-        let pieces = std::iter::from_fn(move || {
+        let contents = self.contents.clone();
+        let raft_state = contents.lock().raft_state.clone().unwrap_or_default();
+
+        let mut next_index = 0;
+        let chunks = std::iter::from_fn(move || {
             let contents = contents.lock();
-            let (index, command) = contents.commands.range(next..).next()?;
-            next = index + 1;
+            let (index, command) = contents.commands.range(next_index..).next()?;
+            next_index = index + 1;
             Some(Ok(Bytes::from([&index.to_be_bytes()[..], command].concat())))
         });
-        Ok((raft, Box::new(pieces)))
+        Ok((raft_state, Box::new(chunks)))
     }
 
-    fn install(&self, raft: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
+    fn install(&self, raft_state: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
         let mut commands = BTreeMap::new();
         for chunk in chunks {
-            let mut index = chunk?;
-            let command = index.split_off(8);
-            commands.insert(u64::from_be_bytes(index.as_ref().try_into().unwrap()), command);
+            let chunk = chunk?;
+            let index = u64::from_be_bytes(chunk[..8].try_into().unwrap());
+            commands.insert(index, chunk.slice(8..));
         }
-        let slow = self
-            .disk
-            .as_ref()
-            .map_or(0, |disk| disk.install_ms.load(std::sync::atomic::Ordering::Relaxed));
-        std::thread::sleep(std::time::Duration::from_millis(slow));
+
+        if let Some(disk) = &self.disk {
+            let delay_ms = disk.install_delay_ms.load(Ordering::Relaxed);
+            std::thread::sleep(Duration::from_millis(delay_ms));
+        }
+
         *self.contents.lock() = Contents {
             commands,
-            raft: Some(raft),
+            raft_state: Some(raft_state),
         };
-        self.installs.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        self.installed_snapshots.fetch_add(1, Ordering::Relaxed);
         self.flush()
     }
 }

@@ -1,4 +1,4 @@
-//! Commands are proposed, acknowledged and read. Too many are refused.
+//! Tests of proposals, read barriers, and the limits of the proposal queue.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -8,10 +8,10 @@ use omma_common::deadline::Deadline;
 use omma_common::error::Reason;
 use tokio::task::JoinSet;
 
-use super::{Cluster, soon};
-use crate::group::{Barrier, GroupError, RaftTimings, Replica};
+use super::{Cluster, test_deadline, wait_until};
+use crate::group::{Barrier, GroupError, RaftTimings, Replica, Usage};
 
-/// Proposes 320 commands from 16 tasks.
+/// Proposes 20 commands from each of 16 concurrent tasks.
 async fn propose_concurrently(replica: &Replica) {
     let mut writers = JoinSet::new();
     for writer in 0..16 {
@@ -20,9 +20,10 @@ async fn propose_concurrently(replica: &Replica) {
             for n in 0..20 {
                 let command = format!("{writer}/{n}");
                 let proposed = loop {
-                    match replica.propose(command.clone().into(), soon()).await {
+                    match replica.propose(command.clone().into(), test_deadline()).await {
                         Ok(proposed) => break proposed,
-                        // The machine may be too slow for the heartbeats. Nothing was proposed then.
+                        // On a slow machine, the lease can lapse. The command was then not proposed, so a retry is
+                        // safe.
                         Err(error) => assert_eq!(error.reason(), Reason::GroupUnavailable, "{error}"),
                     }
                 };
@@ -33,123 +34,141 @@ async fn propose_concurrently(replica: &Replica) {
     writers.join_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_group_elects_a_leader_and_serves_writes_and_reads() {
-    // Longer than a busy machine delays heartbeats: the leader must not change.
-    let timings = RaftTimings::with_election_timeout(Duration::from_secs(3));
-    let cluster = Cluster::formed(3, timings.clone()).await;
-    let leader = cluster.leader().await;
-    let replica = cluster.replica(leader).clone();
-    propose_concurrently(&replica).await;
-    let large = Bytes::from(vec![1; 24 << 20]);
-    replica.propose(large, soon()).await.unwrap();
-    let read = replica.read_barrier(Barrier::Linearizable, soon()).await.unwrap();
-    assert!(read >= 321);
-    assert_eq!(cluster.nodes[&leader].state.commands().len(), 321);
-    let all = cluster.converged().await;
-    assert_eq!(all.into_iter().collect::<BTreeSet<_>>().len(), 321);
-
-    let follower = (1..=3).find(|id| *id != leader).unwrap();
-    let follower = cluster.replica(follower);
-    assert_eq!(
-        follower.read_barrier(Barrier::AtLeast(read), soon()).await.unwrap(),
-        read
-    );
-    let here = [
-        ("leader_node_id", leader.to_string()),
-        ("leader_address", cluster.addresses.get(leader).unwrap()),
-    ];
-    let names_leader = |refused: &GroupError| {
-        let GroupError::Request(error) = refused else {
-            return false;
-        };
-        error.reason == Reason::NotLeader && error.metadata == here
-    };
-    let refused = follower.propose(Bytes::from_static(b"x"), soon()).await.unwrap_err();
-    assert!(names_leader(&refused), "{refused:?}");
-    let refused = follower.read_barrier(Barrier::Linearizable, soon()).await.unwrap_err();
-    assert!(names_leader(&refused), "{refused:?}");
-    let late = follower
-        .read_barrier(Barrier::AtLeast(read + 1), Deadline::after(Duration::from_millis(50)))
-        .await;
-    assert_eq!(late.unwrap_err().reason(), Reason::DeadlineExceeded);
-    // No write can have this index, so every replica rejects it. A replica that waited for it would return another reason.
-    for replica in [&replica, follower] {
-        let forged = replica
-            .read_barrier(Barrier::AtLeast(1 << 63), soon())
-            .await
-            .unwrap_err();
-        assert_eq!(forged.reason(), Reason::InvalidArgument);
-        assert!(
-            forged
-                .to_string()
-                .contains("send tokens as writes to this cluster returned them"),
-            "{forged}"
-        );
-    }
-    // Only the leader knows that the next index has not been written.
-    let forged = replica
-        .read_barrier(Barrier::AtLeast(read + 1), soon())
-        .await
-        .unwrap_err();
-    assert_eq!(forged.reason(), Reason::InvalidArgument, "{forged}");
-    // A follower waits for one election timeout, not until the deadline, so that its caller can still try the leader.
-    let begun = Instant::now();
-    let unheard = follower
-        .read_barrier(Barrier::AtLeast(read + 1), soon())
-        .await
-        .unwrap_err();
-    assert_eq!(unheard.reason(), Reason::GroupUnavailable, "{unheard}");
-    assert!(begun.elapsed() >= timings.election_max, "{:?}", begun.elapsed());
-    // A follower learns of what is written while it waits.
-    let waiting = follower.clone();
-    let waiting = tokio::spawn(async move { waiting.read_barrier(Barrier::AtLeast(read + 1), soon()).await });
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    cluster.propose("after").await;
-    assert_eq!(waiting.await.unwrap().unwrap(), read + 1);
-    cluster.end().await;
+/// Waits until `replica` has applied `index`, as a read with a session token does.
+async fn read_at_least(replica: &Replica, index: u64) -> Result<u64, GroupError> {
+    replica.read_barrier(Barrier::AtLeast(index), test_deadline()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn proposals_stay_bounded_when_their_callers_give_up() {
-    let mut cluster = Cluster::formed(3, RaftTimings::default()).await;
-    cluster.propose("first").await;
-    let leader = cluster.leader().await;
-    for id in (1..=3).filter(|id| *id != leader) {
-        cluster.kill(id).await;
-    }
-    let replica = cluster.replica(leader).clone();
-    // While the lease lasts, the leader accepts proposals, but cannot commit them.
-    let gone = Deadline::after(Duration::from_millis(100));
-    let attempts = (0..1100).map(|n: u32| replica.propose(Bytes::from(n.to_string()), gone));
-    let outcomes = futures::future::join_all(attempts).await;
-    let refused = outcomes
-        .iter()
-        .flat_map(|o| o.as_ref().err())
-        .filter(|e| e.reason() == Reason::Overloaded)
-        .count();
-    assert_eq!(refused, 76, "{:?}", outcomes.iter().find(|o| o.is_ok()));
-    let large = replica
-        .propose(Bytes::from(vec![0; 33 << 20]), soon())
+async fn group_elects_a_leader_and_serves_writes_and_reads() {
+    // The leader must not change, so use a timeout that exceeds the delay of heartbeats on a busy machine.
+    let timings = RaftTimings::with_election_timeout(Duration::from_secs(3));
+    let cluster = Cluster::new(3, timings.clone()).await;
+    let leader_id = cluster.leader().await;
+    let follower_id = (1..=3).find(|id| *id != leader_id).unwrap();
+    let leader = cluster.replica(leader_id);
+    let follower = cluster.replica(follower_id);
+
+    // Write 320 small commands and a large one, and read them on all replicas.
+    propose_concurrently(leader).await;
+    let large_command = Bytes::from(vec![1; 24 << 20]);
+    leader.propose(large_command, test_deadline()).await.unwrap();
+
+    let last_index = leader
+        .read_barrier(Barrier::Linearizable, test_deadline())
+        .await
+        .unwrap();
+    assert!(last_index >= 321);
+    assert_eq!(cluster.nodes[&leader_id].state.commands().len(), 321);
+    let distinct_commands: BTreeSet<_> = cluster.wait_for_convergence().await.into_iter().collect();
+    assert_eq!(distinct_commands.len(), 321);
+    assert_eq!(read_at_least(follower, last_index).await.unwrap(), last_index);
+
+    // A follower redirects writes and linearizable reads to the leader.
+    let leader_hint = [
+        ("leader_node_id", leader_id.to_string()),
+        ("leader_address", cluster.addresses.get(leader_id).unwrap()),
+    ];
+    let redirects_to_leader = |error: &GroupError| match error {
+        GroupError::Request(error) => error.reason == Reason::NotLeader && error.metadata == leader_hint,
+        _ => false,
+    };
+    let command = Bytes::from_static(b"x");
+    let error = follower.propose(command, test_deadline()).await.unwrap_err();
+    assert!(redirects_to_leader(&error), "{error:?}");
+    let error = follower
+        .read_barrier(Barrier::Linearizable, test_deadline())
         .await
         .unwrap_err();
-    assert_eq!(large.reason(), Reason::MessageTooLarge, "{large}");
-    for id in (1..=3).filter(|id| *id != leader) {
-        cluster.start(id).await;
+    assert!(redirects_to_leader(&error), "{error:?}");
+
+    // A follower that waits for an index respects the deadline.
+    let next_index = last_index + 1;
+    let short_deadline = Deadline::after(Duration::from_millis(50));
+    let result = follower
+        .read_barrier(Barrier::AtLeast(next_index), short_deadline)
+        .await;
+    assert_eq!(result.unwrap_err().reason(), Reason::DeadlineExceeded);
+
+    // No write can have this index, so every replica rejects it. A replica that waited for it would return another
+    // reason.
+    for replica in [leader, follower] {
+        let error = read_at_least(replica, 1 << 63).await.unwrap_err();
+        assert_eq!(error.reason(), Reason::InvalidArgument);
+        let advice = "send session tokens exactly as this cluster returned them";
+        assert!(error.to_string().contains(advice), "{error}");
+    }
+
+    // Only the leader knows that the next index has not been written.
+    let error = read_at_least(leader, next_index).await.unwrap_err();
+    assert_eq!(error.reason(), Reason::InvalidArgument, "{error}");
+
+    // A follower waits at least one election timeout, but gives up before the deadline, so that its caller can try the
+    // leader.
+    let started_at = Instant::now();
+    let error = read_at_least(follower, next_index).await.unwrap_err();
+    assert_eq!(error.reason(), Reason::GroupUnavailable, "{error}");
+    assert!(
+        started_at.elapsed() >= timings.election_max,
+        "{:?}",
+        started_at.elapsed()
+    );
+
+    // A waiting follower serves the read as soon as the index is written.
+    let pending_read = tokio::spawn({
+        let follower = follower.clone();
+        async move { read_at_least(&follower, next_index).await }
+    });
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    cluster.propose("after").await;
+    assert_eq!(pending_read.await.unwrap().unwrap(), next_index);
+
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pending_proposals_stay_bounded_when_their_callers_give_up() {
+    let mut cluster = Cluster::new(3, RaftTimings::default()).await;
+    cluster.propose("first").await;
+    let leader_id = cluster.leader().await;
+    let leader = cluster.replica(leader_id).clone();
+    let follower_ids: Vec<_> = (1..=3).filter(|id| *id != leader_id).collect();
+    for id in &follower_ids {
+        cluster.kill(*id).await;
+    }
+
+    // While its lease lasts, the leader accepts proposals, but it cannot commit them. Of these 1,100, the queue holds
+    // 1,024.
+    let short_deadline = Deadline::after(Duration::from_millis(100));
+    let attempts = (0..1100).map(|n: u32| leader.propose(Bytes::from(n.to_string()), short_deadline));
+    let results = futures::future::join_all(attempts).await;
+    let overloaded_count = results
+        .iter()
+        .filter_map(|result| result.as_ref().err())
+        .filter(|error| error.reason() == Reason::Overloaded)
+        .count();
+    assert_eq!(
+        overloaded_count,
+        76,
+        "{:?}",
+        results.iter().find(|result| result.is_ok())
+    );
+
+    let oversized_command = Bytes::from(vec![0; 33 << 20]);
+    let error = leader.propose(oversized_command, test_deadline()).await.unwrap_err();
+    assert_eq!(error.reason(), Reason::MessageTooLarge, "{error}");
+
+    // Once the quorum is back, Raft finishes the abandoned proposals, which releases their permits.
+    for id in &follower_ids {
+        cluster.start(*id).await;
     }
     cluster.propose("after").await;
-    cluster.converged().await;
-    let begun = Instant::now();
-    // Raft has finished all proposals, so all of them can be replaced.
-    while replica.queue_usage() != (crate::group::Usage { length: 0, limit: 1024 }) {
-        assert!(
-            begun.elapsed() < Duration::from_secs(20),
-            "{:?} proposals wait",
-            replica.queue_usage()
-        );
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    cluster.end().await;
-    let stopped = replica.propose(Bytes::from_static(b"x"), soon()).await.unwrap_err();
-    assert_eq!(stopped.reason(), Reason::ShuttingDown, "{stopped}");
+    cluster.wait_for_convergence().await;
+    let empty = Usage { length: 0, limit: 1024 };
+    wait_until("the proposal queue is empty", || leader.queue_usage() == empty).await;
+
+    cluster.shutdown().await;
+    let command = Bytes::from_static(b"x");
+    let error = leader.propose(command, test_deadline()).await.unwrap_err();
+    assert_eq!(error.reason(), Reason::ShuttingDown, "{error}");
 }

@@ -1,238 +1,286 @@
-//! Round trips over arbitrary values, through the encoded bytes.
+//! Property tests: arbitrary Raft messages survive a round trip through protobuf, and invalid ones are rejected without
+//! a panic.
 
-use super::*;
 use bytes::Bytes;
 use proptest::prelude::*;
+use proptest::sample::Index;
+use proptest::{collection, option};
 use prost::Message;
 
-fn through<M: Message + Default>(message: M) -> M {
+use super::*;
+
+/// Serializes and deserializes `message`, as sending it over the network would.
+fn transmit<M: Message + Default>(message: M) -> M {
     M::decode(Bytes::from(message.encode_to_vec())).unwrap()
 }
 
-fn votes() -> impl Strategy<Value = Vote> {
+fn any_vote() -> impl Strategy<Value = Vote> {
     (any::<u64>(), any::<u64>(), any::<bool>()).prop_map(|(term, node_id, committed)| Vote {
-        leader_id: Leader { term, node_id },
+        leader_id: LeaderId { term, node_id },
         committed,
     })
 }
 
-fn leaders_votes() -> impl Strategy<Value = Vote> {
-    votes().prop_map(|vote| Vote {
+fn any_leader_vote() -> impl Strategy<Value = Vote> {
+    any_vote().prop_map(|vote| Vote {
         committed: true,
         ..vote
     })
 }
 
-fn log_ids() -> impl Strategy<Value = LogId> {
+fn any_log_id() -> impl Strategy<Value = LogId> {
     (any::<u64>(), any::<u64>(), 0..u64::MAX / 2).prop_map(|(term, node_id, index)| LogId {
-        leader_id: Leader { term, node_id },
+        leader_id: LeaderId { term, node_id },
         index,
     })
 }
 
-fn memberships() -> impl Strategy<Value = Membership> {
-    let sets = proptest::collection::vec(proptest::collection::btree_set(0..20u64, 1..5), 0..3);
-    (sets, proptest::collection::btree_set(20..30u64, 0..3)).prop_map(|(configs, learners)| {
+/// Generates empty, regular and joint memberships.
+fn any_membership() -> impl Strategy<Value = Membership> {
+    let configs = collection::vec(collection::btree_set(0..20u64, 1..5), 0..3);
+    let learners = collection::btree_set(20..30u64, 0..3);
+
+    (configs, learners).prop_map(|(configs, learners)| {
+        if configs.is_empty() {
+            return Membership::default();
+        }
         let ids = configs.iter().flatten().chain(&learners).copied();
         let nodes: BTreeMap<u64, BasicNode> = ids.map(|id| (id, BasicNode::new(format!("host-{id}:7001")))).collect();
-        match configs.is_empty() {
-            true => Membership::default(),
-            false => Membership::new(configs, nodes).unwrap(),
-        }
+        Membership::new(configs, nodes).unwrap()
     })
 }
 
-fn payloads() -> impl Strategy<Value = EntryPayload<Command, Membership>> {
+fn any_payload() -> impl Strategy<Value = EntryPayload<Command, Membership>> {
     prop_oneof![
         Just(EntryPayload::Blank),
-        proptest::collection::vec(any::<u8>(), 0..200)
-            .prop_map(|b| EntryPayload::Normal(Command(b.into(), ProposalTrace::default()))),
-        memberships().prop_map(EntryPayload::Membership),
+        collection::vec(any::<u8>(), 0..200).prop_map(|bytes| EntryPayload::Normal(Command::untraced(bytes.into()))),
+        any_membership().prop_map(EntryPayload::Membership),
     ]
 }
 
-fn append_requests() -> impl Strategy<Value = AppendEntriesRequest<Config>> {
-    let log = (
-        proptest::option::of(log_ids()),
-        proptest::collection::vec((payloads(), any::<u64>()), 0..6),
-    );
-    (leaders_votes(), log, proptest::option::of(log_ids())).prop_map(
-        |(vote, (prev_log_id, payloads), leader_commit)| {
-            let first = prev_log_id.map_or(0, |id| id.index + 1);
-            let entries = (first..).zip(payloads).map(|(index, (payload, term))| Entry {
+/// Generates valid requests: they come from a leader, and their entries directly follow `prev_log_id`.
+fn any_append_request() -> impl Strategy<Value = AppendEntriesRequest<TypeConfig>> {
+    let prev_log_id = option::of(any_log_id());
+    let payloads_and_terms = collection::vec((any_payload(), any::<u64>()), 0..6);
+    let leader_commit = option::of(any_log_id());
+
+    let parts = (any_leader_vote(), prev_log_id, payloads_and_terms, leader_commit);
+    parts.prop_map(|(vote, prev_log_id, payloads_and_terms, leader_commit)| {
+        let first_index = prev_log_id.map_or(0, |id| id.index + 1);
+        let entries = (first_index..)
+            .zip(payloads_and_terms)
+            .map(|(index, (payload, term))| Entry {
                 log_id: LogId {
-                    leader_id: Leader { term, node_id: 3 },
+                    leader_id: LeaderId { term, node_id: 3 },
                     index,
                 },
                 payload,
             });
-            AppendEntriesRequest {
-                vote,
-                prev_log_id,
-                entries: entries.collect(),
-                leader_commit,
-            }
-        },
-    )
+        AppendEntriesRequest {
+            vote,
+            prev_log_id,
+            entries: entries.collect(),
+            leader_commit,
+        }
+    })
 }
 
 proptest! {
     #[test]
-    fn entries(payload in payloads(), log_id in log_ids()) {
-        let original = Entry { log_id, payload };
-        prop_assert_eq!(read_entry(through(entry(&original))).unwrap(), original);
+    fn entries_round_trip(payload in any_payload(), log_id in any_log_id()) {
+        let entry = Entry { log_id, payload };
+        prop_assert_eq!(decode_entry(transmit(encode_entry(&entry))).unwrap(), entry);
     }
 
     #[test]
-    fn appends(request in append_requests(), group in any::<u32>()) {
-        let sent = through(append_request(group, 8, &request));
-        prop_assert_eq!((sent.group_id, sent.to), (group, 8));
-        let read = read_append_request(sent).unwrap();
-        prop_assert_eq!(read.vote, request.vote);
-        prop_assert_eq!(read.prev_log_id, request.prev_log_id);
-        prop_assert_eq!(read.leader_commit, request.leader_commit);
-        prop_assert_eq!(read.entries, request.entries);
+    fn append_requests_round_trip(request in any_append_request(), group in any::<u32>()) {
+        let message = transmit(encode_append_request(group, 8, &request));
+        prop_assert_eq!((message.group_id, message.to), (group, 8));
+
+        let decoded = decode_append_request(message).unwrap();
+        prop_assert_eq!(decoded.vote, request.vote);
+        prop_assert_eq!(decoded.prev_log_id, request.prev_log_id);
+        prop_assert_eq!(decoded.leader_commit, request.leader_commit);
+        prop_assert_eq!(decoded.entries, request.entries);
     }
 
     #[test]
-    fn only_leaders_append_and_send_snapshots(mut request in append_requests()) {
+    fn appends_and_snapshots_from_a_candidate_are_rejected(mut request in any_append_request()) {
         request.vote.committed = false;
-        prop_assert!(read_append_request(append_request(1, 8, &request)).is_err());
-        prop_assert!(read_snapshot_header(&snapshot_header(4, 8, &request.vote, &SnapshotMeta::default())).is_err());
+        prop_assert!(decode_append_request(encode_append_request(1, 8, &request)).is_err());
+
+        let header = encode_snapshot_header(4, 8, &request.vote, &SnapshotMeta::default());
+        prop_assert!(decode_snapshot_header(&header).is_err());
     }
 
     #[test]
-    fn gaps_are_refused(request in append_requests(), at in any::<prop::sample::Index>()) {
+    fn append_request_with_an_index_gap_is_rejected(request in any_append_request(), position in any::<Index>()) {
         prop_assume!(!request.entries.is_empty());
-        let mut sent = append_request(1, 8, &request);
-        let at = at.index(sent.entries.len());
-        sent.entries[at].log_id.as_mut().unwrap().index += 1;
-        prop_assert!(read_append_request(sent).is_err());
+        let mut message = encode_append_request(1, 8, &request);
+        let position = position.index(message.entries.len());
+        message.entries[position].log_id.as_mut().unwrap().index += 1;
+
+        prop_assert!(decode_append_request(message).is_err());
     }
 
     #[test]
-    fn append_responses(id in proptest::option::of(log_ids()), other in log_ids(), v in votes()) {
-        let answers: [AppendResult<Config>; 3] =
-            [Ok(id), Err(AppendError::Conflict { log_id: other, hint: None }), Err(AppendError::HigherVote(v))];
-        for answer in answers {
-            prop_assert_eq!(read_append_response(&through(append_response(&answer))).unwrap(), answer);
-        }
-    }
-
-    #[test]
-    fn voting(v in votes(), from in proptest::option::of(votes()), id in proptest::option::of(log_ids()), a in any::<bool>(), b in any::<bool>()) {
-        let mut request = VoteRequest::<Config>::new(v, id);
-        request.leadership_transfer_from = from;
-        let sent = through(vote_request(9, 8, &request, b));
-        prop_assert_eq!((sent.group_id, sent.to, sent.pre_vote), (9, 8, b));
-        prop_assert_eq!(read_vote_request(&sent).unwrap(), request);
-        let response = VoteResponse::<Config>::new(v, id, a);
-        prop_assert_eq!(read_vote_response(&through(vote_response(&response))).unwrap(), response);
-    }
-
-    #[test]
-    fn applied_states(last in proptest::option::of(log_ids()), at in proptest::option::of(log_ids()), m in memberships(), v in leaders_votes()) {
-        let meta = SnapshotMeta { last_log_id: last, last_membership: StoredMembership::new(at, m) };
-        let stored = through(applied(&meta));
-        prop_assert_eq!(read_applied(&stored).unwrap(), meta.clone());
-        let header = through(snapshot_header(4, 8, &v, &meta));
-        prop_assert_eq!(read_snapshot_header(&header).unwrap(), (v, meta));
-        prop_assert_eq!(read_snapshot_response(&through(snapshot_response(&v))).unwrap(), v);
-    }
-
-    #[test]
-    fn transfers(v in votes(), w in votes(), to in any::<u64>(), id in proptest::option::of(log_ids()), other in proptest::option::of(log_ids())) {
-        let request = TransferLeaderRequest::<Config>::new(v, to, id);
-        prop_assert_eq!(read_transfer_request(&through(transfer_request(2, &request))).unwrap(), request);
-        let answers: [TransferLeaderResponse<Config>; 3] = [
-            Ok(()),
-            Err(TransferLeaderError::VoteChanged { expected: v, actual: w }),
-            Err(TransferLeaderError::LogNotFlushed { expected: id, actual: other }),
+    fn append_responses_round_trip(matching in option::of(any_log_id()), conflict in any_log_id(), vote in any_vote()) {
+        let results: [AppendResult<TypeConfig>; 3] = [
+            Ok(matching),
+            Err(AppendError::Conflict { log_id: conflict, hint: None }),
+            Err(AppendError::HigherVote(vote)),
         ];
-        for answer in answers {
-            prop_assert_eq!(read_transfer_response(&through(transfer_response(&answer))).unwrap(), answer);
+        for result in results {
+            let message = transmit(encode_append_response(&result));
+            prop_assert_eq!(decode_append_response(&message).unwrap(), result);
         }
     }
 
     #[test]
-    fn any_bytes_decode_to_a_value_or_an_error(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
-        if let Ok(request) = proto::AppendRequest::decode(bytes.as_slice()) { let _ = read_append_request(request); }
-        if let Ok(applied) = proto::RaftApplied::decode(bytes.as_slice()) { let _ = read_applied(&applied); }
+    fn vote_messages_round_trip(
+        vote in any_vote(),
+        transfer_from in option::of(any_vote()),
+        last_log_id in option::of(any_log_id()),
+        is_granted in any::<bool>(),
+        is_pre_vote in any::<bool>(),
+    ) {
+        let mut request = VoteRequest::<TypeConfig>::new(vote, last_log_id);
+        request.leadership_transfer_from = transfer_from;
+        let kind = if is_pre_vote { VoteKind::PreVote } else { VoteKind::Vote };
+        let message = transmit(encode_vote_request(9, 8, &request, kind));
+        prop_assert_eq!((message.group_id, message.to, message.pre_vote), (9, 8, is_pre_vote));
+        prop_assert_eq!(decode_vote_request(&message).unwrap(), request);
+
+        let response = VoteResponse::<TypeConfig>::new(vote, last_log_id, is_granted);
+        let message = transmit(encode_vote_response(&response));
+        prop_assert_eq!(decode_vote_response(&message).unwrap(), response);
+    }
+
+    #[test]
+    fn applied_state_and_snapshot_messages_round_trip(
+        last_log_id in option::of(any_log_id()),
+        membership_log_id in option::of(any_log_id()),
+        membership in any_membership(),
+        vote in any_leader_vote(),
+    ) {
+        let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::new(membership_log_id, membership) };
+        let applied = transmit(encode_applied_state(&meta));
+        prop_assert_eq!(decode_applied_state(&applied).unwrap(), meta.clone());
+
+        let header = transmit(encode_snapshot_header(4, 8, &vote, &meta));
+        prop_assert_eq!(decode_snapshot_header(&header).unwrap(), (vote, meta));
+
+        let response = transmit(encode_snapshot_response(&vote));
+        prop_assert_eq!(decode_snapshot_response(&response).unwrap(), vote);
+    }
+
+    #[test]
+    fn leadership_transfer_messages_round_trip(
+        vote in any_vote(),
+        other_vote in any_vote(),
+        target in any::<u64>(),
+        log_id in option::of(any_log_id()),
+        other_log_id in option::of(any_log_id()),
+    ) {
+        let request = TransferLeaderRequest::<TypeConfig>::new(vote, target, log_id);
+        let message = transmit(encode_transfer_request(2, &request));
+        prop_assert_eq!(decode_transfer_request(&message).unwrap(), request);
+
+        let responses: [TransferLeaderResponse<TypeConfig>; 3] = [
+            Ok(()),
+            Err(TransferLeaderError::VoteChanged { expected: vote, actual: other_vote }),
+            Err(TransferLeaderError::LogNotFlushed { expected: log_id, actual: other_log_id }),
+        ];
+        for response in responses {
+            let message = transmit(encode_transfer_response(&response));
+            prop_assert_eq!(decode_transfer_response(&message).unwrap(), response);
+        }
+    }
+
+    #[test]
+    fn decoding_random_bytes_never_panics(bytes in collection::vec(any::<u8>(), 0..300)) {
+        if let Ok(request) = proto::AppendRequest::decode(bytes.as_slice()) {
+            let _ = decode_append_request(request);
+        }
+        if let Ok(applied) = proto::RaftApplied::decode(bytes.as_slice()) {
+            let _ = decode_applied_state(&applied);
+        }
     }
 }
 
 #[test]
-fn commands_are_not_copied() {
+fn decoding_does_not_copy_commands() {
     let bytes = Bytes::from(vec![7u8; 1000]);
-    let log_id = LogId {
-        leader_id: Leader { term: 1, node_id: 2 },
-        index: 3,
+    let entry = Entry {
+        log_id: LogId {
+            leader_id: LeaderId { term: 1, node_id: 2 },
+            index: 3,
+        },
+        payload: EntryPayload::Normal(Command::untraced(bytes.clone())),
     };
-    let sent = entry(&Entry {
-        log_id,
-        payload: EntryPayload::Normal(Command(bytes.clone(), ProposalTrace::default())),
-    });
-    let encoded = Bytes::from(sent.encode_to_vec());
-    let range = encoded.as_ptr_range();
-    let read = read_entry(proto::RaftEntry::decode(encoded.clone()).unwrap()).unwrap();
-    let EntryPayload::Normal(Command(command, _)) = read.payload else {
-        panic!("not a command")
+    let buffer = Bytes::from(encode_entry(&entry).encode_to_vec());
+
+    let decoded = decode_entry(proto::RaftEntry::decode(buffer.clone()).unwrap()).unwrap();
+    let EntryPayload::Normal(command) = decoded.payload else {
+        panic!("the entry is not a command")
     };
-    assert_eq!(command, bytes);
+    assert_eq!(command.bytes, bytes);
     assert!(
-        range.contains(&command.as_ptr()),
+        buffer.as_ptr_range().contains(&command.bytes.as_ptr()),
         "the command was copied while decoding"
     );
 }
 
-/// Changes some of `bytes`, and truncates them.
-fn corrupted(
-    mut bytes: Vec<u8>,
-    hits: &[(proptest::sample::Index, u8)],
-    cut: Option<proptest::sample::Index>,
-) -> Vec<u8> {
-    for (at, byte) in hits.iter().filter(|_| !bytes.is_empty()).collect::<Vec<_>>() {
-        let at = at.index(bytes.len());
-        bytes[at] = *byte;
+/// Overwrites the bytes at the positions in `edits`, and then truncates the result at `cut`.
+fn corrupt(mut bytes: Vec<u8>, edits: &[(Index, u8)], cut: Option<Index>) -> Vec<u8> {
+    let len = bytes.len();
+    if len > 0 {
+        for (position, new_value) in edits {
+            bytes[position.index(len)] = *new_value;
+        }
     }
-    let end = cut.map_or(bytes.len(), |cut| cut.index(bytes.len() + 1));
-    bytes.truncate(end);
+
+    if let Some(cut) = cut {
+        bytes.truncate(cut.index(len + 1));
+    }
     bytes
 }
 
-/// Decodes `bytes` as each message that a peer can send.
-fn read_as_everything(bytes: &[u8]) {
-    macro_rules! try_as {
-        ($($message:ident => $read:expr;)*) => {
+/// Tries to decode `bytes` as every message type that a peer can send.
+fn decode_as_every_message(bytes: &[u8]) {
+    macro_rules! try_decode {
+        ($($message:ident => $decode:expr;)*) => {
             $(if let Ok(message) = proto::$message::decode(bytes) {
-                let _ = $read(message);
+                let _ = $decode(message);
             })*
         };
     }
-    try_as! {
-        AppendRequest => read_append_request;
-        RaftEntry => read_entry;
-        RaftMembership => |m| read_membership(&m);
-        RaftApplied => |m| read_applied(&m);
-        VoteRequest => |m| read_vote_request(&m);
-        VoteResponse => |m| read_vote_response(&m);
-        AppendResponse => |m| read_append_response(&m);
-        SnapshotHeader => |m| read_snapshot_header(&m);
-        InstallSnapshotResponse => |m| read_snapshot_response(&m);
-        TransferLeaderRequest => |m| read_transfer_request(&m);
-        TransferLeaderResponse => |m| read_transfer_response(&m);
+
+    try_decode! {
+        AppendRequest => decode_append_request;
+        RaftEntry => decode_entry;
+        RaftMembership => |message| decode_membership(&message);
+        RaftApplied => |message| decode_applied_state(&message);
+        VoteRequest => |message| decode_vote_request(&message);
+        VoteResponse => |message| decode_vote_response(&message);
+        AppendResponse => |message| decode_append_response(&message);
+        SnapshotHeader => |message| decode_snapshot_header(&message);
+        InstallSnapshotResponse => |message| decode_snapshot_response(&message);
+        TransferLeaderRequest => |message| decode_transfer_request(&message);
+        TransferLeaderResponse => |message| decode_transfer_response(&message);
     }
 }
 
 proptest! {
     #[test]
-    fn corrupted_messages_never_panic(
-        request in append_requests(),
-        hits in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 1..8),
-        cut in proptest::option::of(any::<proptest::sample::Index>()),
-        noise in proptest::collection::vec(any::<u8>(), 0..80),
+    fn decoding_corrupted_messages_never_panics(
+        request in any_append_request(),
+        edits in collection::vec((any::<Index>(), any::<u8>()), 1..8),
+        cut in option::of(any::<Index>()),
+        noise in collection::vec(any::<u8>(), 0..80),
     ) {
-        read_as_everything(&corrupted(append_request(3, 8, &request).encode_to_vec(), &hits, cut));
-        read_as_everything(&noise);
+        let valid = encode_append_request(3, 8, &request).encode_to_vec();
+        decode_as_every_message(&corrupt(valid, &edits, cut));
+        decode_as_every_message(&noise);
     }
 }
