@@ -278,12 +278,18 @@ pub(crate) async fn deep_filters(cluster: &Cluster) -> Result<String> {
             prost::encoding::encode_varint(backwards.len() as u64, &mut head);
             backwards.extend(head.into_iter().rev());
         }
-        let name = SearchRequest {
+        // Protobuf merges the two occurrences of the query, so the filter is all that is wrong with the request.
+        let valid = SearchRequest {
             collection: COLLECTION.into(),
+            query: Some(Query {
+                target: Some(omma_proto::v1::query::Target::ImageId("known".into())),
+                k: 1,
+                ..Default::default()
+            }),
             ..Default::default()
-        }
-        .encode_to_vec();
-        let bytes: Vec<u8> = name.into_iter().chain(backwards.into_iter().rev()).collect();
+        };
+        let mut bytes = valid.encode_to_vec();
+        bytes.extend(backwards.into_iter().rev());
         grpc.ready().await?;
         let path = http::uri::PathAndQuery::from_static("/omma.v1.SearchService/Search");
         let answer = grpc
