@@ -6,7 +6,7 @@ use omma_common::duplicates::relation::inverse;
 use omma_decode::{Decode, catch_panic};
 use omma_proto::v1::{BoundingBox, Difference, DuplicateKind, Relation};
 use omma_sandbox::Work;
-use omma_verify::{Kind, Likeness, Picture, compare, locate};
+use omma_verify::{Kind, Thumbnail, Verification, compare, locate};
 use quick_cache::unsync::Cache;
 use serde::{Deserialize, Serialize};
 
@@ -67,30 +67,30 @@ pub(super) struct Reply {
     agreement: f32,
 }
 
-impl From<Likeness> for Reply {
+impl From<Verification> for Reply {
     fn from(
-        Likeness {
+        Verification {
             kind,
             transform,
             differences,
             is_edited,
-            agreement,
-        }: Likeness,
+            similarity: agreement,
+        }: Verification,
     ) -> Self {
         use omma_verify::Difference as Found;
         let differences = differences.into_iter().map(|difference| match difference {
-            Found::Turned => Difference::Turned,
+            Found::Rotated => Difference::Turned,
             Found::Mirrored => Difference::Mirrored,
-            Found::Grey => Difference::Grey,
+            Found::Grayscale => Difference::Grey,
             Found::Brightness => Difference::Brightness,
             Found::Sharpness => Difference::Sharpness,
             Found::Overlay => Difference::Overlay,
-            Found::Colours => Difference::Colours,
+            Found::Color => Difference::Colours,
             Found::Content => Difference::Content,
         });
         let is_whole = kind == Kind::SecondIsPart;
         let kind = match kind {
-            Kind::SamePicture => DuplicateKind::SamePicture,
+            Kind::SameImage => DuplicateKind::SamePicture,
             Kind::FirstIsPart | Kind::SecondIsPart => DuplicateKind::PartOf,
             Kind::AnotherShot => DuplicateKind::AnotherShot,
         };
@@ -159,7 +159,7 @@ fn bounds([a, b, c, d, e, f]: [f32; 6]) -> BoundingBox {
 }
 
 /// `Ok(None)`: the picture has nothing to compare.
-type Decoded = Result<Option<Arc<Picture>>, NotCompared>;
+type Decoded = Result<Option<Arc<Thumbnail>>, NotCompared>;
 
 /// Has the latest pictures by the hashes of their thumbnails: the copies of a picture all name each other.
 pub(super) struct Compare(Cache<blake3::Hash, Decoded>);
@@ -218,7 +218,8 @@ fn picture(thumbnail: &[u8]) -> Decoded {
         reserve: &mut |_| Ok(()),
     };
     let pixels = decode.run(thumbnail).map_err(|_| NotCompared)?.pixels;
-    catch_panic(|| Picture::new(pixels.width(), pixels.height(), pixels.as_raw()).map(Arc::new)).ok_or(NotCompared)
+    catch_panic(|| Thumbnail::from_rgb(pixels.width(), pixels.height(), pixels.as_raw()).map(Arc::new))
+        .ok_or(NotCompared)
 }
 
 #[cfg(test)]

@@ -1,23 +1,35 @@
-//! Affine maps of the plane. In pixels, the centre of the first pixel is (0.5, 0.5).
+//! Points and 2D affine transforms. In pixel coordinates, the center of the top left pixel is (0.5, 0.5).
 
-/// From so many degrees, a picture is turned.
-const TURNED: f32 = 0.7;
+/// Rotations up to this angle, in degrees, are treated as alignment error.
+const ROTATION_TOLERANCE: f32 = 0.7;
 
-/// x and y.
+/// A point or vector `[x, y]`, or a size `[width, height]`.
 pub(crate) type Point = [f32; 2];
 
-/// The distance of two points.
+/// Returns the Euclidean distance between two points.
 #[inline]
 pub(crate) fn distance(p: Point, q: Point) -> f32 {
     ((p[0] - q[0]).powi(2) + (p[1] - q[1]).powi(2)).sqrt()
 }
 
-/// The corners of a rectangle of this size at the origin.
+/// Returns the Euclidean length of a vector.
+#[inline]
+pub(crate) fn norm(vector: Point) -> f32 {
+    distance(vector, [0.0; 2])
+}
+
+/// Returns the dot product of two vectors.
+#[inline]
+pub(crate) fn dot(p: Point, q: Point) -> f32 {
+    p[0] * q[0] + p[1] * q[1]
+}
+
+/// Returns the corners of a rectangle of the given size whose top left corner is the origin.
 pub(crate) fn corners([width, height]: Point) -> [Point; 4] {
     [[0.0, 0.0], [width, 0.0], [0.0, height], [width, height]]
 }
 
-/// `[a, b, c, d, e, f]` takes (x, y) to (a x + c y + e, b x + d y + f).
+/// An affine transform. The coefficients `[a, b, c, d, e, f]` map `(x, y)` to `(a x + c y + e, b x + d y + f)`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Affine(pub(crate) [f32; 6]);
 
@@ -28,7 +40,7 @@ impl Affine {
         Self([x, 0.0, 0.0, y, 0.0, 0.0])
     }
 
-    pub(crate) fn shift([x, y]: Point) -> Self {
+    pub(crate) fn translation([x, y]: Point) -> Self {
         Self([1.0, 0.0, 0.0, 1.0, x, y])
     }
 
@@ -38,54 +50,67 @@ impl Affine {
         [a * x + c * y + e, b * x + d * y + f]
     }
 
-    /// This map, and after it `next`.
+    /// Returns the composition that applies `self` first and `next` second.
     pub(crate) fn then(self, next: Self) -> Self {
-        let ([a, b, c, d, e, f], [p, q, r, s, ..]) = (self.0, next.0);
-        let [e, f] = next.apply([e, f]);
-        Self([p * a + r * b, q * a + s * b, p * c + r * d, q * c + s * d, e, f])
+        let [a, b, c, d, e, f] = self.0;
+        let [p, q, r, s, ..] = next.0;
+        let [x, y] = next.apply([e, f]);
+        Self([p * a + r * b, q * a + s * b, p * c + r * d, q * c + s * d, x, y])
     }
 
     pub(crate) fn inverse(self) -> Self {
-        let ([a, b, c, d, e, f], det) = (self.0, self.determinant());
-        Self([d, -b, -c, a, c * f - d * e, b * e - a * f].map(|value| value / det))
+        let [a, b, c, d, e, f] = self.0;
+        let determinant = self.determinant();
+        Self([d, -b, -c, a, c * f - d * e, b * e - a * f].map(|value| value / determinant))
     }
 
     fn determinant(self) -> f32 {
-        self.0[0] * self.0[3] - self.0[1] * self.0[2]
+        let [a, b, c, d, ..] = self.0;
+        a * d - b * c
     }
 
-    /// By how much lengths grow, on average.
+    /// Returns how far the output moves when the input moves by 1 along the x axis.
+    #[inline]
+    pub(crate) fn x_step(self) -> Point {
+        [self.0[0], self.0[1]]
+    }
+
+    /// Returns the scale factor. If it depends on the direction, this is the geometric mean of the extremes.
     pub(crate) fn scale(self) -> f32 {
         self.determinant().abs().sqrt()
     }
 
-    pub(crate) fn mirrors(self) -> bool {
+    pub(crate) fn is_mirrored(self) -> bool {
         self.determinant() < 0.0
     }
 
-    pub(crate) fn turns(self) -> bool {
-        self.turn() > TURNED
+    pub(crate) fn is_rotated(self) -> bool {
+        self.rotation_degrees() > ROTATION_TOLERANCE
     }
 
-    /// Whether it turns by right angles at most.
-    pub(crate) fn is_upright(self) -> bool {
-        (self.turn() + TURNED) % 90.0 <= 2.0 * TURNED
+    /// Returns whether the rotation is a multiple of 90 degrees.
+    pub(crate) fn is_axis_aligned(self) -> bool {
+        (self.rotation_degrees() + ROTATION_TOLERANCE) % 90.0 <= 2.0 * ROTATION_TOLERANCE
     }
 
-    /// The angle by which it turns, in degrees from 0 to 180, apart from mirroring left and right.
-    fn turn(self) -> f32 {
-        self.0[2].atan2(self.0[3]).abs().to_degrees()
+    /// Returns the absolute rotation angle, from 0 to 180 degrees. A horizontal flip does not count as a rotation.
+    fn rotation_degrees(self) -> f32 {
+        let [_, _, c, d, ..] = self.0;
+        c.atan2(d).abs().to_degrees()
     }
 
-    /// By which share lengths grow more in one direction than in another; 0 if shapes are kept.
-    pub(crate) fn distortion(self) -> f32 {
+    /// Returns the difference between the largest and the smallest scale factor, relative to their mean.
+    /// It is 0 for a transform that preserves shapes.
+    pub(crate) fn anisotropy(self) -> f32 {
+        // Every 2 x 2 matrix is the sum of a scaled rotation and a scaled reflection.
         let [a, b, c, d, ..] = self.0;
-        let (turning, mirroring) = ((a + d).hypot(b - c), (a - d).hypot(b + c));
-        2.0 * turning.min(mirroring) / turning.max(mirroring)
+        let rotation = (a + d).hypot(b - c);
+        let reflection = (a - d).hypot(b + c);
+        2.0 * rotation.min(reflection) / rotation.max(reflection)
     }
 
-    /// The farthest that it moves a point of a rectangle of this size.
-    pub(crate) fn largest_move(self, size: Point) -> f32 {
+    /// Returns the largest distance by which the transform moves any point of an image of the given size.
+    pub(crate) fn max_displacement(self, size: Point) -> f32 {
         corners(size)
             .into_iter()
             .map(|corner| distance(corner, self.apply(corner)))
@@ -98,24 +123,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_map_and_its_inverse_move_nothing() {
-        let map = Affine([0.5, 2.0, -1.5, 0.25, 7.0, -3.0]);
-        assert!(map.then(map.inverse()).largest_move([100.0, 100.0]) < 1e-3);
-        assert_eq!(
-            Affine::shift([1.0, 2.0])
-                .then(Affine::scaling([2.0, 3.0]))
-                .apply([1.0, 1.0]),
-            [4.0, 9.0]
-        );
+    fn transform_followed_by_its_inverse_is_the_identity() {
+        let transform = Affine([0.5, 2.0, -1.5, 0.25, 7.0, -3.0]);
+        assert!(transform.then(transform.inverse()).max_displacement([100.0, 100.0]) < 1e-3);
     }
 
     #[test]
-    fn mirroring_neither_turns_nor_distorts() {
-        let mirror = Affine::scaling([-2.0, 2.0]);
-        assert_eq!(
-            (mirror.mirrors(), mirror.turn(), mirror.distortion(), mirror.scale()),
-            (true, 0.0, 0.0, 2.0)
-        );
-        assert!((Affine::scaling([1.0, 1.1]).distortion() - 0.095).abs() < 0.001);
+    fn composition_applies_the_receiver_first() {
+        let transform = Affine::translation([1.0, 2.0]).then(Affine::scaling([2.0, 3.0]));
+        assert_eq!(transform.apply([1.0, 1.0]), [4.0, 9.0]);
+    }
+
+    #[test]
+    fn horizontal_flip_has_no_rotation_or_anisotropy() {
+        let flip = Affine::scaling([-2.0, 2.0]);
+        assert!(flip.is_mirrored());
+        assert_eq!(flip.rotation_degrees(), 0.0);
+        assert_eq!(flip.anisotropy(), 0.0);
+        assert_eq!(flip.scale(), 2.0);
+    }
+
+    #[test]
+    fn stretching_one_axis_is_anisotropic() {
+        assert!((Affine::scaling([1.0, 1.1]).anisotropy() - 0.095).abs() < 0.001);
     }
 }

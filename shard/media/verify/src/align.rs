@@ -1,32 +1,41 @@
-//! Finds how one picture lies on another. All maps here take pixels of the first picture to pixels of the second.
+//! Estimates the transform between two images. Every transform here maps pixels of the first image to pixels of the
+//! second.
 //!
-//! The features follow Lowe, "Distinctive image features from scale-invariant keypoints" (2004), cut down to what
-//! thumbnails need.
+//! [`align_globally`] is cheap, but only handles images that have the same framing. [`align_by_features`] also handles
+//! crops and arbitrary rotations. Its features are SIFT, simplified for thumbnails: Lowe, "Distinctive image features
+//! from scale-invariant keypoints" (2004).
 
-mod consensus;
-mod describe;
-mod detect;
-mod glance;
+mod features;
+mod global;
+mod keypoints;
 mod matching;
+mod ransac;
 
-pub(crate) use consensus::Fit;
-pub(crate) use describe::{Feature, features};
-pub(crate) use glance::{MINIATURE, glance};
+pub(crate) use features::{Feature, extract_features};
+pub(crate) use global::{PREVIEW_SIDE, align_globally};
+pub(crate) use ransac::Estimate;
 
 use crate::affine::Affine;
-use crate::picture::Picture;
+use crate::thumbnail::Thumbnail;
 
-/// The turn, scale and shift, mirrored or not, on which most matched features agree.
-pub(crate) fn by_features(first: &Picture, second: &Picture) -> Option<Fit> {
-    let mirrored: Vec<Feature> = first.features().iter().map(Feature::mirrored).collect();
-    let fit = |features| consensus::fit(&matching::matches(features, second.features()));
-    let mirrored = fit(&mirrored).map(|fit| Fit {
-        map: Affine::scaling([1.0, -1.0]).then(fit.map),
-        ..fit
+/// Returns the similarity transform, with or without a reflection, that has the most inliers among the feature matches.
+pub(crate) fn align_by_features(first: &Thumbnail, second: &Thumbnail) -> Option<Estimate> {
+    let estimate_from = |features: &[Feature]| {
+        let matches = matching::match_features(features, second.features());
+        ransac::estimate_similarity(&matches)
+    };
+
+    // SIFT is not invariant to reflection, so the features are matched a second time, flipped.
+    let flipped_features: Vec<Feature> = first.features().iter().map(Feature::flipped_vertically).collect();
+    let mirrored = estimate_from(&flipped_features).map(|estimate| Estimate {
+        transform: Affine::scaling([1.0, -1.0]).then(estimate.transform),
+        ..estimate
     });
-    // The last of equals wins.
-    [mirrored, fit(first.features())]
+    let unmirrored = estimate_from(first.features());
+
+    // `max_by_key` returns the last maximum, so a tie goes to the unmirrored estimate.
+    [mirrored, unmirrored]
         .into_iter()
         .flatten()
-        .max_by_key(|fit| fit.matches)
+        .max_by_key(|estimate| estimate.inlier_count)
 }

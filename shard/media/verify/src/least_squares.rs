@@ -1,76 +1,49 @@
-//! Small fits: weighted least squares, and weighted medians.
+//! Weighted linear least squares with ridge regularization, for problems with a few unknowns.
 
-/// The normal equations for `N` unknowns.
+use std::array::from_fn;
+
+/// The normal equations `matrix * x = rhs` of a least-squares problem with `N` unknowns.
 pub(crate) struct LeastSquares<const N: usize> {
     matrix: [[f64; N]; N],
-    right: [f64; N],
+    rhs: [f64; N],
 }
 
 impl<const N: usize> LeastSquares<N> {
-    /// Each unknown is drawn to 0 with its weight, which must be positive; so there always is one solution.
-    pub(crate) fn new(weights: [f32; N]) -> Self {
-        let matrix = std::array::from_fn(|i| std::array::from_fn(|j| if i == j { weights[i].into() } else { 0.0 }));
+    /// Creates a problem without equations. `ridge[i]` is the L2 penalty on unknown `i`. All penalties must be
+    /// positive, which guarantees a unique solution.
+    pub(crate) fn new(ridge: [f32; N]) -> Self {
         Self {
-            matrix,
-            right: [0.0; N],
+            matrix: from_fn(|i| from_fn(|j| if i == j { ridge[i].into() } else { 0.0 })),
+            rhs: [0.0; N],
         }
     }
 
-    /// Asks that the unknowns, times `factors`, add up to `value`.
-    pub(crate) fn add(&mut self, factors: [f32; N], value: f32, weight: f32) {
-        let factors = factors.map(f64::from);
+    /// Adds the equation `coefficients · x = target`, whose squared residual is multiplied by `weight`.
+    pub(crate) fn add_equation(&mut self, coefficients: [f32; N], target: f32, weight: f32) {
+        let coefficients = coefficients.map(f64::from);
         for i in 0..N {
-            let weighted = f64::from(weight) * factors[i];
-            self.right[i] += weighted * f64::from(value);
-            for (entry, factor) in self.matrix[i].iter_mut().zip(factors) {
-                *entry += weighted * factor;
+            let weighted = f64::from(weight) * coefficients[i];
+            self.rhs[i] += weighted * f64::from(target);
+            for (entry, coefficient) in self.matrix[i].iter_mut().zip(coefficients) {
+                *entry += weighted * coefficient;
             }
         }
     }
 
-    /// Gauss-Jordan elimination; the matrix is positive definite and needs no pivoting.
+    /// Solves for the unknowns by Gauss-Jordan elimination. The matrix is positive definite, so no rows are swapped.
     pub(crate) fn solve(mut self) -> [f32; N] {
-        for i in 0..N {
-            let (row, right) = (self.matrix[i], self.right[i]);
-            for other in (0..N).filter(|&other| other != i) {
-                let factor = self.matrix[other][i] / row[i];
-                self.right[other] -= factor * right;
-                for (entry, above) in self.matrix[other].iter_mut().zip(row) {
-                    *entry -= factor * above;
+        for pivot in 0..N {
+            let pivot_row = self.matrix[pivot];
+            let pivot_rhs = self.rhs[pivot];
+            for row in (0..N).filter(|&row| row != pivot) {
+                let factor = self.matrix[row][pivot] / pivot_row[pivot];
+                self.rhs[row] -= factor * pivot_rhs;
+                for (entry, pivot_entry) in self.matrix[row].iter_mut().zip(pivot_row) {
+                    *entry -= factor * pivot_entry;
                 }
             }
         }
-        std::array::from_fn(|i| (self.right[i] / self.matrix[i][i]) as f32)
-    }
-}
-
-/// The median of values with weights; 0 of none.
-pub(crate) fn weighted_median(values: impl Iterator<Item = (f32, f32)>) -> f32 {
-    let mut values: Vec<_> = values.collect();
-    values.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let mut left = values.iter().map(|(_, weight)| weight).sum::<f32>() / 2.0;
-    for (value, weight) in values {
-        left -= weight;
-        if left < 0.0 {
-            return value;
-        }
-    }
-    0.0
-}
-
-/// The median; 0 of none.
-pub(crate) fn median(values: impl Iterator<Item = f32>) -> f32 {
-    quantile(values, 0.5)
-}
-
-/// The value below which this share of the values lies, which is less than 1; 0 of none.
-pub(crate) fn quantile(values: impl Iterator<Item = f32>, share: f32) -> f32 {
-    let mut values: Vec<_> = values.collect();
-    let rank = (values.len() as f32 * share) as usize;
-    if values.is_empty() {
-        0.0
-    } else {
-        *values.select_nth_unstable_by(rank, f32::total_cmp).1
+        from_fn(|i| (self.rhs[i] / self.matrix[i][i]) as f32)
     }
 }
 
@@ -79,16 +52,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_found() {
-        let mut fit = LeastSquares::new([1e-6; 2]);
-        (0..5).for_each(|x| fit.add([1.0, x as f32], 3.0 - 2.0 * x as f32, 1.0));
-        let [offset, slope] = fit.solve();
-        assert!((offset - 3.0).abs() < 1e-3 && (slope + 2.0).abs() < 1e-3);
-    }
+    fn fits_a_line() {
+        let mut system = LeastSquares::new([1e-6; 2]);
+        for x in 0..5 {
+            system.add_equation([1.0, x as f32], 3.0 - 2.0 * x as f32, 1.0);
+        }
 
-    #[test]
-    fn weights_move_the_median() {
-        assert_eq!(median([9.0, 1.0, 5.0].into_iter()), 5.0);
-        assert_eq!(weighted_median([(9.0, 3.0), (1.0, 1.0), (5.0, 1.0)].into_iter()), 9.0);
+        let [intercept, slope] = system.solve();
+
+        assert!((intercept - 3.0).abs() < 1e-3);
+        assert!((slope + 2.0).abs() < 1e-3);
     }
 }

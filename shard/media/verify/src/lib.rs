@@ -1,58 +1,96 @@
-//! Geometric verification of two thumbnails: are they the same picture, is one a part of the other, or is it another shot?
+//! Geometric verification of two thumbnails: are they the same image, is one a part of the other, or are they
+//! different shots of the same scene?
 //!
-//! [`compare`] first finds how one picture lies on the other (`align`): by a glance at miniatures, and by local
-//! features where that leaves doubt. Then it compares what lies on top of each other (`pixels`), and looks at what
-//! sticks out (`frames`). People delete copies, so every doubt ends as [`Kind::AnotherShot`].
+//! [`compare`] works in three steps:
 //!
-//! [`locate()`] finds a picture inside another, even where it is too small there to have features: it correlates a
-//! miniature at all places and sizes, fits the best few, and accepts one only if its gradients and colours agree.
+//! 1. It estimates the transform between the images (module `align`), first by correlating heavily downscaled
+//!    versions and, if that is inconclusive, with SIFT-like features and RANSAC.
+//! 2. It compares the pixels in the area where the aligned images overlap (module `pixels`).
+//! 3. It examines what each image shows outside the overlap (module `framing`).
+//!
+//! Users delete duplicates, so a false positive loses data. Uncertain pairs are classified as [`Kind::AnotherShot`].
+//!
+//! [`locate()`] finds an image inside another one, even if it is too small there to have keypoints. It uses
+//! multi-scale template matching, refines the best candidates, and accepts one only if gradients and colors agree.
+//!
+//! Throughout this crate, intensities are in gray levels from 0 to 255.
+//!
+//! # Example
+//!
+//! ```
+//! use omma_verify::{Difference, Kind, Thumbnail, compare};
+//!
+//! /// Renders an asymmetric gray pattern of 128 x 96 pixels.
+//! fn render(mirrored: bool) -> Option<Thumbnail> {
+//!     let mut rgb = Vec::new();
+//!     for row in 0..96 {
+//!         for column in 0..128 {
+//!             let x = if mirrored { 127 - column } else { column } as f32;
+//!             let y = row as f32;
+//!             let level = 128.0 + 50.0 * (x * x / 400.0).sin() + 50.0 * (y * y / 300.0).cos();
+//!             rgb.extend([level as u8; 3]);
+//!         }
+//!     }
+//!     Thumbnail::from_rgb(128, 96, &rgb)
+//! }
+//!
+//! let original = render(false).ok_or("invalid size")?;
+//! let mirrored = render(true).ok_or("invalid size")?;
+//!
+//! let verification = compare(&original, &mirrored).ok_or("unrelated images")?;
+//! assert_eq!(verification.kind, Kind::SameImage);
+//! assert_eq!(verification.differences, [Difference::Mirrored]);
+//! # Ok::<(), &str>(())
+//! ```
 
 #![forbid(unsafe_code)]
+#![warn(clippy::missing_errors_doc)]
 
 mod affine;
 mod align;
-mod frames;
-mod judge;
+mod classify;
+mod framing;
 mod least_squares;
-mod likeness;
 mod locate;
-mod picture;
 mod pixels;
 mod plane;
+mod statistics;
 #[cfg(test)]
 mod tests;
+mod thumbnail;
+mod verification;
 
-use judge::Judgement;
-pub use likeness::{Difference, Kind, Likeness};
 pub use locate::locate;
-pub use picture::Picture;
+pub use thumbnail::Thumbnail;
+pub use verification::{Difference, Kind, Verification};
 
-/// Matched features that are worth a look at the pixels; chance seldom gives as many.
-const FEWEST_MATCHES: usize = 4;
-/// Matched features that show one scene, however the pixels differ.
-const MATCHES_OF_A_SCENE: usize = 9;
-
-/// Tells how two pictures are related; `None` if they are not.
+/// Determines how two images are related. Returns `None` if they are unrelated.
 ///
-/// The answer depends on nothing but the pixels, and swapping the pictures gives the same answer the other way round.
-pub fn compare(first: &Picture, second: &Picture) -> Option<Likeness> {
-    if first.order(second).is_le() {
-        compare_in_order(first, second)
+/// The result depends only on the pixels. It is also symmetric: swapping the arguments gives the same result, with
+/// the roles of the two images exchanged.
+pub fn compare(first: &Thumbnail, second: &Thumbnail) -> Option<Verification> {
+    // The algorithm itself is not exactly symmetric, so it always gets a pair in the same order.
+    if first.cmp_pixels(second).is_le() {
+        compare_ordered(first, second)
     } else {
-        compare_in_order(second, first).map(Likeness::swapped)
+        compare_ordered(second, first).map(Verification::swapped)
     }
 }
 
-fn compare_in_order(first: &Picture, second: &Picture) -> Option<Likeness> {
+fn compare_ordered(first: &Thumbnail, second: &Thumbnail) -> Option<Verification> {
     if first.is_tiny() || second.is_tiny() || (first.is_blank() && second.is_blank()) {
-        return judge::without_structure(first, second);
+        return classify::without_alignment(first, second);
     }
-    let at_a_glance = align::glance(first, second).and_then(|map| judge::as_it_lies(first, second, map));
-    if at_a_glance.as_ref().is_some_and(|judgement| judgement.is_final) {
-        return at_a_glance.map(|judgement| judgement.likeness);
-    }
-    let by_features = align::by_features(first, second)
-        .filter(|fit| fit.matches >= FEWEST_MATCHES)
-        .and_then(|fit| judge::after_refining(first, second, fit.map, fit.matches >= MATCHES_OF_A_SCENE));
-    by_features.or(at_a_glance).map(|Judgement { likeness, .. }| likeness)
+
+    let global_result = align::align_globally(first, second)
+        .and_then(|transform| classify::with_global_alignment(first, second, transform));
+    let fallback = match global_result {
+        Some(result) if result.is_conclusive => return Some(result.verification),
+        Some(result) => Some(result.verification),
+        None => None,
+    };
+
+    align::align_by_features(first, second)
+        .and_then(|estimate| classify::with_feature_alignment(first, second, estimate))
+        .or(fallback)
 }

@@ -1,113 +1,159 @@
-//! Finds a picture inside another: a coarse search proposes places, and ever finer grids fit and judge the best.
+//! Finds an image (the *part*) inside another image (the *whole*).
+//!
+//! Coarse template matching proposes candidates. The best ones are then refined and scored at increasing resolutions.
 
-mod fit;
 mod pyramid;
-mod search;
+mod refine;
+mod template_matching;
 
 pub(crate) use pyramid::Pyramid;
 
-use crate::affine::{Affine, Point, corners, distance};
-use crate::picture::{COLOUR_STEP, Picture};
+use crate::affine::{Affine, Point, corners, distance, norm};
 use crate::pixels::{self, Overlap};
+use crate::plane::Plane;
+use crate::thumbnail::{CHROMA_SUBSAMPLING, Thumbnail};
 
-/// For each round of fitting: how many places take part, the cells of its grid, and the score that they must reach.
-const ROUNDS: [(usize, f32, f32); 3] = [(12, 160.0, 0.35), (4, 640.0, 0.5), (1, 3000.0, 0.7)];
-/// Colours are compared in so many cells at most, and blurred by so many, as JPEG smears them.
-const COLOUR_GRID: (f32, f32) = (400.0, 2.0);
-/// A colour may be off by so many levels, plus this share of its saturation, which grows with the brightness.
-const COLOUR_TOLERANCE: (f32, f32) = (10.0, 0.25);
-/// In fewer pixels, that judge takes what resizing has blurred for other content.
-const ENOUGH_PIXELS: f32 = 12_000.0;
+/// One stage of the coarse-to-fine refinement.
+struct Stage {
+    /// The number of top candidates that enter the stage.
+    max_candidates: usize,
+    /// The approximate number of cells in the sampling grid.
+    grid_cells: f32,
+    /// The score that a candidate needs to pass the stage.
+    min_score: f32,
+}
 
-/// Where `part` lies in `whole`: left, top, width and height in fractions 0..1 of `whole`.
+const STAGES: [Stage; 3] = [
+    Stage {
+        max_candidates: 12,
+        grid_cells: 160.0,
+        min_score: 0.35,
+    },
+    Stage {
+        max_candidates: 4,
+        grid_cells: 640.0,
+        min_score: 0.5,
+    },
+    Stage {
+        max_candidates: 1,
+        grid_cells: 3000.0,
+        min_score: 0.7,
+    },
+];
+
+/// The minimum number of columns and rows in a sampling grid, so that a narrow part has detail in both directions.
+const MIN_GRID_SIDE: usize = 5;
+/// The maximum number of cells in the grid on which chroma is compared.
+const MAX_CHROMA_CELLS: f32 = 400.0;
+/// Chroma is blurred with this sigma, in cells, before it is compared, because JPEG smears it.
+const CHROMA_BLUR_SIGMA: f32 = 2.0;
+/// The chroma difference that is always tolerated.
+const CHROMA_ABSOLUTE_TOLERANCE: f32 = 10.0;
+/// The additional tolerance, as a fraction of the chroma magnitude. Brightening an image increases that magnitude.
+const CHROMA_RELATIVE_TOLERANCE: f32 = 0.25;
+/// The minimum overlap, in pixels, for a full pixel comparison. With fewer pixels, it would mistake the blur from
+/// resizing for different content.
+const MIN_PIXELS_FOR_COMPARISON: f32 = 12_000.0;
+
+/// Finds `part` in `whole`, and returns its bounding box as `[left, top, width, height]` in fractions (0 to 1) of the
+/// size of `whole`.
 ///
-/// The part may be resized, recompressed, brighter or turned by a few degrees, and covers 1.5 % of the whole or more.
-/// `None` if it is not there, or if it has too little detail to tell, like a clear sky or a single edge.
-pub fn locate(part: &Picture, whole: &Picture) -> Option<[f32; 4]> {
-    if [part, whole]
-        .iter()
-        .any(|picture| picture.is_tiny() || picture.is_blank())
-    {
+/// The part may be resized, recompressed, brightened or rotated by a few degrees. It must cover at least 1.5 % of the
+/// whole. Returns `None` if it is not found, or if it has too little detail to be identified, like a clear sky or a
+/// single edge.
+pub fn locate(part: &Thumbnail, whole: &Thumbnail) -> Option<[f32; 4]> {
+    if part.is_tiny() || part.is_blank() || whole.is_tiny() || whole.is_blank() {
         return None;
     }
-    let mut places = search::places(part, whole);
-    for (count, cells, least) in ROUNDS {
-        places.sort_by(|a, b| b.score.total_cmp(&a.score));
-        let fitted = places
+
+    let mut candidates = template_matching::find_candidates(part, whole);
+    for stage in STAGES {
+        candidates.sort_by(|a, b| b.score.total_cmp(&a.score));
+        candidates = candidates
             .iter()
-            .take(count)
-            .filter_map(|place| fit::fitted(part, whole, place.map, cells));
-        places = fitted.filter(|place| place.score >= least).collect();
+            .take(stage.max_candidates)
+            .filter_map(|candidate| refine::refine_candidate(part, whole, candidate.transform, stage.grid_cells))
+            .filter(|candidate| candidate.score >= stage.min_score)
+            .collect();
     }
-    let map = places
-        .first()
-        .map(|place| place.map)
-        .filter(|&map| colours_agree(part, whole, map) && !has_other_content(part, whole, map))?;
-    let [(left, right), (top, bottom)] = [0, 1].map(|i| {
-        let ends = corners(part.size()).map(|corner| (map.apply(corner)[i] / whole.size()[i]).clamp(0.0, 1.0));
-        (
-            ends.into_iter().fold(1.0, f32::min),
-            ends.into_iter().fold(0.0, f32::max),
-        )
+
+    let transform = candidates.first()?.transform;
+    if !colors_match(part, whole, transform) || content_differs(part, whole, transform) {
+        return None;
+    }
+
+    let [(left, right), (top, bottom)] = [0, 1].map(|axis| {
+        let coordinates =
+            corners(part.size()).map(|corner| (transform.apply(corner)[axis] / whole.size()[axis]).clamp(0.0, 1.0));
+        let min = coordinates.into_iter().fold(1.0, f32::min);
+        let max = coordinates.into_iter().fold(0.0, f32::max);
+        (min, max)
     });
     Some([left, top, right - left, bottom - top])
 }
 
-/// A map from the part's pixels to the whole's, and how well they agree there, which is 1 at best.
-struct Place {
-    map: Affine,
+/// A possible location of the part in the whole.
+struct Candidate {
+    /// Maps pixels of the part to pixels of the whole.
+    transform: Affine,
+    /// How well the images match at this location. A perfect match scores about 1.
     score: f32,
 }
 
-/// Nearly square cells that cover the part.
+/// A sampling grid of nearly square cells that covers the part.
 struct Grid {
-    /// Columns and rows.
+    /// The number of columns and rows.
     size: [usize; 2],
-    /// From cells to the part's pixels.
-    map: Affine,
+    /// Maps grid coordinates to pixels of the part.
+    to_part: Affine,
 }
 
 impl Grid {
-    /// About so many cells; a narrow part gets more, or nothing would be seen across it.
-    fn new(part: Point, cells: f32) -> Self {
-        let cell = (part[0] * part[1] / cells).sqrt();
-        let size = part.map(|side| ((side / cell).round() as usize).max(5));
+    /// Creates a grid with approximately `cell_count` cells. A very narrow part gets more: see [`MIN_GRID_SIDE`].
+    fn new(part_size: Point, cell_count: f32) -> Self {
+        let cell_side = (part_size[0] * part_size[1] / cell_count).sqrt();
+        let size = part_size.map(|side| ((side / cell_side).round() as usize).max(MIN_GRID_SIDE));
         Self {
             size,
-            map: Affine::scaling([0, 1].map(|i| part[i] / size[i] as f32)),
+            to_part: Affine::scaling([0, 1].map(|axis| part_size[axis] / size[axis] as f32)),
         }
     }
 }
 
-/// The pixels of the part in the picture that shows it smaller.
-fn shared_pixels(part: &Picture, map: Affine) -> f32 {
-    part.grey.values.len() as f32 * map.scale().min(1.0).powi(2)
+/// Returns the area of the part, in pixels of whichever image shows it at the lower resolution.
+fn overlap_pixels(part: &Thumbnail, transform: Affine) -> f32 {
+    part.gray.values.len() as f32 * transform.scale().min(1.0).powi(2)
 }
 
-/// Two pages of one form agree on a coarse grid. Where there are enough pixels, the judge of duplicates can tell them apart.
-fn has_other_content(part: &Picture, whole: &Picture, map: Affine) -> bool {
-    let is_other = |mut overlap| pixels::refine_and_compare(&mut overlap).other_content;
-    shared_pixels(part, map) >= ENOUGH_PIXELS && Overlap::new(part, whole, map).is_some_and(is_other)
+/// Returns whether a full pixel comparison finds different content. This separates, for example, two filled-in copies
+/// of the same form, which match on a coarse grid. Returns `false` if the overlap is too small to tell.
+fn content_differs(part: &Thumbnail, whole: &Thumbnail, transform: Affine) -> bool {
+    overlap_pixels(part, transform) >= MIN_PIXELS_FOR_COMPARISON
+        && Overlap::new(part, whole, transform)
+            .is_some_and(|mut overlap| pixels::refine_and_compare(&mut overlap).content_differs)
 }
 
-/// Every cell must agree, as two flavours of a product may differ in little but one patch of colour.
-fn colours_agree(part: &Picture, whole: &Picture, map: Affine) -> bool {
-    let grid = Grid::new(
-        part.size(),
-        COLOUR_GRID.0.min(shared_pixels(part, map) / COLOUR_STEP.pow(2) as f32),
-    );
-    let [ours, theirs] = [(part, grid.map), (whole, grid.map.then(map))].map(|(picture, map)| {
-        let map = map.then(Affine::scaling(
-            [0, 1].map(|i| picture.colour[0].size()[i] / picture.size()[i]),
-        ));
-        let pyramids = picture
-            .colour
-            .each_ref()
-            .map(|plane| Pyramid::new(plane.map(f32::from)));
-        pyramids.map(|pyramid| pyramid.view(map, grid.size).blurred(COLOUR_GRID.1).values)
-    });
-    (0..ours[0].len()).all(|i| {
-        let [ours, theirs] = [&ours, &theirs].map(|[blue, red]| [blue[i], red[i]]);
-        distance(ours, theirs) <= COLOUR_TOLERANCE.0 + COLOUR_TOLERANCE.1 * distance(ours, [0.0; 2])
+/// Returns whether the chroma matches in every cell. No outliers are allowed, because two variants of a product may
+/// differ only in one patch of color.
+fn colors_match(part: &Thumbnail, whole: &Thumbnail, transform: Affine) -> bool {
+    let chroma_samples = overlap_pixels(part, transform) / CHROMA_SUBSAMPLING.pow(2) as f32;
+    let grid = Grid::new(part.size(), MAX_CHROMA_CELLS.min(chroma_samples));
+    let [part_cb, part_cr] = sample_chroma(part, grid.to_part, grid.size);
+    let [whole_cb, whole_cr] = sample_chroma(whole, grid.to_part.then(transform), grid.size);
+
+    (0..part_cb.values.len()).all(|cell| {
+        let in_part = [part_cb.values[cell], part_cr.values[cell]];
+        let in_whole = [whole_cb.values[cell], whole_cr.values[cell]];
+        distance(in_part, in_whole) <= CHROMA_ABSOLUTE_TOLERANCE + CHROMA_RELATIVE_TOLERANCE * norm(in_part)
+    })
+}
+
+/// Resamples the Cb and Cr planes of `image` onto a grid, and blurs them.
+fn sample_chroma(image: &Thumbnail, grid_to_image: Affine, grid_size: [usize; 2]) -> [Plane; 2] {
+    let image_to_chroma = Affine::scaling([0, 1].map(|axis| image.chroma[0].size()[axis] / image.size()[axis]));
+    let grid_to_chroma = grid_to_image.then(image_to_chroma);
+    image.chroma.each_ref().map(|plane| {
+        let pyramid = Pyramid::new(plane.map(f32::from));
+        pyramid.resample(grid_to_chroma, grid_size).blurred(CHROMA_BLUR_SIGMA)
     })
 }

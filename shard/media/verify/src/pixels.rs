@@ -1,11 +1,12 @@
-//! Compares the pixels of two pictures that lie on each other.
+//! Compares the pixels of two aligned images.
 //!
-//! What a copy may differ in is undone first (`sharpness`, `tone`). What is left is either a shift from place to place
-//! (`motion`), or lies in regions (`changes`), which may be a caption (`overlay`), or is in the colours (`colour`).
+//! First, the global differences that a copy may have are compensated: blur (module `sharpness`), and brightness and
+//! contrast (module `tone`). What remains is then checked for local motion (`motion`), for changed regions (`changes`),
+//! which may be captions or watermarks (`overlay`), and for changed colors (`color`).
 
 mod blocks;
 mod changes;
-mod colour;
+mod color;
 mod motion;
 mod overlap;
 mod overlay;
@@ -15,152 +16,160 @@ mod tone;
 
 pub(crate) use overlap::Overlap;
 
-use crate::affine::Affine;
-use crate::picture::Picture;
+use crate::thumbnail::Thumbnail;
 use blocks::Block;
-use colour::Colours;
-use overlay::Changed;
-use tone::Tone;
+use color::ChromaGrid;
+use overlay::ChangeKind;
+use tone::ToneDifference;
 
-/// Steps of refining a map; the features leave it within a pixel or two.
-const REFINEMENTS: usize = 3;
-/// A map that is off by less than this, in pixels, is as good as it gets.
-const SETTLED: f32 = 0.3;
-/// With less correlation of the details, no refining makes a copy of it.
-const HOPELESS: f32 = 0.3;
-/// The least correlation of the details in a copy, without noise and with the most that is allowed for.
-const COPY_CORRELATION: (f32, f32) = (0.72, 0.42);
-/// The most noise that is put down to compression, in levels: that of JPEG at quality 5.
-const MOST_NOISE: f32 = 6.0;
-/// From so much noise in levels, or blur in pixels, people see it.
-const VISIBLE: (f32, f32) = (1.8, 0.8);
-/// The share of the blocks that may have moved in a copy, by chance, and more for each level by which the tone
-/// changed: clipping moves edges.
-const MOST_MOVED: (f32, f32) = (0.06, 0.001);
-/// The share of one level that makes the ground of a catalogue picture, and that of a page or a screenshot.
-const GROUND: (f32, f32) = (0.12, 0.4);
-/// Grounds are the same if their levels are this near.
-const SAME_GROUND: usize = 4;
-/// A thing whose levels differ by more than this is of another shade.
-const OTHER_SHADE: f32 = 6.0;
-/// With fewer blocks of shared detail than this, pictures are nearly featureless.
-const FEWEST_DETAILS: f32 = 3.0;
+/// The maximum number of iterations that refine a transform. Feature matching leaves an error of one or two pixels.
+const MAX_REFINEMENTS: usize = 3;
+/// Images count as aligned if the remaining correction is smaller than this, in pixels.
+const ALIGNMENT_TOLERANCE: f32 = 0.3;
+/// Below this gradient correlation, no amount of refinement or compensation will reveal a copy.
+const MIN_INITIAL_CORRELATION: f32 = 0.3;
+/// The minimum gradient correlation of a copy without noise.
+const MIN_CORRELATION_WITHOUT_NOISE: f32 = 0.72;
+/// The minimum gradient correlation of a copy with [`MAX_NOISE`].
+const MIN_CORRELATION_AT_MAX_NOISE: f32 = 0.42;
+/// The maximum noise that is attributed to compression, in gray levels. JPEG at quality 5 causes this much.
+const MAX_NOISE: f32 = 6.0;
+/// Noise above this many gray levels is visible.
+const VISIBLE_NOISE: f32 = 1.8;
+/// A blur with a sigma above this many pixels is visible.
+const VISIBLE_BLUR_SIGMA: f32 = 0.8;
+/// The fraction of the blocks that may appear to have moved in a copy.
+const MAX_MOVED_FRACTION: f32 = 0.06;
+/// The increase of [`MAX_MOVED_FRACTION`] per gray level of tone change, because clipping shifts edges.
+const MOVED_FRACTION_PER_TONE_CHANGE: f32 = 0.001;
+/// An image whose background covers more than this fraction may be a product photo.
+const PRODUCT_BACKGROUND_FRACTION: f32 = 0.12;
+/// An image whose background covers more than this fraction is treated as a document or screenshot.
+const DOCUMENT_BACKGROUND_FRACTION: f32 = 0.4;
+/// Two backgrounds are equal if they differ by at most this many gray levels.
+const BACKGROUND_TOLERANCE: usize = 4;
+/// A product that is lighter or darker by more than this many gray levels is a different color variant.
+const MAX_PRODUCT_BRIGHTNESS_OFFSET: f32 = 6.0;
+/// An overlap with fewer textured blocks than this is featureless.
+const MIN_TEXTURED_BLOCKS: f32 = 3.0;
 
-/// What the pixels say.
+/// The result of comparing the pixels of two aligned images.
 #[derive(Debug, Default)]
-pub(crate) struct Findings {
-    /// Of the details, up to 1.
+pub(crate) struct PixelComparison {
+    /// The correlation of the images' gradients, from -1 to 1.
     pub(crate) correlation: f32,
-    /// The mean difference in levels, before anything was undone.
-    pub(crate) distance: f32,
-    /// No better map is near.
+    /// The mean absolute difference in gray levels, before blur and tone were compensated.
+    pub(crate) mean_absolute_difference: f32,
+    /// Whether the images correlate well, and refining the transform would not change it noticeably.
     pub(crate) is_aligned: bool,
+    /// Whether the overlap has almost no texture that is present in both images.
     pub(crate) is_featureless: bool,
-    pub(crate) other_content: bool,
-    /// A thing has another colour.
-    pub(crate) recoloured: bool,
-    /// All colours are shifted alike.
-    pub(crate) tinted: bool,
-    pub(crate) one_is_grey: bool,
-    pub(crate) other_brightness: bool,
-    pub(crate) other_sharpness: bool,
+    pub(crate) content_differs: bool,
+    /// Whether an object has a different color.
+    pub(crate) is_recolored: bool,
+    /// Whether all colors are shifted or saturated in the same way.
+    pub(crate) is_tinted: bool,
+    pub(crate) only_one_is_grayscale: bool,
+    pub(crate) brightness_differs: bool,
+    pub(crate) sharpness_differs: bool,
     pub(crate) has_overlay: bool,
-    /// Whether the first and the second has the overlay, is the grey or the blurred one, or has burnt-out highlights.
+    /// For the first and the second image, whether it is the one with the overlay, the blur, the missing color or the
+    /// clipped highlights.
     pub(crate) is_edited: [bool; 2],
 }
 
-/// Improves the map of `overlap` to a fraction of a pixel, and then compares.
-pub(crate) fn refine_and_compare(overlap: &mut Overlap) -> Findings {
+/// Refines the alignment of `overlap` to subpixel accuracy, and then compares the images like [`compare`].
+pub(crate) fn refine_and_compare(overlap: &mut Overlap) -> PixelComparison {
     let mut blocks = blocks::measure(overlap);
-    for _ in 0..REFINEMENTS {
-        let correction = motion::correction(&blocks, overlap.size());
-        if blocks::correlation(&blocks) < HOPELESS || is_small(correction, overlap, SETTLED / 3.0) {
+    for _ in 0..MAX_REFINEMENTS {
+        let correction = motion::estimate_correction(&blocks, overlap.size());
+        let has_converged = correction.max_displacement(overlap.size()) < ALIGNMENT_TOLERANCE / 3.0;
+        if has_converged || blocks::gradient_correlation(&blocks) < MIN_INITIAL_CORRELATION {
             break;
         }
-        overlap.correct(correction);
+        overlap.apply_correction(correction);
         blocks = blocks::measure(overlap);
     }
     compare_blocks(overlap, blocks)
 }
 
-/// Compares the pictures as they lie.
-pub(crate) fn compare(overlap: &mut Overlap) -> Findings {
+/// Compares the images without changing their alignment. This equalizes the blur and tone of the planes in `overlap`.
+pub(crate) fn compare(overlap: &mut Overlap) -> PixelComparison {
     let blocks = blocks::measure(overlap);
     compare_blocks(overlap, blocks)
 }
 
-fn is_small(correction: Affine, overlap: &Overlap, pixels: f32) -> bool {
-    correction.largest_move(overlap.size()) < pixels
+fn compare_blocks(overlap: &mut Overlap, mut blocks: Vec<Block>) -> PixelComparison {
+    // The content counts as different until all checks have passed.
+    let mut result = PixelComparison {
+        mean_absolute_difference: overlap.mean_absolute_difference(),
+        correlation: blocks::gradient_correlation(&blocks),
+        is_featureless: blocks::textured_count(&blocks) < MIN_TEXTURED_BLOCKS,
+        content_differs: true,
+        ..PixelComparison::default()
+    };
+    if blocks.is_empty() || (result.correlation < MIN_INITIAL_CORRELATION && !result.is_featureless) {
+        return result;
+    }
+
+    // Compensate for blur and tone.
+    let blur = sharpness::equalize(overlap, &mut blocks);
+    let tone = tone::equalize(overlap, &blocks);
+    let brightness_differs = tone.mean_change > 0.0;
+    if brightness_differs {
+        blocks = blocks::measure(overlap);
+    }
+
+    // Check the overlap as a whole.
+    result.correlation = blocks::gradient_correlation(&blocks);
+    let correction = motion::estimate_correction(&blocks, overlap.size());
+    result.is_aligned = correction.max_displacement(overlap.size()) < ALIGNMENT_TOLERANCE;
+    let noise = changes::estimate_noise(overlap, &blocks).min(MAX_NOISE);
+    let min_correlation = MIN_CORRELATION_WITHOUT_NOISE
+        + (MIN_CORRELATION_AT_MAX_NOISE - MIN_CORRELATION_WITHOUT_NOISE) * noise / MAX_NOISE;
+    let max_moved_fraction = MAX_MOVED_FRACTION + MOVED_FRACTION_PER_TONE_CHANGE * tone.mean_change;
+    let has_motion = motion::moved_fraction(&blocks, blur.sigma) > max_moved_fraction;
+    if !result.is_featureless && (result.correlation < min_correlation || has_motion || tone.is_implausible) {
+        result.is_aligned &= result.correlation > min_correlation;
+        return result;
+    }
+
+    let is_visibly_blurred = blur.sigma > VISIBLE_BLUR_SIGMA;
+    result.brightness_differs = brightness_differs;
+    result.sharpness_differs = noise > VISIBLE_NOISE || is_visibly_blurred;
+    if is_visibly_blurred {
+        result.is_edited[overlap.input_index(blur.blurrier_image)] = true;
+    }
+    compare_locally(overlap, noise, &tone, &mut result);
+    result
 }
 
-fn compare_blocks(overlap: &mut Overlap, blocks: Vec<Block>) -> Findings {
-    let (distance, correlation) = (overlap.distance(), blocks::correlation(&blocks));
-    let is_featureless = blocks::details(&blocks) < FEWEST_DETAILS;
-    let different = Findings {
-        distance,
-        correlation,
-        is_featureless,
-        other_content: true,
-        ..Findings::default()
-    };
-    if blocks.is_empty() || (correlation < HOPELESS && !is_featureless) {
-        return different;
-    }
-    let (blur, softer, blocks) = sharpness::equalise(overlap, blocks);
-    let tone = tone::equalise(overlap, &blocks);
-    let other_brightness = tone.change > 0.0;
-    let blocks = if other_brightness {
-        blocks::measure(overlap)
-    } else {
-        blocks
-    };
-    let (correlation, moved) = (blocks::correlation(&blocks), motion::moved(&blocks, blur));
-    let is_aligned = is_small(motion::correction(&blocks, overlap.size()), overlap, SETTLED);
-    let noise = changes::noise(overlap, &blocks).min(MOST_NOISE);
-    let needed = COPY_CORRELATION.0 + (COPY_CORRELATION.1 - COPY_CORRELATION.0) * noise / MOST_NOISE;
-    let has_moved = moved > MOST_MOVED.0 + MOST_MOVED.1 * tone.change;
-    if !is_featureless && (correlation < needed || has_moved || tone.is_extreme) {
-        return Findings {
-            correlation,
-            is_aligned: is_aligned && correlation > needed,
-            ..different
-        };
-    }
-    let other_sharpness = noise > VISIBLE.0 || blur > VISIBLE.1;
-    let is_edited = overlap.in_order([0, 1].map(|side| blur > VISIBLE.1 && side == softer));
-    let so_far = Findings {
-        is_edited,
-        correlation,
-        is_aligned,
-        other_brightness,
-        other_sharpness,
-        ..different
-    };
-    compare_places(overlap, noise, &tone, so_far)
-}
+/// Looks for changed regions and changed colors, and records them in `result`.
+fn compare_locally(overlap: &Overlap, noise: f32, tone: &ToneDifference, result: &mut PixelComparison) {
+    let backgrounds = overlap.images.map(Thumbnail::background);
+    let background_fraction = backgrounds[0].area_fraction.min(backgrounds[1].area_fraction);
+    let is_document = background_fraction > DOCUMENT_BACKGROUND_FRACTION;
 
-/// Looks for differences that are only in some places.
-fn compare_places(overlap: &Overlap, noise: f32, tone: &Tone, so_far: Findings) -> Findings {
-    let colours = Colours::new(overlap);
-    let regions = changes::regions(overlap, noise, &colours.leeway(tone.change));
-    let [(our_ground, ours), (their_ground, theirs)] = overlap.pictures.map(Picture::ground);
-    let changed = overlay::explain(overlap, &regions, ours.min(theirs) > GROUND.1);
-    let colour = colours.compare(&regions, noise, tone.change);
-    // A plain thing that changes while its ground does not is more likely another model than a filter's work.
-    let is_other_model = ours.min(theirs) > GROUND.0
-        && our_ground.abs_diff(their_ground) <= SAME_GROUND
-        && (tone.shade > OTHER_SHADE || colour.tinted)
-        && colours.are_of_one_hue();
-    let is_edited = |side| {
-        changed == Changed::Overlay(side) || (colours.one_is_grey && colours.paler == side) || tone.burnt == Some(side)
-    };
-    Findings {
-        other_content: changed == Changed::Content,
-        recoloured: colour.recoloured || is_other_model,
-        tinted: colour.tinted,
-        one_is_grey: colours.one_is_grey,
-        has_overlay: matches!(changed, Changed::Overlay(_)),
-        is_edited: [0, 1].map(|at| so_far.is_edited[at] || overlap.in_order([0, 1].map(is_edited))[at]),
-        ..so_far
+    let chroma = ChromaGrid::new(overlap);
+    let regions = changes::find_changed_regions(overlap, noise, &chroma.luma_tolerance(tone.mean_change));
+    let change_kind = overlay::classify_changes(overlap, &regions, is_document);
+    let color = chroma.compare(&regions, noise, tone.mean_change);
+
+    // A filter would also have changed the background. If only a single-colored object has changed, the images more
+    // likely show two variants of a product.
+    let is_product_variant = background_fraction > PRODUCT_BACKGROUND_FRACTION
+        && backgrounds[0].level.abs_diff(backgrounds[1].level) <= BACKGROUND_TOLERANCE
+        && (tone.brightness_offset > MAX_PRODUCT_BRIGHTNESS_OFFSET || color.is_tinted)
+        && chroma.each_image_has_one_hue();
+
+    result.content_differs = change_kind == ChangeKind::Content;
+    result.has_overlay = matches!(change_kind, ChangeKind::Overlay { .. });
+    result.is_recolored = color.is_recolored || is_product_variant;
+    result.is_tinted = color.is_tinted;
+    result.only_one_is_grayscale = chroma.grayscale_image.is_some();
+    for image in 0..2 {
+        result.is_edited[overlap.input_index(image)] |= change_kind == ChangeKind::Overlay { image }
+            || chroma.grayscale_image == Some(image)
+            || tone.overexposed_image == Some(image);
     }
 }

@@ -1,26 +1,27 @@
-//! [`compare`] and [`crate::locate()`] on drawn pictures.
+//! Tests of [`compare`] and [`crate::locate()`] on synthetic images.
 
 mod canvas;
-mod copies;
-mod inside;
-mod look_alikes;
-mod odd;
+mod duplicates;
+mod edge_cases;
+mod locate;
+mod non_duplicates;
 
-use crate::{Kind, Likeness, compare};
+use crate::{Kind, Verification, compare};
 use canvas::Canvas;
 
-/// Compares both ways round, which must come to the same.
-fn likeness(first: &Canvas, second: &Canvas) -> Option<Likeness> {
-    let (first, second) = (first.picture(), second.picture());
-    let (forth, back) = (
-        compare(&first, &second),
-        compare(&second, &first).map(Likeness::swapped),
-    );
-    let summary = |likeness: &Likeness| (likeness.kind, likeness.differences.clone(), likeness.agreement);
-    assert_eq!(forth.as_ref().map(summary), back.as_ref().map(summary));
-    forth
+/// Compares two images, and asserts that comparing them in the opposite order gives an equivalent result.
+fn verify(first: &Canvas, second: &Canvas) -> Option<Verification> {
+    let first = first.to_thumbnail();
+    let second = second.to_thumbnail();
+    let forward = compare(&first, &second);
+    let backward = compare(&second, &first).map(Verification::swapped);
+
+    let summary = |result: &Verification| (result.kind, result.differences.clone(), result.similarity);
+    assert_eq!(forward.as_ref().map(summary), backward.as_ref().map(summary));
+    forward
 }
 
-fn kind(first: &Canvas, second: &Canvas) -> Option<Kind> {
-    likeness(first, second).map(|likeness| likeness.kind)
+/// Returns only the kind of the result of [`verify`].
+fn verified_kind(first: &Canvas, second: &Canvas) -> Option<Kind> {
+    verify(first, second).map(|verification| verification.kind)
 }

@@ -1,75 +1,102 @@
-//! Pairs features by their descriptors, with the ratio test of Lowe (2004, section 7.1).
+//! Matches features by brute-force comparison of their descriptors, with the ratio test (Lowe 2004, section 7.1).
 
-use super::describe::Feature;
+use super::features::{Descriptor, Feature};
 use crate::affine::{Point, distance};
 
-/// The nearest descriptor must be this much nearer than the next. Lenient, since the geometry sorts out the rest.
-const RATIO: f32 = 0.88;
-/// Features nearer to each other than this, in pixels, are one piece of evidence.
-const SAME_PLACE: f32 = 2.0;
+/// The maximum ratio between the distances to the nearest and the second-nearest descriptor. It is lenient because
+/// RANSAC removes the remaining outliers.
+const MAX_DISTANCE_RATIO: f32 = 0.88;
+/// The minimum distance between two matches, in pixels. Closer ones would count the same evidence twice.
+const MIN_SEPARATION: f32 = 2.0;
 
-/// A place of the first picture and one of the second that look alike.
+/// A pair of keypoints with similar descriptors.
 pub(super) struct Match {
-    pub(super) from: Point,
-    pub(super) to: Point,
-    /// The turn and scale between the two features, as a complex number.
-    pub(super) turn: Point,
+    /// The position in the first image.
+    pub(super) source: Point,
+    /// The position in the second image.
+    pub(super) target: Point,
+    /// The rotation and scale from the first keypoint to the second, as a complex number.
+    pub(super) rotation_scale: Point,
 }
 
-/// The quotient of two complex numbers.
-pub(super) fn divide([a, b]: Point, [c, d]: Point) -> Point {
-    [a * c + b * d, b * c - a * d].map(|part| part / (c * c + d * d))
+/// A feature of the first image and its nearest neighbor in the second.
+struct NearestNeighbor<'a> {
+    query: &'a Feature,
+    neighbor: &'a Feature,
+    /// The distance to `neighbor`, divided by the distance to the second-nearest feature.
+    distance_ratio: f32,
 }
 
-/// The matches, the clearest first; no place is in two of them.
-pub(super) fn matches(first: &[Feature], second: &[Feature]) -> Vec<Match> {
+/// Divides the complex number `a + bi` by `c + di`.
+pub(super) fn complex_divide([a, b]: Point, [c, d]: Point) -> Point {
+    [a * c + b * d, b * c - a * d].map(|component| component / (c * c + d * d))
+}
+
+/// Returns the matches, starting with the most distinctive one. No position occurs in more than one match.
+/// In `second`, all dark features must precede all bright ones.
+pub(super) fn match_features(first: &[Feature], second: &[Feature]) -> Vec<Match> {
     let (dark, bright) = second.split_at(second.partition_point(|feature| !feature.is_bright));
-
-    let mut pairs: Vec<(&Feature, _)> = first
+    let mut pairs: Vec<NearestNeighbor> = first
         .iter()
-        .filter_map(|ours| Some((ours, nearest(ours, if ours.is_bright { bright } else { dark })?)))
+        .filter_map(|query| nearest_neighbor(query, if query.is_bright { bright } else { dark }))
         .collect();
-    pairs.sort_by(|(_, (_, a)), (_, (_, b))| a.total_cmp(b));
+    pairs.sort_by(|a, b| a.distance_ratio.total_cmp(&b.distance_ratio));
+
     let mut matches: Vec<Match> = Vec::new();
-    for (ours, (theirs, _)) in pairs {
-        let is_known = |old: &Match| distance(old.from, ours.place).min(distance(old.to, theirs.place)) < SAME_PLACE;
-        if !matches.iter().any(is_known) {
+    for NearestNeighbor { query, neighbor, .. } in pairs {
+        let is_too_close = |accepted: &Match| {
+            let source_distance = distance(accepted.source, query.position);
+            let target_distance = distance(accepted.target, neighbor.position);
+            source_distance.min(target_distance) < MIN_SEPARATION
+        };
+        if !matches.iter().any(is_too_close) {
             matches.push(Match {
-                from: ours.place,
-                to: theirs.place,
-                turn: divide(theirs.axis, ours.axis),
+                source: query.position,
+                target: neighbor.position,
+                rotation_scale: complex_divide(neighbor.orientation, query.orientation),
             });
         }
     }
     matches
 }
 
-/// The nearest of `others` and its ratio to the next, if it passes the test.
-fn nearest<'a>(feature: &Feature, others: &'a [Feature]) -> Option<(&'a Feature, f32)> {
-    let (mut best, mut least, mut next) = (None, u32::MAX, u32::MAX);
-    for other in others {
-        let apart = apart(&feature.descriptor, &other.descriptor);
-        if apart < least {
-            (best, least, next) = (Some(other), apart, least);
-        } else if apart < next {
-            next = apart;
+/// Returns the candidate with the nearest descriptor, or `None` if it fails the ratio test.
+fn nearest_neighbor<'a>(query: &'a Feature, candidates: &'a [Feature]) -> Option<NearestNeighbor<'a>> {
+    let mut nearest = None;
+    let mut nearest_distance = u32::MAX;
+    let mut second_distance = u32::MAX;
+    for candidate in candidates {
+        let distance = l1_distance(&query.descriptor, &candidate.descriptor);
+        if distance < nearest_distance {
+            second_distance = nearest_distance;
+            nearest_distance = distance;
+            nearest = Some(candidate);
+        } else if distance < second_distance {
+            second_distance = distance;
         }
     }
-    let ratio = least as f32 / next as f32;
-    best.filter(|_| ratio < RATIO).map(|best| (best, ratio))
+
+    let distance_ratio = nearest_distance as f32 / second_distance as f32;
+    (distance_ratio < MAX_DISTANCE_RATIO).then_some(NearestNeighbor {
+        query,
+        neighbor: nearest?,
+        distance_ratio,
+    })
 }
 
-/// The sum of absolute differences, for which every x86-64 and ARM processor has an instruction, unlike for counting
-/// bits. The compiler uses it only for this form, in pieces of 16 and not inlined; others take four times as long.
+/// Returns the sum of absolute differences between two descriptors.
+///
+/// Every x86-64 and ARM processor has a SIMD instruction for this, which is not true of the Hamming distance. The
+/// compiler only emits it for this exact form: chunks of 16 bytes, and not inlined. Other forms are four times slower.
 #[inline(never)]
-fn apart(ours: &[u8; 128], theirs: &[u8; 128]) -> u32 {
+fn l1_distance(a: &Descriptor, b: &Descriptor) -> u32 {
     let mut sum = 0_u32;
-    for (ours, theirs) in ours.as_chunks::<16>().0.iter().zip(theirs.as_chunks::<16>().0) {
-        let mut part = 0;
+    for (a, b) in a.as_chunks::<16>().0.iter().zip(b.as_chunks::<16>().0) {
+        let mut chunk_sum = 0;
         for i in 0..16 {
-            part += u32::from(ours[i].abs_diff(theirs[i]));
+            chunk_sum += u32::from(a[i].abs_diff(b[i]));
         }
-        sum = sum.wrapping_add(part);
+        sum = sum.wrapping_add(chunk_sum);
     }
     sum
 }

@@ -1,29 +1,43 @@
-//! A picture at any scale, after Williams, "Pyramidal parametrics" (1983).
+//! An image pyramid (mipmap) for resampling at any scale. See Williams, "Pyramidal parametrics" (1983).
 
 use std::iter::successors;
 
 use crate::affine::Affine;
 use crate::plane::Plane;
 
-/// A plane, halved again and again.
+/// A level is halved again only if both of its sides have at least this many pixels.
+const MIN_SIDE_TO_HALVE: usize = 8;
+
+/// A plane at successively halved resolutions.
 #[derive(Debug)]
-pub(crate) struct Pyramid(Vec<Plane>);
+pub(crate) struct Pyramid {
+    /// The levels, starting with the full resolution.
+    levels: Vec<Plane>,
+}
 
 impl Pyramid {
     pub(crate) fn new(plane: Plane) -> Self {
-        let halved = |plane: &Plane| {
-            (plane.width.min(plane.height) >= 8).then(|| plane.resized(plane.width / 2, plane.height / 2))
+        let halve = |level: &Plane| {
+            let is_large_enough = level.width.min(level.height) >= MIN_SIDE_TO_HALVE;
+            is_large_enough.then(|| level.resized(level.width / 2, level.height / 2))
         };
-        Self(successors(Some(plane), halved).collect())
+        Self {
+            levels: successors(Some(plane), halve).collect(),
+        }
     }
 
-    /// So many columns and rows of cells, which `map` puts on the picture.
-    pub(super) fn view(&self, map: Affine, [width, height]: [usize; 2]) -> Plane {
-        let level = &self.0[((map.scale().log2() + 0.5) as usize).min(self.0.len() - 1)];
-        let map = map.then(Affine::scaling([0, 1].map(|i| level.size()[i] / self.0[0].size()[i])));
+    /// Samples a plane of `width` x `height` pixels from the level that is closest in scale.
+    /// `output_to_image` maps its pixels to pixels of the full-resolution image.
+    pub(super) fn resample(&self, output_to_image: Affine, [width, height]: [usize; 2]) -> Plane {
+        let nearest_level = (output_to_image.scale().log2() + 0.5) as usize;
+        let level = &self.levels[nearest_level.min(self.levels.len() - 1)];
+        let image_to_level = Affine::scaling([0, 1].map(|axis| level.size()[axis] / self.levels[0].size()[axis]));
+        let output_to_level = output_to_image.then(image_to_level);
+
         let mut values = vec![0.0; width * height];
         for (y, row) in values.chunks_exact_mut(width).enumerate() {
-            level.sample_line(map.apply([0.5, y as f32 + 0.5]), [map.0[0], map.0[1]], row);
+            let start = output_to_level.apply([0.5, y as f32 + 0.5]);
+            level.sample_line(start, output_to_level.x_step(), row);
         }
         Plane { width, height, values }
     }

@@ -1,193 +1,257 @@
-//! Measures an overlap in small squares, in each of which brightness and contrast do not count.
+//! Divides an overlap into small square blocks, and computes statistics that compare the two images in each block.
+//!
+//! The comparison is invariant to local brightness and contrast: in each block, the means are subtracted and both
+//! images are scaled to the same contrast.
 
 use super::Overlap;
 use crate::affine::Point;
 use crate::plane::Plane;
 
-/// The side of a block.
-pub(super) const SIDE: usize = 12;
-const AREA: usize = SIDE * SIDE;
-/// The mean squared gradient at which a block counts half as one with details: above what JPEG does to flat places.
-const DETAIL: f32 = 3.0;
-/// Added to variances, so that the contrast of flat blocks is left alone.
-const FAINT: f32 = 4.0;
+/// The width and height of a block, in pixels.
+pub(super) const BLOCK_SIDE: usize = 12;
+const BLOCK_AREA: usize = BLOCK_SIDE * BLOCK_SIDE;
+/// The gradient energy at which a block counts as half textured. It exceeds that of JPEG artifacts in flat areas.
+const HALF_TEXTURE_ENERGY: f32 = 3.0;
+/// This is added to variances, so that contrast normalization does not amplify the noise in flat blocks.
+const VARIANCE_REGULARIZER: f32 = 4.0;
+/// The number of independent partial sums in [`mean_product`], which lets the compiler vectorize it.
+const LANES: usize = 8;
 
-/// The values of a block, row by row.
-pub(super) type Patch = [f32; AREA];
+/// One value for each pixel of a block, in row-major order.
+pub(super) type Patch = [f32; BLOCK_AREA];
 
-/// One square of both pictures. Sums are means over its pixels.
+/// Statistics of one block in both images. Per-image arrays are indexed like the planes of an [`Overlap`].
 pub(super) struct Block {
-    pub(super) corner: [usize; 2],
+    /// The top left pixel, in overlap coordinates.
+    pub(super) origin: [usize; 2],
+    /// The mean gray level of each image.
     pub(super) means: [f32; 2],
-    /// The squared gradient of each picture.
-    pub(super) energies: [f32; 2],
-    /// For x and y: twice the product of the pictures' gradients, and the sum of their squares.
-    agreement: [[f32; 2]; 2],
-    /// Products of the shared gradient: xx, xy, yy.
-    pub(super) tensor: [f32; 3],
-    /// The shared gradient times the difference of the pictures, coarser minus finer.
-    pub(super) pull: Point,
-    /// The squared difference.
-    pub(super) residual: f32,
-    /// The variance of the blur that the coarser picture has more than the finer, and the weight of that estimate.
-    pub(super) blur: (f32, f32),
+    /// The mean squared gradient magnitude of each image.
+    pub(super) gradient_energies: [f32; 2],
+    /// The correlation of the images' derivatives in x, and in y.
+    axis_correlations: [CorrelationTerms; 2],
+    /// The structure tensor `[xx, xy, yy]` of the average of both images.
+    pub(super) structure_tensor: [f32; 3],
+    /// The right-hand side of the Lucas-Kanade equations: the mean of the gradient times the residual. The residual is
+    /// image 0 minus image 1.
+    pub(super) gradient_times_residual: Point,
+    pub(super) mean_squared_residual: f32,
+    /// The estimated variance of the Gaussian blur that turns image 1 into image 0. Negative if image 0 is sharper.
+    pub(super) blur_variance: f32,
+    /// The reliability of `blur_variance`, as a relative weight.
+    pub(super) blur_weight: f32,
+}
+
+/// The terms of the correlation `2 mean(a b) / (mean(a²) + mean(b²))` between two signals `a` and `b`.
+#[derive(Clone, Copy)]
+struct CorrelationTerms {
+    /// The numerator.
+    cross_term: f32,
+    /// The denominator.
+    energy: f32,
 }
 
 impl Block {
-    pub(super) fn centre(&self) -> Point {
-        self.corner.map(|at| (at + SIDE / 2) as f32)
+    pub(super) fn center(&self) -> Point {
+        self.origin.map(|coordinate| (coordinate + BLOCK_SIDE / 2) as f32)
     }
 
-    /// From 0 if one of the pictures is flat here to 1 if both have details.
-    pub(super) fn detail(&self) -> f32 {
-        saturated(self.energies[0].min(self.energies[1]))
+    /// Returns a weight that ranges from 0 if either image is flat in this block to 1 if both are textured.
+    pub(super) fn texture(&self) -> f32 {
+        texture_weight(self.gradient_energies[0].min(self.gradient_energies[1]))
     }
 
-    /// Of the gradients, from -1 to 1.
+    /// Returns the correlation of the images' gradients, from -1 to 1.
     pub(super) fn correlation(&self) -> f32 {
-        let [x, y] = self.agreement;
-        (x[0] + y[0]) / (x[1] + y[1]).max(f32::EPSILON)
+        let [x, y] = self.axis_correlations;
+        (x.cross_term + y.cross_term) / (x.energy + y.energy).max(f32::EPSILON)
     }
 }
 
-fn saturated(energy: f32) -> f32 {
-    energy.powi(2) / (energy.powi(2) + DETAIL.powi(2))
+/// Maps a gradient energy smoothly to the range 0 (flat) to 1 (textured).
+fn texture_weight(energy: f32) -> f32 {
+    energy.powi(2) / (energy.powi(2) + HALF_TEXTURE_ENERGY.powi(2))
 }
 
-/// All blocks that lie inside the overlap.
+/// Computes the statistics of every block that lies entirely inside the overlap.
 pub(super) fn measure(overlap: &Overlap) -> Vec<Block> {
-    let starts = |side: usize| ((side.saturating_sub(SIDE) % SIDE + SIDE) / 2 % SIDE..side).step_by(SIDE);
-    let corners = starts(overlap.planes[0].height).flat_map(|y| starts(overlap.planes[0].width).map(move |x| [x, y]));
-    let is_inside = |&[x, y]: &[usize; 2]| {
-        [y, y + SIDE - 1]
-            .into_iter()
-            .all(|y| overlap.contains(x, y) && overlap.contains(x + SIDE - 1, y))
+    // The offset distributes the leftover pixels between both edges.
+    let block_starts = |length: usize| {
+        let leftover = length.saturating_sub(BLOCK_SIDE) % BLOCK_SIDE;
+        let offset = (leftover + BLOCK_SIDE) / 2 % BLOCK_SIDE;
+        (offset..length).step_by(BLOCK_SIDE)
     };
-    corners
-        .filter(is_inside)
-        .map(|corner| block(&overlap.planes, corner))
-        .collect()
-}
 
-/// The correlation of the details, along the axis where it is worse: lines of other words agree from top to bottom.
-pub(super) fn correlation(blocks: &[Block]) -> f32 {
-    let along = |axis: usize| {
-        // An axis without details says nothing against the other.
-        let (mut sum, mut weights) = (0.5, 0.5);
-        for block in blocks {
-            let [product, squares] = block.agreement[axis];
-            let weight = saturated(squares).min(block.detail());
-            sum += weight * product / squares.max(f32::EPSILON);
-            weights += weight;
+    let mut blocks = Vec::new();
+    for top in block_starts(overlap.planes[0].height) {
+        for left in block_starts(overlap.planes[0].width) {
+            if overlap.contains_rectangle([left, top], [left + BLOCK_SIDE - 1, top + BLOCK_SIDE - 1]) {
+                blocks.push(measure_block(&overlap.planes, [left, top]));
+            }
         }
-        sum / weights
+    }
+    blocks
+}
+
+/// Returns the texture-weighted mean correlation of the images' derivatives, along the axis where it is lower.
+/// Both axes must match because, for example, two different lines of text correlate well vertically.
+pub(super) fn gradient_correlation(blocks: &[Block]) -> f32 {
+    let along_axis = |axis: usize| {
+        // Start with half a block of perfect correlation, so that an axis without any texture does not lower the
+        // result.
+        let mut weighted_sum = 0.5;
+        let mut total_weight = 0.5;
+        for block in blocks {
+            let CorrelationTerms { cross_term, energy } = block.axis_correlations[axis];
+            let weight = texture_weight(energy).min(block.texture());
+            weighted_sum += weight * cross_term / energy.max(f32::EPSILON);
+            total_weight += weight;
+        }
+        weighted_sum / total_weight
     };
-    along(0).min(along(1))
+    along_axis(0).min(along_axis(1))
 }
 
-/// How many blocks have details in both pictures.
-pub(super) fn details(blocks: &[Block]) -> f32 {
-    blocks.iter().map(Block::detail).sum()
+/// Returns the number of blocks that are textured in both images. Weakly textured blocks count partially.
+pub(super) fn textured_count(blocks: &[Block]) -> f32 {
+    blocks.iter().map(Block::texture).sum()
 }
 
+/// Copies the block with the given top left pixel out of a plane.
 #[inline]
-pub(super) fn patch(plane: &Plane, [x, y]: [usize; 2]) -> Patch {
-    let mut patch = [0.0; AREA];
-    for (row, values) in patch.as_chunks_mut::<SIDE>().0.iter_mut().enumerate() {
-        values.copy_from_slice(&plane.values[(y + row) * plane.width + x..][..SIDE]);
+pub(super) fn extract_patch(plane: &Plane, [left, top]: [usize; 2]) -> Patch {
+    let mut patch = [0.0; BLOCK_AREA];
+    for (y, row) in patch.as_chunks_mut::<BLOCK_SIDE>().0.iter_mut().enumerate() {
+        row.copy_from_slice(&plane.values[(top + y) * plane.width + left..][..BLOCK_SIDE]);
     }
     patch
 }
 
-/// The mean of the products; in lanes, so that the compiler takes several at once.
+/// Returns the mean of the elementwise product of two patches.
 #[inline]
-pub(super) fn dot(a: &Patch, b: &Patch) -> f32 {
-    let mut sums = [0.0; 8];
-    for (a, b) in a.as_chunks::<8>().0.iter().zip(b.as_chunks::<8>().0) {
-        (0..8).for_each(|i| sums[i] += a[i] * b[i]);
+pub(super) fn mean_product(a: &Patch, b: &Patch) -> f32 {
+    let mut sums = [0.0; LANES];
+    for (a, b) in a.as_chunks::<LANES>().0.iter().zip(b.as_chunks::<LANES>().0) {
+        for lane in 0..LANES {
+            sums[lane] += a[lane] * b[lane];
+        }
     }
-    sums.iter().sum::<f32>() / AREA as f32
+    sums.iter().sum::<f32>() / BLOCK_AREA as f32
 }
 
 #[inline]
-pub(super) fn mix(a: &Patch, of_a: f32, b: &Patch, of_b: f32) -> Patch {
-    let mut mixed = *a;
-    mixed.iter_mut().zip(b).for_each(|(a, b)| *a = of_a * *a + of_b * b);
-    mixed
+pub(super) fn mean_square(patch: &Patch) -> f32 {
+    mean_product(patch, patch)
 }
 
 fn mean(patch: &Patch) -> f32 {
-    dot(patch, &[1.0; AREA])
+    mean_product(patch, &[1.0; BLOCK_AREA])
 }
 
-/// One picture's values without their mean, their gradient and their Laplacian.
-struct Side {
-    mean: f32,
-    values: Patch,
-    gradient: [Patch; 2],
-    curvature: Patch,
-}
-
-fn side(plane: &Plane, [x, y]: [usize; 2]) -> Side {
-    let mut side = Side {
-        mean: 0.0,
-        values: [0.0; AREA],
-        gradient: [[0.0; AREA]; 2],
-        curvature: [0.0; AREA],
-    };
-    for row in 0..SIDE {
-        let line = |dy: usize| &plane.values[(y + row + dy - 1) * plane.width + x - 1..][..SIDE + 2];
-        let (above, here, below) = (line(0), line(1), line(2));
-        for (column, i) in (row * SIDE..(row + 1) * SIDE).enumerate() {
-            let (left, right, above, below) = (here[column], here[column + 2], above[column + 1], below[column + 1]);
-            side.values[i] = here[column + 1];
-            side.gradient[0][i] = (right - left) / 2.0;
-            side.gradient[1][i] = (below - above) / 2.0;
-            side.curvature[i] = left + right + above + below - 4.0 * here[column + 1];
-        }
+/// Returns `a * a_weight + b * b_weight`, elementwise.
+#[inline]
+pub(super) fn weighted_sum(a: &Patch, a_weight: f32, b: &Patch, b_weight: f32) -> Patch {
+    let mut sum = *a;
+    for (value, b_value) in sum.iter_mut().zip(b) {
+        *value = a_weight * *value + b_weight * b_value;
     }
-    side.mean = mean(&side.values);
-    side.values.iter_mut().for_each(|value| *value -= side.mean);
-    side
+    sum
 }
 
-fn block(planes: &[Plane; 2], corner: [usize; 2]) -> Block {
-    let (a, b) = (side(&planes[0], corner), side(&planes[1], corner));
-    // Both are brought to the contrast that lies between theirs.
-    let gain = ((dot(&b.values, &b.values) + FAINT) / (dot(&a.values, &a.values) + FAINT))
-        .sqrt()
-        .sqrt();
-    let shared = |a, b| mix(a, gain / 2.0, b, 0.5 / gain);
-    let (difference, values) = (
-        mix(&a.values, gain, &b.values, -1.0 / gain),
-        shared(&a.values, &b.values),
-    );
-    let (gx, gy) = (
-        shared(&a.gradient[0], &b.gradient[0]),
-        shared(&a.gradient[1], &b.gradient[1]),
-    );
-    let (mean_x, mean_y) = (mean(&gx), mean(&gy));
-    let squares = [&a, &b].map(|side| side.gradient.each_ref().map(|gradient| dot(gradient, gradient)));
-    let agreement = [0, 1].map(|axis| {
-        let both = squares[0][axis] * gain.powi(2) + squares[1][axis] / gain.powi(2);
-        [2.0 * dot(&a.gradient[axis], &b.gradient[axis]), both]
+/// The pixels of one block in one image, with their derivatives.
+struct BlockPixels {
+    mean: f32,
+    /// The gray levels minus their mean.
+    centered: Patch,
+    /// The derivatives in x and y.
+    gradient: [Patch; 2],
+    laplacian: Patch,
+}
+
+impl BlockPixels {
+    /// Reads the block with the given top left pixel. The block must not touch the edge of the plane.
+    fn new(plane: &Plane, [left, top]: [usize; 2]) -> Self {
+        let mut pixels = Self {
+            mean: 0.0,
+            centered: [0.0; BLOCK_AREA],
+            gradient: [[0.0; BLOCK_AREA]; 2],
+            laplacian: [0.0; BLOCK_AREA],
+        };
+
+        let padded_row = |y: usize| &plane.values[y * plane.width + left - 1..][..BLOCK_SIDE + 2];
+        for y in 0..BLOCK_SIDE {
+            let previous_row = padded_row(top + y - 1);
+            let row = padded_row(top + y);
+            let next_row = padded_row(top + y + 1);
+            for x in 0..BLOCK_SIDE {
+                let center = row[x + 1];
+                let west = row[x];
+                let east = row[x + 2];
+                let north = previous_row[x + 1];
+                let south = next_row[x + 1];
+
+                let index = y * BLOCK_SIDE + x;
+                pixels.centered[index] = center;
+                pixels.gradient[0][index] = (east - west) / 2.0;
+                pixels.gradient[1][index] = (south - north) / 2.0;
+                pixels.laplacian[index] = west + east + north + south - 4.0 * center;
+            }
+        }
+
+        pixels.mean = mean(&pixels.centered);
+        for value in &mut pixels.centered {
+            *value -= pixels.mean;
+        }
+        pixels
+    }
+}
+
+fn measure_block(planes: &[Plane; 2], origin: [usize; 2]) -> Block {
+    let a = BlockPixels::new(&planes[0], origin);
+    let b = BlockPixels::new(&planes[1], origin);
+
+    // Multiplying `a` by the gain and dividing `b` by it brings both to the geometric mean of their contrasts.
+    let variance_ratio =
+        (mean_square(&b.centered) + VARIANCE_REGULARIZER) / (mean_square(&a.centered) + VARIANCE_REGULARIZER);
+    let gain = variance_ratio.sqrt().sqrt();
+    let average = |a, b| weighted_sum(a, gain / 2.0, b, 0.5 / gain);
+    let residual = weighted_sum(&a.centered, gain, &b.centered, -1.0 / gain);
+
+    let gx = average(&a.gradient[0], &b.gradient[0]);
+    let gy = average(&a.gradient[1], &b.gradient[1]);
+    let mean_gx = mean(&gx);
+    let mean_gy = mean(&gy);
+    let structure_tensor = [
+        mean_square(&gx) - mean_gx * mean_gx,
+        mean_product(&gx, &gy) - mean_gx * mean_gy,
+        mean_square(&gy) - mean_gy * mean_gy,
+    ];
+
+    let a_energies = a.gradient.each_ref().map(mean_square);
+    let b_energies = b.gradient.each_ref().map(mean_square);
+    let axis_correlations = [0, 1].map(|axis| CorrelationTerms {
+        cross_term: 2.0 * mean_product(&a.gradient[axis], &b.gradient[axis]),
+        energy: a_energies[axis] * gain.powi(2) + b_energies[axis] / gain.powi(2),
     });
-    // A blur of variance v adds v / 2 Laplacians; what of that looks like brightness or contrast was taken away.
-    let curvature = shared(&a.curvature, &b.curvature);
-    let like_contrast = dot(&curvature, &values).powi(2) / (dot(&values, &values) + FAINT);
-    let own = (dot(&curvature, &curvature) - mean(&curvature).powi(2) - like_contrast).max(f32::EPSILON);
+
+    // To first order, a Gaussian blur of variance v adds v / 2 times the Laplacian, so v follows from regressing the
+    // residual on the Laplacian. The normalization above has removed the components of the Laplacian that look like a
+    // change of brightness or contrast, so they are left out of its energy.
+    let centered = average(&a.centered, &b.centered);
+    let laplacian = average(&a.laplacian, &b.laplacian);
+    let brightness_energy = mean(&laplacian).powi(2);
+    let contrast_energy = mean_product(&laplacian, &centered).powi(2) / (mean_square(&centered) + VARIANCE_REGULARIZER);
+    let laplacian_energy = (mean_square(&laplacian) - brightness_energy - contrast_energy).max(f32::EPSILON);
+
     Block {
-        corner,
+        origin,
         means: [a.mean, b.mean],
-        energies: squares.map(|[x, y]| x + y),
-        agreement,
-        tensor: [
-            dot(&gx, &gx) - mean_x * mean_x,
-            dot(&gx, &gy) - mean_x * mean_y,
-            dot(&gy, &gy) - mean_y * mean_y,
-        ],
-        pull: [dot(&gx, &difference), dot(&gy, &difference)],
-        residual: dot(&difference, &difference),
-        blur: (2.0 * dot(&curvature, &difference) / own, own.sqrt()),
+        gradient_energies: [a_energies, b_energies].map(|[x, y]| x + y),
+        axis_correlations,
+        structure_tensor,
+        gradient_times_residual: [mean_product(&gx, &residual), mean_product(&gy, &residual)],
+        mean_squared_residual: mean_square(&residual),
+        blur_variance: 2.0 * mean_product(&laplacian, &residual) / laplacian_energy,
+        blur_weight: laplacian_energy.sqrt(),
     }
 }

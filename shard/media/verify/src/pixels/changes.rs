@@ -1,120 +1,151 @@
-//! Finds the regions in which two pictures differ by more than compression and resampling explain.
+//! Finds the regions in which two images differ by more than compression and resampling can explain.
 
 use std::ops::Range;
 
 use super::Overlap;
-use super::blocks::{Block, dot, mix, patch};
-use super::colour::STEP;
+use super::blocks::{Block, extract_patch, mean_square, weighted_sum};
+use super::color::CHROMA_CELL_SIDE;
 use super::region::Region;
-use crate::least_squares::median;
-use crate::plane::Plane;
+use crate::plane::{Plane, neighborhood};
+use crate::statistics::median;
 
-/// The difference in levels that any copy may have.
-const BASE: f32 = 6.0;
-/// More is allowed: so many times the noise,
-const PER_NOISE: f32 = 3.5;
-/// and this share of the edges that both have, with a share more for each level of noise.
-const PER_EDGE: (f32, f32) = (0.35, 0.12);
-/// The mean squared gradient of a block that is neither blank nor has edges, and a level that it stays below.
-const SHADED: Range<f32> = 0.2..25.0;
-const WHITE: f32 = 245.0;
-/// With fewer such blocks than this share, they may be just what has changed.
-const ENOUGH_SHADED: f32 = 0.1;
-/// Changed pixels are gathered in cells of this side. Cells that touch are a region, which joins letters to words.
-const CELL: usize = 6;
-/// A region counts if its pixels together pass their tolerance by so many levels, and more for each level of noise.
-const LEAST_WEIGHT: (f32, f32) = (25.0, 25.0);
-/// So many times that in a turned picture, whose edges may have become stairs.
-const IF_TURNED: f32 = 4.0;
+/// The difference, in gray levels, that is tolerated at every pixel.
+const BASE_TOLERANCE: f32 = 6.0;
+/// The additional tolerance per gray level of noise.
+const TOLERANCE_PER_NOISE: f32 = 3.5;
+/// The additional tolerance on an edge that both images have, as a fraction of the edge's strength.
+const EDGE_TOLERANCE: f32 = 0.35;
+/// The increase of [`EDGE_TOLERANCE`] per gray level of noise.
+const EDGE_TOLERANCE_PER_NOISE: f32 = 0.12;
+/// The gradient energy of a smooth block, which is neither a solid color nor crossed by edges.
+const SMOOTH_ENERGY_RANGE: Range<f32> = 0.2..25.0;
+/// Blocks with at least this mean gray level are treated as white background, and never as smooth.
+const WHITE_LEVEL: f32 = 245.0;
+/// Smooth blocks are only used to estimate noise if they exceed this fraction of all blocks. If there are fewer, they
+/// may be exactly the blocks that were edited.
+const MIN_SMOOTH_FRACTION: f32 = 0.1;
+/// Changed pixels are grouped in square cells with this side. Adjacent cells form a region, which joins letters into
+/// words.
+const CELL_SIDE: usize = 6;
+/// A region is significant if the excess differences of its pixels add up to this many gray levels.
+const MIN_REGION_EXCESS: f32 = 25.0;
+/// The increase of [`MIN_REGION_EXCESS`] per gray level of noise.
+const REGION_EXCESS_PER_NOISE: f32 = 25.0;
+/// The required excess is multiplied by this factor for a rotation that is not axis-aligned, which can make edges
+/// jagged.
+const ROTATION_EXCESS_FACTOR: f32 = 4.0;
 
-/// The usual difference in levels, in the flatter half of the blocks: other content and other places show at edges,
-/// compression everywhere.
-pub(super) fn noise(overlap: &Overlap, blocks: &[Block]) -> f32 {
-    let energy = |block: &Block| block.energies[0].max(block.energies[1]);
-    let difference = |block: &Block| {
-        let [ours, theirs] = &overlap.planes;
-        let difference = mix(&patch(ours, block.corner), 1.0, &patch(theirs, block.corner), -1.0);
-        dot(&difference, &difference).sqrt()
+/// A pixel at which the images differ by more than the tolerance.
+#[derive(Clone)]
+struct ChangedPixel {
+    position: [usize; 2],
+    /// The absolute difference minus the tolerance, in gray levels.
+    excess: f32,
+}
+
+/// Estimates the compression noise in gray levels, as the median RMS difference of the flatter half of the blocks.
+/// Misalignment and different content mostly show at edges, while compression affects flat blocks too.
+pub(super) fn estimate_noise(overlap: &Overlap, blocks: &[Block]) -> f32 {
+    let energy = |block: &Block| block.gradient_energies[0].max(block.gradient_energies[1]);
+    let rms_difference = |block: &Block| {
+        let a = extract_patch(&overlap.planes[0], block.origin);
+        let b = extract_patch(&overlap.planes[1], block.origin);
+        mean_square(&weighted_sum(&a, 1.0, &b, -1.0)).sqrt()
     };
-    // Compression leaves a white ground as it is, but not the thing on it.
-    let is_shaded = |block: &&Block| SHADED.contains(&energy(block)) && block.means.iter().all(|mean| *mean < WHITE);
-    let shaded: Vec<f32> = blocks.iter().filter(is_shaded).map(difference).collect();
-    let in_shades = if shaded.len() as f32 > ENOUGH_SHADED * blocks.len() as f32 {
-        median(shaded.into_iter())
+
+    let median_energy = median(blocks.iter().map(energy));
+    let flat_blocks = blocks.iter().filter(|block| energy(block) <= median_energy);
+    let flat_noise = median(flat_blocks.map(rms_difference));
+
+    // Compression leaves a white background unchanged. To see the noise on the object in front of it, the smooth blocks
+    // are measured separately.
+    let is_smooth = |block: &&Block| {
+        SMOOTH_ENERGY_RANGE.contains(&energy(block)) && block.means.iter().all(|&mean| mean < WHITE_LEVEL)
+    };
+    let smooth_differences: Vec<f32> = blocks.iter().filter(is_smooth).map(rms_difference).collect();
+    let smooth_noise = if smooth_differences.len() as f32 > MIN_SMOOTH_FRACTION * blocks.len() as f32 {
+        median(smooth_differences.into_iter())
     } else {
         0.0
     };
-    let usual = median(blocks.iter().map(energy));
-    median(blocks.iter().filter(|block| energy(block) <= usual).map(difference)).max(in_shades)
+
+    flat_noise.max(smooth_noise)
 }
 
-/// `leeway` is what else is allowed, on the coarse grid of the colours.
-pub(super) fn regions(overlap: &Overlap, noise: f32, leeway: &Plane) -> Vec<Region> {
-    let [ours, theirs] = &overlap.planes;
-    let columns = ours.width.div_ceil(CELL);
-    let mut cells = vec![Vec::new(); columns * ours.height.div_ceil(CELL)];
-    let (base, per_edge) = (BASE + PER_NOISE * noise, PER_EDGE.0 + PER_EDGE.1 * noise);
-    for (y, span) in overlap.spans.iter().enumerate() {
-        let differences = ours.row(y)[span.clone()]
-            .iter()
-            .zip(&theirs.row(y)[span.clone()])
-            .map(|(a, b)| (a - b).abs());
-        for (x, difference) in span
-            .clone()
-            .zip(differences)
-            .filter(|(_, difference)| *difference > base)
-        {
-            let excess =
-                difference - base - leeway.at(x / STEP, y / STEP) - per_edge * edge(ours, x, y).min(edge(theirs, x, y));
+/// Returns the significant regions of changed pixels.
+///
+/// `noise` is in gray levels. `extra_tolerance` holds an additional tolerance, also in gray levels, for each cell of
+/// the chroma grid.
+pub(super) fn find_changed_regions(overlap: &Overlap, noise: f32, extra_tolerance: &Plane) -> Vec<Region> {
+    let [a, b] = &overlap.planes;
+    let base_tolerance = BASE_TOLERANCE + TOLERANCE_PER_NOISE * noise;
+    let edge_tolerance = EDGE_TOLERANCE + EDGE_TOLERANCE_PER_NOISE * noise;
+
+    let columns = a.width.div_ceil(CELL_SIDE);
+    let mut cells = vec![Vec::new(); columns * a.height.div_ceil(CELL_SIDE)];
+    for (y, span) in overlap.row_spans.iter().enumerate() {
+        let levels = a.row(y)[span.clone()].iter().zip(&b.row(y)[span.clone()]);
+        for (x, (a_level, b_level)) in span.clone().zip(levels) {
+            let difference = (a_level - b_level).abs();
+            if difference <= base_tolerance {
+                continue;
+            }
+
+            let cell_tolerance = extra_tolerance.at(x / CHROMA_CELL_SIDE, y / CHROMA_CELL_SIDE);
+            let shared_edge = edge_strength(a, x, y).min(edge_strength(b, x, y));
+            let excess = difference - base_tolerance - cell_tolerance - edge_tolerance * shared_edge;
             if excess > 0.0 {
-                cells[y / CELL * columns + x / CELL].push(([x, y], excess));
+                let position = [x, y];
+                cells[y / CELL_SIDE * columns + x / CELL_SIDE].push(ChangedPixel { position, excess });
             }
         }
     }
-    let least = (LEAST_WEIGHT.0 + LEAST_WEIGHT.1 * noise) * if overlap.map().is_upright() { 1.0 } else { IF_TURNED };
-    let regions = (0..cells.len()).map(|start| gather(&mut cells, columns, start, least));
-    regions.filter(|region| region.weight >= 1.0).collect()
+
+    let mut min_excess = MIN_REGION_EXCESS + REGION_EXCESS_PER_NOISE * noise;
+    if !overlap.transform().is_axis_aligned() {
+        min_excess *= ROTATION_EXCESS_FACTOR;
+    }
+
+    let mut regions = Vec::new();
+    for start in 0..cells.len() {
+        if cells[start].is_empty() {
+            continue;
+        }
+        let region = take_connected_region(&mut cells, columns, start, min_excess);
+        if region.significance >= 1.0 {
+            regions.push(region);
+        }
+    }
+    regions
 }
 
-/// How much a small shift or blur changes this pixel.
-fn edge(plane: &Plane, x: usize, y: usize) -> f32 {
-    let around = [
+/// Returns half the sum of a pixel's absolute differences from its four neighbors. This indicates how much a small
+/// shift or blur would change the pixel.
+fn edge_strength(plane: &Plane, x: usize, y: usize) -> f32 {
+    let center = plane.at(x, y);
+    let neighbors = [
         plane.at(x - 1, y),
         plane.at(x + 1, y),
         plane.at(x, y - 1),
         plane.at(x, y + 1),
     ];
-    around.iter().map(|level| (level - plane.at(x, y)).abs()).sum::<f32>() / 2.0
+    neighbors.iter().map(|level| (level - center).abs()).sum::<f32>() / 2.0
 }
 
-/// Empties the cell `start` and all that hang together with it.
-fn gather(cells: &mut [Vec<([usize; 2], f32)>], columns: usize, start: usize, least: f32) -> Region {
-    let mut region = Region {
-        pixels: Vec::new(),
-        bounds: [[usize::MAX; 2], [0; 2]],
-        weight: 0.0,
-    };
-    let mut open = if cells[start].is_empty() {
-        Vec::new()
-    } else {
-        vec![start]
-    };
-    while let Some(cell) = open.pop() {
+/// Flood-fills the 8-connected, non-empty cells from the cell `start`, and moves their pixels into a new region.
+fn take_connected_region(cells: &mut [Vec<ChangedPixel>], columns: usize, start: usize, min_excess: f32) -> Region {
+    let rows = cells.len() / columns;
+    let mut region = Region::new();
+    let mut stack = vec![start];
+    while let Some(cell) = stack.pop() {
         if cells[cell].is_empty() {
             continue;
         }
-        for (pixel, excess) in std::mem::take(&mut cells[cell]) {
-            let [low, high] = region.bounds;
-            region.bounds = [
-                [0, 1].map(|i| low[i].min(pixel[i])),
-                [0, 1].map(|i| high[i].max(pixel[i])),
-            ];
-            region.weight += excess / least;
-            region.pixels.push(pixel);
+        for pixel in std::mem::take(&mut cells[cell]) {
+            region.add_pixel(pixel.position, pixel.excess / min_excess);
         }
-        let near = |at: usize, count: usize| at.saturating_sub(1)..(at + 2).min(count);
-        for row in near(cell / columns, cells.len() / columns) {
-            open.extend(near(cell % columns, columns).map(|column| row * columns + column));
+        for row in neighborhood(cell / columns, rows) {
+            stack.extend(neighborhood(cell % columns, columns).map(|column| row * columns + column));
         }
     }
     region

@@ -1,71 +1,90 @@
-//! How far the blocks of two pictures are shifted against each other: Lucas and Kanade, "An iterative image
-//! registration technique with an application to stereo vision" (1981). What all blocks share corrects the map; what
-//! is left is parallax, or something that moved.
+//! Estimates the optical flow between two aligned images, per block. See Lucas and Kanade, "An iterative image
+//! registration technique with an application to stereo vision" (1981).
+//!
+//! The affine part of the flow is alignment error, and is used to correct the transform. Any other flow is caused by
+//! parallax or a moving object, and shows that the images are different shots.
 
-use super::blocks::Block;
-use crate::affine::{Affine, Point};
+use super::blocks::{Block, textured_count};
+use crate::affine::{Affine, Point, dot};
 use crate::least_squares::LeastSquares;
 
-/// Rounds in which blocks that disagree with the rest lose weight.
-const ROUNDS: usize = 3;
-/// The squared difference in levels that even good blocks have.
-const NOISE: f32 = 2.0;
-/// Keeps the correction at 0 in directions about which the blocks say nothing.
-const INERTIA: f32 = 0.5;
-/// A block has moved if it is shifted by more than so many pixels, and as many again for each two of blur...
-const SHIFTED: f32 = 0.3;
-/// ...and if the shift explains this share of its difference, which noise does not.
-const EXPLAINED: f32 = 0.45;
+/// The number of iterations of reweighted least squares, which reduce the influence of outlier blocks.
+const REWEIGHTING_ITERATIONS: usize = 3;
+/// The mean squared residual that even a perfectly matching block is assumed to have, in squared gray levels.
+const RESIDUAL_FLOOR: f32 = 2.0;
+/// The ridge penalty, which keeps the correction at 0 in directions that the blocks do not constrain.
+const RIDGE: f32 = 0.5;
+/// The lower bound on the eigenvalues of a structure tensor, which avoids a division by 0 in flat blocks.
+const MIN_EIGENVALUE: f32 = 0.01;
+/// The flow, in pixels, above which a block of a sharp image has moved.
+const MOTION_THRESHOLD: f32 = 0.3;
+/// A block has only moved if the flow explains more than this fraction of its residual, which is not the case for
+/// noise.
+const MIN_EXPLAINED_FRACTION: f32 = 0.45;
 
-/// A direction in which a block's gradients are independent: its unit vector, their mean square, and the shift.
-fn shifts(block: &Block) -> [(Point, f32, f32); 2] {
-    let [xx, xy, yy] = block.tensor;
-    let (middle, spread) = ((xx + yy) / 2.0, (((xx - yy) / 2.0).powi(2) + xy * xy).sqrt());
-    let cosine = ((xx - yy) / 2.0 / spread.max(f32::EPSILON)).clamp(-1.0, 1.0);
-    let (x, y) = (
-        ((1.0 + cosine) / 2.0).sqrt(),
-        ((1.0 - cosine) / 2.0).sqrt().copysign(xy),
-    );
-    [([x, y], middle + spread), ([-y, x], middle - spread)].map(|(direction, energy)| {
-        let energy = energy.max(0.01);
-        (
-            direction,
-            energy,
-            (direction[0] * block.pull[0] + direction[1] * block.pull[1]) / energy,
-        )
-    })
+/// A block's flow along one eigenvector of its structure tensor.
+struct FlowComponent {
+    /// The eigenvector, with unit length.
+    direction: Point,
+    /// The gradient energy along `direction`. The higher it is, the more reliable the displacement.
+    eigenvalue: f32,
+    /// The displacement along `direction`, in pixels.
+    displacement: f32,
 }
 
-/// The map from a grid of this size to the places where the finer picture should be sampled instead.
-pub(super) fn correction(blocks: &[Block], [width, height]: Point) -> Affine {
-    let mut terms = [0.0; 6];
-    for round in 0..ROUNDS {
-        let mut fit = LeastSquares::new([INERTIA; 6]);
+/// Solves a block's Lucas-Kanade equations in the eigenbasis of its structure tensor, where they are independent.
+fn flow_components(block: &Block) -> [FlowComponent; 2] {
+    let [xx, xy, yy] = block.structure_tensor;
+    let mean_eigenvalue = (xx + yy) / 2.0;
+    let half_gap = (((xx - yy) / 2.0).powi(2) + xy * xy).sqrt();
+
+    // The half-angle formulas give the direction of the first eigenvector.
+    let cos_double_angle = ((xx - yy) / 2.0 / half_gap.max(f32::EPSILON)).clamp(-1.0, 1.0);
+    let cos = ((1.0 + cos_double_angle) / 2.0).sqrt();
+    let sin = ((1.0 - cos_double_angle) / 2.0).sqrt().copysign(xy);
+
+    let component = |direction: Point, eigenvalue: f32| {
+        let eigenvalue = eigenvalue.max(MIN_EIGENVALUE);
+        FlowComponent {
+            direction,
+            eigenvalue,
+            displacement: dot(direction, block.gradient_times_residual) / eigenvalue,
+        }
+    };
+    [
+        component([cos, sin], mean_eigenvalue + half_gap),
+        component([-sin, cos], mean_eigenvalue - half_gap),
+    ]
+}
+
+/// Fits an affine transform to the flow of all blocks. It maps each pixel of an overlap of the given size to the
+/// position at which the higher-resolution image should be sampled instead.
+pub(super) fn estimate_correction(blocks: &[Block], [width, height]: Point) -> Affine {
+    // The parameters describe the flow as an affine function of the position, normalized to the range -0.5 to 0.5.
+    let mut parameters = [0.0; 6];
+    for iteration in 0..REWEIGHTING_ITERATIONS {
+        let mut system = LeastSquares::new([RIDGE; 6]);
         for block in blocks.iter().filter(|block| block.correlation() > 0.0) {
-            let [x, y] = [block.centre()[0] / width - 0.5, block.centre()[1] / height - 0.5];
-            for ([u, v], energy, shift) in shifts(block) {
-                let factors = [u * x, v * x, u * y, v * y, u, v];
-                let miss = shift
-                    - factors
-                        .iter()
-                        .zip(terms)
-                        .map(|(factor, term)| factor * term)
-                        .sum::<f32>();
-                let doubt = if round == 0 {
-                    1.0
-                } else {
-                    1.0 + (miss / SHIFTED).powi(2)
-                };
-                fit.add(
-                    factors,
-                    shift,
-                    block.correlation().powi(2) * energy / (block.residual + NOISE) / doubt,
-                );
+            let x = block.center()[0] / width - 0.5;
+            let y = block.center()[1] / height - 0.5;
+            for flow in flow_components(block) {
+                let [u, v] = flow.direction;
+                let coefficients = [u * x, v * x, u * y, v * y, u, v];
+                let mut weight =
+                    block.correlation().powi(2) * flow.eigenvalue / (block.mean_squared_residual + RESIDUAL_FLOOR);
+                if iteration > 0 {
+                    // Apply the Cauchy weight function to the error of the previous fit.
+                    let predicted: f32 = coefficients.iter().zip(parameters).map(|(c, p)| c * p).sum();
+                    weight /= 1.0 + ((flow.displacement - predicted) / MOTION_THRESHOLD).powi(2);
+                }
+                system.add_equation(coefficients, flow.displacement, weight);
             }
         }
-        terms = fit.solve();
+        parameters = system.solve();
     }
-    let [a, b, c, d, e, f] = terms;
+
+    // Convert to pixel coordinates, and add the identity.
+    let [a, b, c, d, e, f] = parameters;
     Affine([
         1.0 + a / width,
         b / width,
@@ -76,15 +95,21 @@ pub(super) fn correction(blocks: &[Block], [width, height]: Point) -> Affine {
     ])
 }
 
-/// The share of the blocks with details that have moved, in pictures blurred by `blur` pixels.
-pub(super) fn moved(blocks: &[Block], blur: f32) -> f32 {
+/// Returns the fraction of the textured blocks that have moved. `blur_sigma` is the blur, in pixels, that was applied
+/// to equalize the images. It makes the flow less accurate, and therefore raises the threshold.
+pub(super) fn moved_fraction(blocks: &[Block], blur_sigma: f32) -> f32 {
+    let threshold = MOTION_THRESHOLD * (1.0 + blur_sigma / 2.0);
     let has_moved = |block: &&Block| {
-        let explained: f32 = shifts(block)
+        let explained_residual: f32 = flow_components(block)
             .iter()
-            .map(|(_, energy, shift)| energy * shift * shift)
+            .map(|flow| flow.eigenvalue * flow.displacement * flow.displacement)
             .sum();
-        let least = (SHIFTED * (1.0 + blur / 2.0)).powi(2) * (block.tensor[0] + block.tensor[2]);
-        explained > least.max(EXPLAINED * (block.residual + NOISE))
+        let [xx, _, yy] = block.structure_tensor;
+        let residual_at_threshold = threshold.powi(2) * (xx + yy);
+        let min_explained = MIN_EXPLAINED_FRACTION * (block.mean_squared_residual + RESIDUAL_FLOOR);
+        explained_residual > residual_at_threshold.max(min_explained)
     };
-    blocks.iter().filter(has_moved).map(Block::detail).sum::<f32>() / super::blocks::details(blocks).max(1.0)
+
+    let moved_count: f32 = blocks.iter().filter(has_moved).map(Block::texture).sum();
+    moved_count / textured_count(blocks).max(1.0)
 }

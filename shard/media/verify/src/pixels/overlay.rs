@@ -1,139 +1,182 @@
-//! Tells a caption or a watermark from other content.
+//! Decides whether the changed regions are an overlay, such as a caption or a watermark, or different content.
 //!
-//! What is laid over a picture has an outline that only this picture has. Other words have outlines in both pictures,
-//! and so has a thing that moved; a thing in another colour has one that they share.
+//! The decision rests on the outline of each region. An edge is *exclusive* to an image if the other image lacks it.
+//! The outline of an overlay is exclusive to the image that has the overlay. Replaced text or a moved object has
+//! exclusive edges in both images, and a recolored object has an outline that both images share.
 
 use super::Overlap;
 use super::region::Region;
-use crate::affine::distance;
-use crate::least_squares::quantile;
+use crate::affine::{dot, norm};
+use crate::statistics::quantile;
 
-/// An edge is one picture's own if the other has less than this share of it.
-const OWN_EDGE: f32 = 0.5;
-/// Of an overlay's outline, at least this share is its picture's own, and at most this share the other's.
-const OUTLINE: (f32, f32) = (0.55, 0.2);
-/// Of a plate's outline less is its own: where the picture has the plate's level, the region ends at a hidden edge.
-const PLATE_OUTLINE: f32 = 0.4;
-/// The most of a picture that overlays cover.
-const MOST_COVERED: f32 = 0.3;
-/// The share of an overlay under which the other picture may have legible edges.
-const MOST_HIDDEN: f32 = 0.02;
-/// An edge is legible if it is steeper than this share of those within so many pixels...
-const STANDS_OUT: f32 = 0.95;
-const SURROUNDINGS: usize = 12;
-/// ...by the first of these gradients, or if it is steeper than the second.
-const LEGIBLE: (f32, f32) = (4.0, 35.0);
-/// On a page, a region narrower than this share of it is one word, too small to tell an added from a changed one.
-const WORD: f32 = 0.15;
-/// A gradient below this, in levels a pixel, is a plain ground.
-const PLAIN: f32 = 1.0;
+/// An edge is exclusive to an image if its strength in the other image is below this fraction.
+const EXCLUSIVE_EDGE_RATIO: f32 = 0.5;
+/// More than this fraction of an overlay's outline must be exclusive to the image that has the overlay.
+const MIN_OUTLINE_FRACTION: f32 = 0.55;
+/// At most this fraction of an overlay's outline may be exclusive to the other image.
+const MAX_OPPOSING_OUTLINE_FRACTION: f32 = 0.2;
+/// The value of [`MIN_OUTLINE_FRACTION`] for a banner. It is lower because the region has gaps wherever the image
+/// matches the banner's gray level, and the outline of these gaps follows edges that the banner covers.
+const MIN_BANNER_OUTLINE_FRACTION: f32 = 0.4;
+/// The maximum fraction of the overlap that overlays may cover.
+const MAX_OVERLAY_AREA: f32 = 0.3;
+/// The maximum fraction of an overlay under which the other image may have salient edges.
+const MAX_SALIENT_EDGE_FRACTION: f32 = 0.02;
+/// The surroundings of a region extend this many pixels beyond its bounding box.
+const SURROUNDINGS_RADIUS: usize = 12;
+/// An edge is salient if its gradient exceeds this quantile of the surrounding gradients by [`SALIENCE_MARGIN`].
+const SALIENCE_QUANTILE: f32 = 0.95;
+/// The margin by which a salient edge exceeds the surrounding gradients, in gray levels per pixel.
+const SALIENCE_MARGIN: f32 = 4.0;
+/// A gradient above this many gray levels per pixel is salient in any surroundings.
+const ALWAYS_SALIENT_GRADIENT: f32 = 35.0;
+/// In a document, a region that is narrower than this fraction of the overlap is a single word. That is too small to
+/// tell whether it was added or replaced.
+const MAX_WORD_WIDTH: f32 = 0.15;
+/// A pixel with a gradient below this many gray levels per pixel is flat.
+const FLAT_GRADIENT: f32 = 1.0;
 
-/// What the changed regions are.
+/// The explanation for the changed regions of an overlap.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Changed {
-    Nothing,
-    /// With the index of the picture that has it.
-    Overlay(usize),
+pub(super) enum ChangeKind {
+    /// There are no changed regions.
+    Unchanged,
+    /// All changed regions are overlays on the image with this index.
+    Overlay { image: usize },
+    /// The images have different content.
     Content,
 }
 
-/// Counts of the pixels along a region's outline.
+/// Pixel counts along the outline of a region.
 #[derive(Debug, Default)]
-struct Outline {
-    all: f32,
-    /// Where the edge is only in this picture.
-    own: [f32; 2],
-    /// Where this picture has no edge at all.
-    plain: [f32; 2],
+struct OutlineCounts {
+    total: f32,
+    /// For each image, the number of pixels at which the edge is exclusive to it.
+    exclusive: [f32; 2],
+    /// For each image, the number of pixels at which it is flat.
+    flat: [f32; 2],
 }
 
-pub(super) fn explain(overlap: &Overlap, regions: &[Region], has_plain_ground: bool) -> Changed {
-    let Some(main) = regions.iter().max_by(|a, b| a.weight.total_cmp(&b.weight)) else {
-        return Changed::Nothing;
+/// Classifies the changed regions. `is_document` says whether both images largely consist of a solid background.
+pub(super) fn classify_changes(overlap: &Overlap, regions: &[Region], is_document: bool) -> ChangeKind {
+    let Some(main_region) = regions.iter().max_by(|a, b| a.significance.total_cmp(&b.significance)) else {
+        return ChangeKind::Unchanged;
     };
-    let of_main = outline(overlap, main);
-    let side = usize::from(of_main.own[1] > of_main.own[0]);
-    let covered: usize = regions.iter().map(|region| region.pixels.len()).sum();
-    let area: usize = overlap.spans.iter().map(ExactSizeIterator::len).sum();
-    // More words on the empty ground of a page are a filled-in form, or the next message of a chat.
-    let is_written_in = has_plain_ground
-        && (of_main.plain[1 - side] > OUTLINE.0 * of_main.all || main.size()[0] < WORD * overlap.size()[0]);
-    let is_overlay = covered as f32 <= MOST_COVERED * area as f32
-        && !is_written_in
-        && main.is_mark(overlap.size())
-        && regions.iter().all(|region| lies_on(overlap, region, side));
+
+    // If there is an overlay, it is on the image that has more of the main region's outline.
+    let outline = measure_outline(overlap, main_region);
+    let image = usize::from(outline.exclusive[1] > outline.exclusive[0]);
+
+    // Text that was added to the empty background of a document is content: a filled-in form, or a new chat message.
+    let is_on_empty_background = outline.flat[1 - image] > MIN_OUTLINE_FRACTION * outline.total;
+    let is_single_word = main_region.size()[0] < MAX_WORD_WIDTH * overlap.size()[0];
+    if is_document && (is_on_empty_background || is_single_word) {
+        return ChangeKind::Content;
+    }
+
+    let changed_area: usize = regions.iter().map(|region| region.pixels.len()).sum();
+    let overlap_area: usize = overlap.row_spans.iter().map(ExactSizeIterator::len).sum();
+    let is_overlay = changed_area as f32 <= MAX_OVERLAY_AREA * overlap_area as f32
+        && main_region.has_overlay_shape(overlap.size())
+        && regions.iter().all(|region| is_overlay_on(overlap, region, image));
     if is_overlay {
-        Changed::Overlay(side)
+        ChangeKind::Overlay { image }
     } else {
-        Changed::Content
+        ChangeKind::Content
     }
 }
 
-/// Whether a region was laid on picture `side`.
-fn lies_on(overlap: &Overlap, region: &Region, side: usize) -> bool {
-    let Outline { all, own, .. } = outline(overlap, region);
-    if region.is_plate() {
-        return own[side] > PLATE_OUTLINE * all && own[side] > own[1 - side];
+/// Returns whether the edges of a region indicate that it was drawn on top of the image with the index `image`.
+fn is_overlay_on(overlap: &Overlap, region: &Region, image: usize) -> bool {
+    let other = 1 - image;
+    let OutlineCounts { total, exclusive, .. } = measure_outline(overlap, region);
+    if region.is_banner() {
+        return exclusive[image] > MIN_BANNER_OUTLINE_FRACTION * total && exclusive[image] > exclusive[other];
     }
-    own[side] > OUTLINE.0 * all && own[1 - side] <= OUTLINE.1 * all && hidden(overlap, region, 1 - side) <= MOST_HIDDEN
+
+    exclusive[image] > MIN_OUTLINE_FRACTION * total
+        && exclusive[other] <= MAX_OPPOSING_OUTLINE_FRACTION * total
+        && salient_edge_fraction(overlap, region, other) <= MAX_SALIENT_EDGE_FRACTION
 }
 
-/// Looks at the first and the last pixel of each row and column, and so not at what a caption's plate hides.
-fn outline(overlap: &Overlap, region: &Region) -> Outline {
-    let mut outline = Outline::default();
-    for along in 0..2 {
-        let (across, [low, high]) = (1 - along, region.bounds);
-        let mut ends = vec![(usize::MAX, 0); high[across] - low[across] + 1];
+/// Examines the first and the last pixel of each row and each column of a region. This skips the interior, where a
+/// banner covers edges of the image.
+fn measure_outline(overlap: &Overlap, region: &Region) -> OutlineCounts {
+    let mut counts = OutlineCounts::default();
+    // A scan line is a row if `scan_axis` is 0, and a column if it is 1.
+    for scan_axis in 0..2 {
+        let line_axis = 1 - scan_axis;
+        let first_line = region.min[line_axis];
+        let mut extents = vec![(usize::MAX, 0); region.max[line_axis] - first_line + 1];
         for pixel in &region.pixels {
-            let (first, last) = &mut ends[pixel[across] - low[across]];
-            (*first, *last) = (pixel[along].min(*first), pixel[along].max(*last));
+            let (first, last) = &mut extents[pixel[line_axis] - first_line];
+            *first = pixel[scan_axis].min(*first);
+            *last = pixel[scan_axis].max(*last);
         }
-        for (line, (first, last)) in (low[across]..).zip(ends).filter(|(_, (first, last))| first <= last) {
-            let pixel = |at: usize| if along == 0 { [at, line] } else { [line, at] };
-            for (inside, outside) in [(pixel(first), pixel(first - 1)), (pixel(last), pixel(last + 1))] {
-                // Where the overlap ends, the region has no outline.
-                if overlap.contains(outside[0], outside[1]) {
-                    count(overlap, inside, &mut outline);
+
+        for (line, (first, last)) in (first_line..).zip(extents) {
+            if first > last {
+                // The region has no pixel on this line.
+                continue;
+            }
+            let pixel_at = |offset: usize| if scan_axis == 0 { [offset, line] } else { [line, offset] };
+            for (inside, outside) in [(first, first - 1), (last, last + 1)] {
+                // Where the boundary of the overlap cuts the region off, it has no outline.
+                let [x, y] = pixel_at(outside);
+                if overlap.contains(x, y) {
+                    counts.add_pixel(overlap, pixel_at(inside));
                 }
             }
         }
     }
-    outline
+    counts
 }
 
-fn count(overlap: &Overlap, [x, y]: [usize; 2], outline: &mut Outline) {
-    let [ours, theirs] = overlap.planes.each_ref().map(|plane| plane.gradient(x, y));
-    let across = [ours[0] - theirs[0], ours[1] - theirs[1]];
-    let edges = [ours, theirs].map(|gradient| (gradient[0] * across[0] + gradient[1] * across[1]).abs());
-    outline.all += 1.0;
-    for (side, gradient) in [ours, theirs].into_iter().enumerate() {
-        outline.own[side] += f32::from(is_own(edges[side], edges[1 - side]));
-        outline.plain[side] += f32::from(gradient[0].abs() + gradient[1].abs() < PLAIN);
+impl OutlineCounts {
+    fn add_pixel(&mut self, overlap: &Overlap, [x, y]: [usize; 2]) {
+        // The gradient of the difference image is normal to the outline. Edge strengths are measured along it.
+        let gradients = overlap.planes.each_ref().map(|plane| plane.gradient(x, y));
+        let normal = [gradients[0][0] - gradients[1][0], gradients[0][1] - gradients[1][1]];
+        let strengths = gradients.map(|gradient| dot(gradient, normal).abs());
+
+        self.total += 1.0;
+        for (image, [gx, gy]) in gradients.into_iter().enumerate() {
+            self.exclusive[image] += f32::from(is_exclusive(strengths[image], strengths[1 - image]));
+            self.flat[image] += f32::from(gx.abs() + gy.abs() < FLAT_GRADIENT);
+        }
     }
 }
 
-/// The share of a region in which picture `side` has edges of its own that stand out from those around: words must be
-/// legible, and what a caption hides is like its surroundings.
-fn hidden(overlap: &Overlap, region: &Region, side: usize) -> f32 {
-    let steepness =
-        |[x, y]: [usize; 2]| [side, 1 - side].map(|side| distance(overlap.planes[side].gradient(x, y), [0.0; 2]));
-    let [low, high] = region.bounds;
-    let around = |i: usize| (low[i].saturating_sub(SURROUNDINGS)..=high[i] + SURROUNDINGS).step_by(2);
-    let places = around(1)
-        .flat_map(|y| around(0).map(move |x| [x, y]))
-        .filter(|&[x, y]| overlap.contains(x, y));
-    let shared = places
-        .map(steepness)
-        .filter(|[ours, theirs]| !is_own(*theirs, *ours + PLAIN));
-    let shared = shared.map(|[ours, theirs]| ours.min(theirs));
-    let legible = (quantile(shared, STANDS_OUT) + LEGIBLE.0).min(LEGIBLE.1);
-    let edges = region.pixels.iter().map(|&pixel| steepness(pixel));
-    edges
-        .filter(|&[ours, theirs]| ours > legible && is_own(ours, theirs))
-        .count() as f32
-        / region.pixels.len() as f32
+/// Returns the fraction of a region in which the image with the index `image` has exclusive edges that stand out from
+/// their surroundings.
+///
+/// Such edges suggest that this image has text of its own there, because text must stand out to be legible. Whatever a
+/// caption happens to cover usually resembles its surroundings.
+fn salient_edge_fraction(overlap: &Overlap, region: &Region, image: usize) -> f32 {
+    let gradient_magnitudes =
+        |[x, y]: [usize; 2]| [image, 1 - image].map(|index| norm(overlap.planes[index].gradient(x, y)));
+
+    let surroundings = |axis: usize| {
+        let start = region.min[axis].saturating_sub(SURROUNDINGS_RADIUS);
+        (start..=region.max[axis] + SURROUNDINGS_RADIUS).step_by(2)
+    };
+    let shared_gradients = surroundings(1)
+        .flat_map(|y| surroundings(0).map(move |x| [x, y]))
+        .filter(|&[x, y]| overlap.contains(x, y))
+        .map(gradient_magnitudes)
+        .filter(|&[in_image, in_other]| !is_exclusive(in_other, in_image + FLAT_GRADIENT))
+        .map(|[in_image, in_other]| in_image.min(in_other));
+    let threshold = (quantile(shared_gradients, SALIENCE_QUANTILE) + SALIENCE_MARGIN).min(ALWAYS_SALIENT_GRADIENT);
+
+    let salient_count = region
+        .pixels
+        .iter()
+        .map(|&pixel| gradient_magnitudes(pixel))
+        .filter(|&[in_image, in_other]| in_image > threshold && is_exclusive(in_image, in_other))
+        .count();
+    salient_count as f32 / region.pixels.len() as f32
 }
 
-fn is_own(edge: f32, in_the_other: f32) -> bool {
-    in_the_other < OWN_EDGE * edge
+fn is_exclusive(strength: f32, strength_in_other_image: f32) -> bool {
+    strength_in_other_image < EXCLUSIVE_EDGE_RATIO * strength
 }

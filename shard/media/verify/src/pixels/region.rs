@@ -1,65 +1,101 @@
-//! A region of changed pixels, and what its shape says.
+//! A connected region of changed pixels, and heuristics that classify its shape.
 
 use crate::affine::Point;
 
-/// A line of words is at least so many times as long as high.
-const LINE: f32 = 2.5;
-/// Several lines of words, or a logo, are strokes: the region's rows cross so many on average.
-const STROKES: f32 = 4.0;
-/// A watermark at a slant is wider than this share of the picture, and fills less than that share of its bounds.
-const SLANTED: (f32, f32) = (0.3, 0.2);
-/// Logos sit within this share of the sides from a corner.
-const CORNER: f32 = 0.25;
-/// In a plate, at least this share of the rows has an unbroken run of that share of its width. Letters have gaps.
-const PLATE: (f32, f32) = (0.15, 0.6);
-/// A plate is wider than any one letter, and higher than letters that run into each other.
-const SMALLEST_PLATE: Point = [48.0, 11.0];
+/// The minimum ratio of width to height for a line of text.
+const MIN_TEXT_LINE_ASPECT_RATIO: f32 = 2.5;
+/// Multi-line text and logos consist of strokes, so their rows have at least this many separate runs on average.
+const MIN_RUNS_PER_ROW: f32 = 4.0;
+/// A diagonal watermark is wider than this fraction of the image.
+const MIN_DIAGONAL_WATERMARK_WIDTH: f32 = 0.3;
+/// A diagonal watermark fills less than this fraction of its bounding box.
+const MAX_DIAGONAL_WATERMARK_FILL: f32 = 0.2;
+/// A corner logo lies within this fraction of the image's width and height from a corner.
+const CORNER_FRACTION: f32 = 0.25;
+/// A row is solid if it has an unbroken run of this fraction of the region's width. Rows of letters have gaps.
+const SOLID_ROW_RUN_FRACTION: f32 = 0.6;
+/// The minimum fraction of solid rows in a banner.
+const MIN_BANNER_SOLID_ROWS: f32 = 0.15;
+/// The minimum width of a banner in pixels, which exceeds that of any single letter.
+const MIN_BANNER_WIDTH: f32 = 48.0;
+/// The minimum height of a banner in pixels, which exceeds that of text so small that its letters merge.
+const MIN_BANNER_HEIGHT: f32 = 11.0;
 
-/// Changed pixels near each other.
+/// A group of changed pixels that are close to each other.
 pub(super) struct Region {
+    /// The `[x, y]` coordinates of the pixels, in the overlap.
     pub(super) pixels: Vec<[usize; 2]>,
-    /// The least and the greatest x and y.
-    pub(super) bounds: [[usize; 2]; 2],
-    /// How often it has the weight that a region needs.
-    pub(super) weight: f32,
+    /// The top left pixel of the bounding box.
+    pub(super) min: [usize; 2],
+    /// The bottom right pixel of the bounding box.
+    pub(super) max: [usize; 2],
+    /// The total difference of the pixels, scaled so that 1 is the threshold for a significant change.
+    pub(super) significance: f32,
 }
 
 impl Region {
-    /// A line, strokes, or anything in a corner of a picture of this size. A lump elsewhere is more likely a thing that
-    /// came into view.
-    pub(super) fn is_mark(&self, size: Point) -> bool {
-        let ([low, high], [width, height]) = (self.bounds, self.size());
-        let is_at_side = |i: usize| high[i] as f32 <= CORNER * size[i] || low[i] as f32 >= (1.0 - CORNER) * size[i];
-        width >= LINE * height
-            || (is_at_side(0) && is_at_side(1))
-            || (width > SLANTED.0 * size[0] && (self.pixels.len() as f32) < SLANTED.1 * width * height)
-            || self.runs().len() as f32 >= STROKES * height
+    /// Creates an empty region. Its bounding box is invalid until a pixel is added.
+    pub(super) fn new() -> Self {
+        Self {
+            pixels: Vec::new(),
+            min: [usize::MAX; 2],
+            max: [0; 2],
+            significance: 0.0,
+        }
     }
 
-    /// The solid band on which a caption is written.
-    pub(super) fn is_plate(&self) -> bool {
+    pub(super) fn add_pixel(&mut self, [x, y]: [usize; 2], significance: f32) {
+        self.pixels.push([x, y]);
+        self.min = [self.min[0].min(x), self.min[1].min(y)];
+        self.max = [self.max[0].max(x), self.max[1].max(y)];
+        self.significance += significance;
+    }
+
+    /// Returns whether the region is shaped like text, a watermark or a logo. A compact blob that is not in a corner is
+    /// more likely an object that has come into view.
+    pub(super) fn has_overlay_shape(&self, image_size: Point) -> bool {
         let [width, height] = self.size();
-        let long = || {
-            self.runs()
-                .into_iter()
-                .filter(|&length| length as f32 >= PLATE.1 * width)
-                .count()
+        let is_near_edge = |axis: usize| {
+            self.max[axis] as f32 <= CORNER_FRACTION * image_size[axis]
+                || self.min[axis] as f32 >= (1.0 - CORNER_FRACTION) * image_size[axis]
         };
-        width >= SMALLEST_PLATE[0].max(LINE * height)
-            && height >= SMALLEST_PLATE[1]
-            && long() as f32 >= PLATE.0 * height
+
+        let is_text_line = width >= MIN_TEXT_LINE_ASPECT_RATIO * height;
+        let is_in_corner = is_near_edge(0) && is_near_edge(1);
+        let is_diagonal_watermark = width > MIN_DIAGONAL_WATERMARK_WIDTH * image_size[0]
+            && (self.pixels.len() as f32) < MAX_DIAGONAL_WATERMARK_FILL * width * height;
+        is_text_line
+            || is_in_corner
+            || is_diagonal_watermark
+            || self.run_lengths().len() as f32 >= MIN_RUNS_PER_ROW * height
     }
 
+    /// Returns whether the region is a banner: a solid band that serves as the background of a caption.
+    pub(super) fn is_banner(&self) -> bool {
+        let [width, height] = self.size();
+        if width < MIN_BANNER_WIDTH.max(MIN_TEXT_LINE_ASPECT_RATIO * height) || height < MIN_BANNER_HEIGHT {
+            return false;
+        }
+
+        let solid_rows = self
+            .run_lengths()
+            .into_iter()
+            .filter(|&length| length as f32 >= SOLID_ROW_RUN_FRACTION * width)
+            .count();
+        solid_rows as f32 >= MIN_BANNER_SOLID_ROWS * height
+    }
+
+    /// Returns the width and height of the bounding box.
     pub(super) fn size(&self) -> Point {
-        [0, 1].map(|i| (self.bounds[1][i] - self.bounds[0][i] + 1) as f32)
+        [0, 1].map(|axis| (self.max[axis] - self.min[axis] + 1) as f32)
     }
 
-    /// The lengths of the unbroken runs of pixels in all rows.
-    fn runs(&self) -> Vec<usize> {
-        let mut pixels: Vec<_> = self.pixels.iter().map(|&[x, y]| y << 16 | x).collect();
-        pixels.sort_unstable();
-        pixels
-            .chunk_by(|left, right| left + 1 == *right)
+    /// Returns the lengths of all horizontal runs of consecutive pixels.
+    fn run_lengths(&self) -> Vec<usize> {
+        // These keys sort in row-major order, and are consecutive exactly for horizontal neighbors.
+        let mut keys: Vec<usize> = self.pixels.iter().map(|&[x, y]| y << 16 | x).collect();
+        keys.sort_unstable();
+        keys.chunk_by(|left, right| left + 1 == *right)
             .map(<[_]>::len)
             .collect()
     }

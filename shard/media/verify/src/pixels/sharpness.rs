@@ -1,37 +1,53 @@
-//! Blurs the sharper of two pictures until it is as soft as the other.
+//! Equalizes the sharpness of two aligned images by blurring the sharper one.
 
 use super::Overlap;
 use super::blocks::{self, Block};
-use crate::least_squares::weighted_median;
+use crate::statistics::weighted_median;
 
-/// The estimate falls short for a strong blur, so it is repeated.
-const ROUNDS: usize = 4;
-/// A blur with less variance than this makes no difference.
-const NEGLIGIBLE: f32 = 0.2;
-/// The variance of the strongest blur, 4 pixels: with more, anything looks like anything.
-const STRONGEST: f32 = 16.0;
+/// The maximum number of blurring steps. One step is not enough, because a strong blur is underestimated.
+const MAX_ITERATIONS: usize = 4;
+/// A blur with a lower variance than this, in squared pixels, has no noticeable effect on a sharp image.
+const MIN_VARIANCE: f32 = 0.2;
+/// The maximum total variance, which is a sigma of 4 pixels. With more blur, unrelated images begin to match.
+const MAX_VARIANCE: f32 = 16.0;
 
-/// Returns the blur that was added, in pixels, the index of the picture that had it already, and the blocks after it.
-pub(super) fn equalise(overlap: &mut Overlap, mut blocks: Vec<Block>) -> (f32, usize, Vec<Block>) {
-    let estimate = |blocks: &[Block]| {
-        weighted_median(
-            blocks
-                .iter()
-                .map(|block| (block.blur.0, block.blur.1 * block.correlation().max(0.0))),
-        )
-    };
-    let finer_is_sharper = estimate(&blocks) > 0.0;
-    let (sharper, sign) = (usize::from(finer_is_sharper), if finer_is_sharper { 1.0 } else { -1.0 });
-    let mut added = 0.0;
-    for _ in 0..ROUNDS {
-        let variance = (sign * estimate(&blocks)).min(STRONGEST - added);
-        if variance < NEGLIGIBLE * (1.0 + added / 4.0) {
+/// The difference in sharpness between two images.
+pub(super) struct BlurDifference {
+    /// The sigma of the Gaussian blur that was applied to the sharper image, in pixels.
+    pub(super) sigma: f32,
+    /// The index of the image that was blurrier to begin with.
+    pub(super) blurrier_image: usize,
+}
+
+/// Blurs the sharper plane of `overlap` until it matches the other one, and updates `blocks` accordingly.
+pub(super) fn equalize(overlap: &mut Overlap, blocks: &mut Vec<Block>) -> BlurDifference {
+    let sharper_image = usize::from(estimate_blur_variance(blocks) > 0.0);
+    let sign = if sharper_image == 1 { 1.0 } else { -1.0 };
+
+    let mut total_variance = 0.0;
+    for _ in 0..MAX_ITERATIONS {
+        let variance = (sign * estimate_blur_variance(blocks)).min(MAX_VARIANCE - total_variance);
+        // The blurrier the image already is, the larger a step must be to matter.
+        if variance < MIN_VARIANCE * (1.0 + total_variance / 4.0) {
             break;
         }
-        added += variance;
-        overlap.planes[sharper] = overlap.planes[sharper].blurred(variance.sqrt());
-        overlap.keep_away_from_edges(added.sqrt());
-        blocks = blocks::measure(overlap);
+
+        total_variance += variance;
+        overlap.planes[sharper_image] = overlap.planes[sharper_image].blurred(variance.sqrt());
+        overlap.update_row_spans(total_variance.sqrt());
+        *blocks = blocks::measure(overlap);
     }
-    (added.sqrt(), 1 - sharper, blocks)
+
+    BlurDifference {
+        sigma: total_variance.sqrt(),
+        blurrier_image: 1 - sharper_image,
+    }
+}
+
+/// Combines the blocks' estimates of the blur that turns image 1 into image 0. Blocks that match well count more.
+fn estimate_blur_variance(blocks: &[Block]) -> f32 {
+    weighted_median(blocks.iter().map(|block| {
+        let weight = block.blur_weight * block.correlation().max(0.0);
+        (block.blur_variance, weight)
+    }))
 }
