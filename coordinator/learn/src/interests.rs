@@ -1,95 +1,129 @@
-//! Clusters what somebody likes, after Pal et al., "PinnerSage" (2020): the mean of boots and teapots is neither.
+//! Clusters the images that a user likes into interests, as in Pal et al., "PinnerSage" (2020).
+//!
+//! Recommendations search for each interest separately, because the mean embedding of unrelated likes, such as boots
+//! and teapots, resembles none of them.
 
-use crate::{columns, diverse, products};
+use std::cmp::Reverse;
 
-/// A cluster of likes.
+use crate::linalg::{argmax, dot, pairwise_dot_products, stack_columns};
+use crate::mmr::select_by_mmr;
+
+/// The MMR diversity with which interests are ordered. It is low, so that it mostly breaks ties between equal sizes.
+const ORDERING_DIVERSITY: f32 = 0.1;
+
+/// A cluster of liked images.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Interest {
-    /// The positions of its likes, ascending.
+    /// The indices of the liked images in this cluster, in ascending order.
     pub likes: Vec<usize>,
-    /// The sum of their embeddings.
-    pub sum: Vec<f32>,
+    /// The sum of the embeddings of those images.
+    pub embedding_sum: Vec<f32>,
 }
 
 impl Interest {
-    /// The mean score between its likes and those of `other`.
-    fn likeness(&self, other: &Self) -> f32 {
-        dot(&self.sum, &other.sum) / (self.likes.len() * other.likes.len()) as f32
+    /// Returns the mean cosine similarity between the images of this interest and the images of `other`.
+    fn mean_similarity(&self, other: &Self) -> f32 {
+        dot(&self.embedding_sum, &other.embedding_sum) / (self.likes.len() * other.likes.len()) as f32
     }
 
-    fn join(mut self, other: Self) -> Self {
+    fn merge(mut self, other: Self) -> Self {
         self.likes.extend(other.likes);
         self.likes.sort_unstable();
-        self.sum
-            .iter_mut()
-            .zip(other.sum)
-            .for_each(|(sum, number)| *sum += number);
+        for (sum, component) in self.embedding_sum.iter_mut().zip(other.embedding_sum) {
+            *sum += component;
+        }
         self
     }
 }
 
-pub(crate) fn dot(a: &[f32], b: &[f32]) -> f32 {
-    nalgebra::DVectorView::from(a).dot(&nalgebra::DVectorView::from(b))
-}
-
-/// The position of the embedding that is nearest to `to`, and its score; `None` if there are none.
-pub fn nearest<'a>(embeddings: impl IntoIterator<Item = &'a [f32]>, to: &[f32]) -> Option<(usize, f32)> {
-    embeddings
+/// Returns the index and the cosine similarity of the candidate that is most similar to `query`, or `None` if there are
+/// no candidates.
+pub fn nearest_neighbor<'a>(candidates: impl IntoIterator<Item = &'a [f32]>, query: &[f32]) -> Option<(usize, f32)> {
+    candidates
         .into_iter()
-        .map(|one| dot(one, to))
+        .map(|candidate| dot(candidate, query))
         .enumerate()
-        .max_by(|a, b| a.1.total_cmp(&b.1))
+        .max_by(|(_, a), (_, b)| a.total_cmp(b))
 }
 
-/// Joins the likes by Ward's method until `most` interests are left (at least 1), and further where they score `alike` with each
-/// other. Too many interests do little harm, but too few do. The largest comes first, and of equal ones
-/// that which is least like those before it.
-pub fn interests(likes: &[Vec<f32>], most: usize, alike: Option<f32>) -> Vec<Interest> {
-    let (all, count) = (columns(likes), likes.len());
-    let scores = products(&all, &all);
-    let pairs = (0..count).flat_map(|a| (a + 1..count).map(move |b| (b, a)));
-    let mut distances: Vec<f32> = pairs.map(|pair| (2.0 - 2.0 * scores[pair]).max(0.0).sqrt()).collect();
-    let single = |(like, sum): (usize, &Vec<f32>)| {
-        Some(Interest {
-            likes: vec![like],
-            sum: sum.clone(),
-        })
-    };
-    // Each step of the dendrogram adds a cluster. It is `None` if the step was not taken, or once it is a part of another one.
-    let mut clusters: Vec<Option<Interest>> = likes.iter().enumerate().map(single).collect();
-    for (taken, step) in kodama::linkage(&mut distances, count, kodama::Method::Ward)
-        .steps()
-        .iter()
-        .enumerate()
-    {
-        let (a, b) = (step.cluster1, step.cluster2);
-        let are_alike = |(a, b): (&Interest, &Interest)| alike.is_some_and(|alike| a.likeness(b) >= alike);
-        let joins = count - taken > most || clusters[a].as_ref().zip(clusters[b].as_ref()).is_some_and(are_alike);
-        let joined = joins
-            .then(|| Some(clusters[a].take()?.join(clusters[b].take()?)))
-            .flatten();
-        clusters.push(joined);
+/// Clusters the embeddings of liked images agglomeratively, with Ward linkage.
+///
+/// Clusters are merged until at most `max_interests` remain, and there is always at least one. Beyond that, two
+/// clusters are only merged if their mean cosine similarity reaches `merge_threshold`: splitting an interest does
+/// little harm, while mixing two does.
+///
+/// The interests are returned from largest to smallest. Among interests of about equal size, the one that is least
+/// similar to its predecessors comes first.
+pub fn cluster_interests(likes: &[Vec<f32>], max_interests: usize, merge_threshold: Option<f32>) -> Vec<Interest> {
+    let mut distances = condensed_distance_matrix(likes);
+    let dendrogram = kodama::linkage(&mut distances, likes.len(), kodama::Method::Ward);
+
+    // As in the dendrogram, the first clusters are the single likes, and each step appends one cluster. An entry is
+    // `None` if its step was skipped, or if it has been merged into a later cluster.
+    let mut clusters: Vec<Option<Interest>> = Vec::new();
+    for (index, embedding) in likes.iter().enumerate() {
+        clusters.push(Some(Interest {
+            likes: vec![index],
+            embedding_sum: embedding.clone(),
+        }));
     }
-    let mut left: Vec<Interest> = clusters.into_iter().flatten().collect();
-    left.sort_by_key(|interest| (std::cmp::Reverse(interest.likes.len()), interest.likes[0]));
-    // Otherwise three likes of boots would have the first three turns.
-    let of = |interest: &Interest| (interest.likes.len() as f32, likes[interest.likes[0]].clone());
-    let (sizes, firsts): (Vec<f32>, Vec<Vec<f32>>) = left.iter().map(of).unzip();
-    diverse(&sizes, &firsts, left.len(), 0.1)
-        .into_iter()
-        .map(|at| left[at].clone())
-        .collect()
+    for (step_index, step) in dendrogram.steps().iter().enumerate() {
+        let has_too_many = likes.len() - step_index > max_interests;
+        let are_similar = match (&clusters[step.cluster1], &clusters[step.cluster2], merge_threshold) {
+            (Some(first), Some(second), Some(threshold)) => first.mean_similarity(second) >= threshold,
+            _ => false,
+        };
+
+        let mut merged = None;
+        if has_too_many || are_similar {
+            let first = clusters[step.cluster1].take();
+            let second = clusters[step.cluster2].take();
+            merged = first.zip(second).map(|(first, second)| first.merge(second));
+        }
+        clusters.push(merged);
+    }
+
+    order_interests(clusters.into_iter().flatten().collect(), likes)
 }
 
-/// Whose turn it is, for ever: each gets turns in proportion to its weight, and the first one early (Sainte-Laguë, 1910).
-pub fn turns(weights: &[usize]) -> impl Iterator<Item = usize> {
-    let mut had = vec![0; weights.len()];
+/// Returns the Euclidean distances between all pairs of unit vectors, as the row-major upper triangle of their matrix.
+fn condensed_distance_matrix(embeddings: &[Vec<f32>]) -> Vec<f32> {
+    let matrix = stack_columns(embeddings);
+    let similarities = pairwise_dot_products(&matrix, &matrix);
+
+    let mut distances = Vec::new();
+    for i in 0..embeddings.len() {
+        for j in i + 1..embeddings.len() {
+            distances.push((2.0 - 2.0 * similarities[(j, i)]).max(0.0).sqrt());
+        }
+    }
+    distances
+}
+
+/// Orders interests by descending size, and diversifies that order. Without the diversification, three separate likes
+/// of boots could supply the first three recommendations.
+fn order_interests(mut interests: Vec<Interest>, likes: &[Vec<f32>]) -> Vec<Interest> {
+    interests.sort_by_key(|interest| (Reverse(interest.likes.len()), interest.likes[0]));
+
+    let sizes: Vec<f32> = interests.iter().map(|interest| interest.likes.len() as f32).collect();
+    let first_likes: Vec<Vec<f32>> = interests
+        .iter()
+        .map(|interest| likes[interest.likes[0]].clone())
+        .collect();
+    let order = select_by_mmr(&sizes, &first_likes, interests.len(), ORDERING_DIVERSITY);
+    order.into_iter().map(|index| interests[index].clone()).collect()
+}
+
+/// Returns an endless weighted round-robin sequence of indices into `weights`, or an empty one if there are no weights.
+///
+/// Each index occurs in proportion to its weight. The order is that of the Sainte-Laguë apportionment method, in which
+/// even an index with a low weight first occurs early.
+pub fn interleave_by_weight(weights: &[usize]) -> impl Iterator<Item = usize> {
+    let mut counts = vec![0; weights.len()];
     std::iter::from_fn(move || {
-        let claim = |one: usize| weights[one] as f64 / f64::from(2 * had[one] + 1);
-        let next = (0..weights.len())
-            .rev()
-            .max_by(|a, b| claim(*a).total_cmp(&claim(*b)))?;
-        had[next] += 1;
+        let quotient = |index: usize| weights[index] as f64 / f64::from(2 * counts[index] + 1);
+        let next = argmax(weights.len(), quotient)?;
+        counts[next] += 1;
         Some(next)
     })
 }
@@ -98,42 +132,40 @@ pub fn turns(weights: &[usize]) -> impl Iterator<Item = usize> {
 mod tests {
     use super::*;
 
-    fn at(degrees: &[f32]) -> Vec<Vec<f32>> {
-        degrees
+    /// Returns 2D unit vectors at the given angles, in degrees.
+    fn unit_vectors(angles: &[f32]) -> Vec<Vec<f32>> {
+        angles
             .iter()
             .map(|angle| vec![angle.to_radians().cos(), angle.to_radians().sin()])
             .collect()
     }
 
     #[test]
-    fn unrelated_likes_stay_apart_as_long_as_there_is_room() {
-        let likes = at(&[90.0, 0.0, 5.0, 95.0, 10.0, 200.0]);
-        let of = |most, alike| {
-            interests(&likes, most, alike)
-                .into_iter()
-                .map(|one| one.likes)
-                .collect::<Vec<_>>()
+    fn likes_are_merged_only_if_similar_or_over_the_limit() {
+        let likes = unit_vectors(&[90.0, 0.0, 5.0, 95.0, 10.0, 200.0]);
+        let clusters = |max_interests, merge_threshold| -> Vec<Vec<usize>> {
+            let interests = cluster_interests(&likes, max_interests, merge_threshold);
+            interests.into_iter().map(|interest| interest.likes).collect()
         };
-        assert_eq!(of(9, Some(0.9)), [vec![1, 2, 4], vec![0, 3], vec![5]]);
-        assert_eq!(of(9, None)[..3], [[0], [5], [1]]);
-        assert_eq!(of(3, None), of(9, Some(0.9)));
-        assert_eq!((of(9, None).len(), of(1, Some(0.9)).len()), (6, 1));
-        assert_eq!(
-            (
-                interests(&at(&[1.0]), 3, None).len(),
-                interests(&at(&[1.0; 4]), 3, Some(0.5)).len()
-            ),
-            (1, 1)
-        );
+
+        assert_eq!(clusters(9, Some(0.9)), [vec![1, 2, 4], vec![0, 3], vec![5]]);
+        assert_eq!(clusters(9, None)[..3], [[0], [5], [1]]);
+        assert_eq!(clusters(3, None), clusters(9, Some(0.9)));
+        assert_eq!(clusters(9, None).len(), 6);
+        assert_eq!(clusters(1, Some(0.9)).len(), 1);
     }
 
     #[test]
-    fn turns_follow_the_weights() {
-        assert_eq!(
-            turns(&[6, 3, 1]).take(10).collect::<Vec<_>>(),
-            [0, 1, 0, 0, 1, 2, 0, 0, 1, 0]
-        );
-        assert_eq!(turns(&[1, 1, 1]).take(4).collect::<Vec<_>>(), [0, 1, 2, 0]);
-        assert_eq!(turns(&[]).next(), None);
+    fn single_or_identical_likes_form_one_interest() {
+        assert_eq!(cluster_interests(&unit_vectors(&[1.0]), 3, None).len(), 1);
+        assert_eq!(cluster_interests(&unit_vectors(&[1.0; 4]), 3, Some(0.5)).len(), 1);
+    }
+
+    #[test]
+    fn interleaving_is_proportional_to_the_weights() {
+        let sequence = |weights: &[usize], length| interleave_by_weight(weights).take(length).collect::<Vec<_>>();
+        assert_eq!(sequence(&[6, 3, 1], 10), [0, 1, 0, 0, 1, 2, 0, 0, 1, 0]);
+        assert_eq!(sequence(&[1, 1, 1], 4), [0, 1, 2, 0]);
+        assert_eq!(interleave_by_weight(&[]).next(), None);
     }
 }

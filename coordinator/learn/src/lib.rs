@@ -1,49 +1,51 @@
-//! What a coordinator learns from embeddings. Pure, and too slow for an async worker.
+//! Algorithms that the coordinator runs on sets of embeddings.
 //!
-//! | | from | |
+//! | function | input | output |
 //! |---|---|---|
-//! | [`learn`] | labels | a projection, if one does better in a trial |
-//! | [`interests`] | likes | clusters, and their turns among the hits |
-//! | [`hubs_last`] | candidates | those that are peculiar to an interest |
-//! | [`diverse`] | candidates | hits that differ from each other |
-//! | [`lay_out`] | a sample | its places on a map, and its clusters |
+//! | [`learn_projection`] | labeled embeddings | a linear projection (whitening or LDA) that improves retrieval |
+//! | [`cluster_interests`] | the images that a user likes | clusters, each of which is one interest |
+//! | [`interleave_by_weight`] | the sizes of the interests | the order in which their hits are merged |
+//! | [`demote_hubs`] | search candidates | a ranking that penalizes candidates that are similar to everything |
+//! | [`select_by_mmr`] | search candidates | a diverse subset, by maximal marginal relevance |
+//! | [`compute_layout`] | a sample of a collection | a 2D map (UMAP) with clusters |
 //!
-//! All embeddings of a call have unit length, finite numbers and the same dimension.
+//! All embeddings that are passed to one call must have unit length, finite components and the same dimension. Their
+//! dot product is therefore their cosine similarity.
+//!
+//! The functions are deterministic and do no I/O. They are CPU-bound, so do not call them on an async worker thread.
+//!
+//! # Example
+//!
+//! ```
+//! // The second candidate is a duplicate of the first.
+//! let scores = [0.9, 0.89, 0.8, 0.2];
+//! let embeddings = [vec![1.0, 0.0], vec![1.0, 0.0], vec![0.6, 0.8], vec![0.0, 1.0]];
+//!
+//! let by_relevance = omma_learn::select_by_mmr(&scores, &embeddings, 2, 0.0);
+//! assert_eq!(by_relevance, [0, 1]);
+//!
+//! let diversified = omma_learn::select_by_mmr(&scores, &embeddings, 2, 0.5);
+//! assert_eq!(diversified, [0, 2]);
+//! ```
 
 #![forbid(unsafe_code)]
+#![warn(clippy::missing_errors_doc)]
 
-mod diversity;
-mod fit;
 mod hubness;
 mod interests;
+mod linalg;
 mod map;
-mod quality;
+mod metrics;
+mod mmr;
+mod model_selection;
+mod projection;
 #[cfg(test)]
 mod tests;
-mod trial;
 
-pub use diversity::diverse;
-pub use fit::Method;
-pub use hubness::hubs_last;
-pub use interests::{Interest, interests, nearest, turns};
-pub use map::{Cluster, Landmark, Layout, lay_out};
-pub use quality::Quality;
-pub use trial::{Chosen, Evaluation, Learned, MIN_CLASSES, MIN_IMAGES, learn};
-
-/// Embeddings as columns.
-type Matrix = nalgebra::DMatrix<f32>;
-
-fn columns<E: AsRef<[f32]>>(embeddings: &[E]) -> Matrix {
-    let dimension = embeddings.first().map_or(0, |first| first.as_ref().len());
-    Matrix::from_iterator(
-        dimension,
-        embeddings.len(),
-        embeddings.iter().flat_map(AsRef::as_ref).copied(),
-    )
-}
-
-/// The inner product of each column of `a` (rows of the result) with each one of `b`.
-fn products(a: &Matrix, b: &Matrix) -> Matrix {
-    // `tr_mul` takes no advantage of the caches.
-    a.transpose() * b
-}
+pub use hubness::demote_hubs;
+pub use interests::{Interest, cluster_interests, interleave_by_weight, nearest_neighbor};
+pub use map::{Cluster, Landmark, Layout, compute_layout};
+pub use metrics::RetrievalMetrics;
+pub use mmr::select_by_mmr;
+pub use model_selection::{Evaluation, LearningResult, MIN_CLASSES, MIN_IMAGES, SelectedModel, learn_projection};
+pub use projection::Method;

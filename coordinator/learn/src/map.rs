@@ -1,129 +1,154 @@
-//! Lays out a sample of embeddings in the plane, and finds its clusters.
+//! Computes a 2D map of a sample of embeddings with PCA and UMAP, and divides the map into clusters.
 
 mod clusters;
-mod neighbours;
+mod neighbors;
 mod umap;
 
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::{Matrix, columns, products};
+use crate::linalg::{Matrix, min_max, pairwise_dot_products, stack_columns};
 
-/// A place in the plane.
+/// A position `[x, y]` on the map.
 type Point = [f32; 2];
 
-/// Rounds of the subspace iteration. The later components are still rough then, but they only name candidates.
-const ROUNDS: usize = 4;
-/// The widest empty band, in UMAP's units.
+/// The number of subspace iterations for the PCA. The trailing components are still approximate after so few, which is
+/// acceptable because they only preselect candidates for the nearest neighbors.
+const PCA_ITERATIONS: usize = 4;
+/// The maximum width of an empty horizontal or vertical band in the layout, in UMAP's output units.
 const MAX_GAP: f32 = 1.0;
-/// The share of each side of the map that stays empty at either end.
+/// The empty margin on each side of the map, as a fraction of its width.
 const MARGIN: f32 = 0.02;
 
-/// A sample in the plane.
+/// A 2D map of a sample of embeddings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Layout {
-    /// The mean of the embeddings, and then their principal components. These are zero where there are too few.
+    /// The PCA projection: the mean embedding, followed by each principal component. All of these vectors have the
+    /// dimension of the embeddings. If more components were requested than that dimension, the extra ones are zero.
     pub projection: Vec<f32>,
-    /// One for each embedding.
+    /// One landmark for each embedding, in input order.
     pub landmarks: Vec<Landmark>,
-    /// The largest one first.
+    /// The clusters, from largest to smallest.
     pub clusters: Vec<Cluster>,
 }
 
-/// Landmarks that lie together.
+/// A group of landmarks that are close together on the map.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cluster {
-    /// The mean of their embeddings.
+    /// The mean of the members' embeddings.
     pub mean: Vec<f32>,
-    /// The mean of their places.
-    pub place: [f32; 2],
+    /// The mean of the members' positions.
+    pub position: [f32; 2],
 }
 
-/// An embedding of the sample.
+/// A sampled embedding with its position on the map.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Landmark {
-    /// The products of the components with the embedding less the mean.
+    /// The embedding after the PCA projection, with one value for each component.
     pub projected: Vec<f32>,
-    /// From 0 to 1, with the same scale for both sides.
-    pub place: [f32; 2],
-    /// Its position among the clusters.
+    /// The position `[x, y]`, from 0 to 1. Both axes have the same scale.
+    pub position: [f32; 2],
+    /// The index into [`Layout::clusters`].
     pub cluster: usize,
 }
 
-/// Lays out at least one embedding by UMAP, and keeps so many principal `components`, at least 2. The same input gives the same result.
-/// It takes about a second for each 2,000.
-pub fn lay_out(embeddings: &[Vec<f32>], components: usize) -> Layout {
-    let (mut all, rng) = (columns(embeddings), &mut SmallRng::seed_from_u64(1));
-    let mean = all.column_mean();
-    all.column_iter_mut().for_each(|mut one| one -= &mean);
-    let basis = principal_components(&all, components, rng);
-    let projected = products(&basis, &all);
-    let mut places = Vec::from_iter(projected.column_iter().map(|one| [one[0], one[1]]));
-    umap::optimise(
-        fitted(&mut places),
-        &neighbours::nearest(embeddings, &projected, umap::NEIGHBOURS),
-        rng,
-    );
-    close_gaps(&mut places);
-    let of_each = clusters::of(fitted(&mut places));
-    let centre = |cluster: usize| {
-        let members = (0..places.len()).filter(|at| of_each[*at] == cluster);
-        let (own, places): (Vec<_>, Vec<_>) = members.map(|at| (&embeddings[at], places[at])).unzip();
-        let place = columns(&places).column_mean();
-        Cluster {
-            mean: columns(&own).column_mean().as_slice().to_vec(),
-            place: [place[0], place[1]],
-        }
-    };
-    let landmark = |at: usize| Landmark {
-        projected: projected.column(at).as_slice().to_vec(),
-        place: places[at],
-        cluster: of_each[at],
-    };
-    Layout {
-        projection: [mean.as_slice(), basis.as_slice()].concat(),
-        landmarks: (0..embeddings.len()).map(landmark).collect(),
-        clusters: (0..of_each.iter().max().map_or(0, |last| last + 1))
-            .map(centre)
-            .collect(),
+/// Lays out embeddings in two dimensions with UMAP (McInnes, Healy and Melville, 2018), and clusters the result.
+///
+/// `component_count` is the number of principal components to compute. The result is deterministic. The computation
+/// takes about one second per 2,000 embeddings.
+///
+/// # Panics
+/// May panic if `embeddings` is empty, or if `component_count` is less than 2.
+pub fn compute_layout(embeddings: &[Vec<f32>], component_count: usize) -> Layout {
+    let mut rng = SmallRng::seed_from_u64(1);
+
+    let mut centered = stack_columns(embeddings);
+    let mean = centered.column_mean();
+    for mut column in centered.column_iter_mut() {
+        column -= &mean;
     }
-}
+    let components = principal_components(&centered, component_count, &mut rng);
+    let projected = pairwise_dot_products(&components, &centered);
 
-/// As columns, by subspace iteration (Halko, Martinsson and Tropp, 2011).
-fn principal_components(centred: &Matrix, count: usize, rng: &mut SmallRng) -> Matrix {
-    let (dimension, transposed) = (centred.nrows(), centred.transpose());
-    let first = Matrix::from_fn(dimension, count.min(dimension), |_, _| rng.random_range(-1.0..1.0));
-    (0..ROUNDS)
-        .fold(first, |basis, _| (centred * (&transposed * basis)).qr().q())
-        .resize_horizontally(count, 0.0)
-}
+    // UMAP starts from the first two principal components.
+    let mut positions: Vec<Point> = projected.column_iter().map(|column| [column[0], column[1]]).collect();
+    scale_to_unit_square(&mut positions);
+    let knn_graph = neighbors::build_knn_graph(embeddings, &projected, umap::NEIGHBOR_COUNT);
+    umap::optimize_layout(&mut positions, &knn_graph, &mut rng);
+    close_gaps(&mut positions);
+    scale_to_unit_square(&mut positions);
 
-/// Narrows the empty bands across the layout. UMAP lets islands drift apart, and their distances mean nothing.
-fn close_gaps(places: &mut [Point]) {
-    for side in 0..2 {
-        let mut sorted = Vec::from_iter(places.iter_mut().map(|at| &mut at[side]));
-        sorted.sort_by(|a, b| a.total_cmp(b));
-        let (mut last, mut closed) = (sorted.first().map_or(0.0, |first| **first), 0.0);
-        for own in sorted {
-            (closed, last) = (closed + (*own - last - MAX_GAP).max(0.0), *own);
-            *own -= closed;
-        }
-    }
-}
-
-/// Moves and scales places into the middle of the unit square.
-fn fitted(places: &mut [Point]) -> &mut [Point] {
-    let range = |side: usize| {
-        places.iter().fold((f32::MAX, f32::MIN), |(low, high), at| {
-            (low.min(at[side]), high.max(at[side]))
+    let labels = clusters::assign_clusters(&positions);
+    let landmarks = (0..embeddings.len())
+        .map(|index| Landmark {
+            projected: projected.column(index).as_slice().to_vec(),
+            position: positions[index],
+            cluster: labels[index],
         })
-    };
-    let ranges = [range(0), range(1)];
-    let scale = (1.0 - 2.0 * MARGIN) / ranges.iter().map(|(low, high)| high - low).fold(1e-9, f32::max);
-    for at in &mut *places {
-        *at = [0, 1].map(|side| 0.5 + (at[side] - ranges[side].0.midpoint(ranges[side].1)) * scale);
+        .collect();
+    Layout {
+        projection: [mean.as_slice(), components.as_slice()].concat(),
+        landmarks,
+        clusters: summarize_clusters(embeddings, &positions, &labels),
     }
-    places
+}
+
+/// Computes the mean embedding and the mean position of each cluster. `labels` holds the cluster of each embedding.
+fn summarize_clusters(embeddings: &[Vec<f32>], positions: &[Point], labels: &[usize]) -> Vec<Cluster> {
+    let cluster_count = labels.iter().max().map_or(0, |last| last + 1);
+    let summarize = |cluster: usize| {
+        let members = (0..labels.len()).filter(|&index| labels[index] == cluster);
+        let (member_embeddings, member_positions): (Vec<_>, Vec<_>) =
+            members.map(|index| (&embeddings[index], positions[index])).unzip();
+        let center = stack_columns(&member_positions).column_mean();
+        Cluster {
+            mean: stack_columns(&member_embeddings).column_mean().as_slice().to_vec(),
+            position: [center[0], center[1]],
+        }
+    };
+    (0..cluster_count).map(summarize).collect()
+}
+
+/// Approximates the `count` leading principal components by randomized subspace iteration (Halko, Martinsson and Tropp,
+/// 2011). Returns them as the columns of a matrix, padded with zero columns if `count` exceeds the dimension.
+fn principal_components(centered: &Matrix, count: usize, rng: &mut SmallRng) -> Matrix {
+    let dimension = centered.nrows();
+    let transposed = centered.transpose();
+
+    let mut basis = Matrix::from_fn(dimension, count.min(dimension), |_, _| rng.random_range(-1.0..1.0));
+    for _ in 0..PCA_ITERATIONS {
+        basis = (centered * (&transposed * basis)).qr().q();
+    }
+    basis.resize_horizontally(count, 0.0)
+}
+
+/// Narrows every empty horizontal or vertical band to at most [`MAX_GAP`]. UMAP lets disconnected groups drift apart,
+/// and the distances between them carry no information.
+fn close_gaps(positions: &mut [Point]) {
+    for axis in 0..2 {
+        let mut coordinates: Vec<&mut f32> = positions.iter_mut().map(|position| &mut position[axis]).collect();
+        coordinates.sort_by(|a, b| a.total_cmp(b));
+
+        let mut previous = coordinates.first().map_or(0.0, |first| **first);
+        let mut total_shift = 0.0;
+        for coordinate in coordinates {
+            total_shift += (*coordinate - previous - MAX_GAP).max(0.0);
+            previous = *coordinate;
+            *coordinate -= total_shift;
+        }
+    }
+}
+
+/// Centers the positions in the unit square, and scales both axes equally so that they fill it up to the [`MARGIN`].
+fn scale_to_unit_square(positions: &mut [Point]) {
+    let bounds = [0, 1].map(|axis| min_max(positions.iter().map(|position| position[axis])));
+    let center = bounds.map(|(min, max)| min.midpoint(max));
+    let extent = bounds.iter().map(|(min, max)| max - min).fold(1e-9, f32::max);
+    let scale = (1.0 - 2.0 * MARGIN) / extent;
+
+    for position in positions {
+        *position = [0, 1].map(|axis| 0.5 + (position[axis] - center[axis]) * scale);
+    }
 }
 
 fn squared_distance([ax, ay]: Point, [bx, by]: Point) -> f32 {
@@ -132,72 +157,74 @@ fn squared_distance([ax, ay]: Point, [bx, by]: Point) -> f32 {
 
 #[cfg(test)]
 mod tests {
+    use nalgebra::DVector;
+
     use super::*;
 
-    fn unit(vector: Vec<f32>) -> Vec<f32> {
-        nalgebra::DVector::from_vec(vector).normalize().as_slice().to_vec()
+    #[test]
+    fn separates_classes_that_two_principal_components_cannot() {
+        const DIMENSION: usize = 40;
+        const CLASS_COUNT: usize = 20;
+        const SAMPLE_COUNT: usize = 600;
+
+        // Each class is a noisy one-hot vector.
+        let class = |index: usize| index % CLASS_COUNT;
+        let mut rng = SmallRng::seed_from_u64(3);
+        let mut embeddings = Vec::new();
+        for index in 0..SAMPLE_COUNT {
+            let noisy = (0..DIMENSION).map(|i| f32::from(i == class(index)) + rng.random_range(-0.2..0.2));
+            embeddings.push(DVector::from_vec(noisy.collect()).normalize().as_slice().to_vec());
+        }
+
+        let layout = compute_layout(&embeddings, 64);
+
+        assert_eq!(layout.projection.len(), DIMENSION * 65);
+        assert!(layout.clusters.len() > 5);
+
+        let landmarks = &layout.landmarks;
+        let nearest_on_map = |index: usize| {
+            let distance = |other: usize| squared_distance(landmarks[index].position, landmarks[other].position);
+            let others = (0..SAMPLE_COUNT).filter(|&other| other != index);
+            others.min_by(|&a, &b| distance(a).total_cmp(&distance(b))).unwrap()
+        };
+        let next_to_same_class = (0..SAMPLE_COUNT)
+            .filter(|&index| class(nearest_on_map(index)) == class(index))
+            .count();
+        assert!(next_to_same_class > 590, "{next_to_same_class}");
+
+        let clustered_with_same_class = (CLASS_COUNT..SAMPLE_COUNT)
+            .filter(|&index| landmarks[index].cluster == landmarks[index - CLASS_COUNT].cluster)
+            .count();
+        assert!(clustered_with_same_class > 550, "{clustered_with_same_class}");
     }
 
     #[test]
-    fn classes_that_two_components_cannot_separate_lie_apart() {
-        let rng = &mut SmallRng::seed_from_u64(3);
-        let mut of_class = |class: usize| {
-            unit(
-                (0..40)
-                    .map(|at| f32::from(at == class) + rng.random_range(-0.2..0.2))
-                    .collect(),
-            )
-        };
-        let embeddings = Vec::from_iter((0..600).map(|number| of_class(number % 20)));
-        let Layout {
-            landmarks,
-            clusters,
-            projection,
-        } = lay_out(&embeddings, 64);
-        let distance = |a: usize, b: usize| squared_distance(landmarks[a].place, landmarks[b].place);
-        let nearest = |own: usize| {
-            (0..600)
-                .filter(|other| *other != own)
-                .min_by(|a, b| distance(own, *a).total_cmp(&distance(own, *b)))
-        };
-        let right = (0..600).filter(|own| nearest(*own).unwrap() % 20 == own % 20).count();
-        assert!(
-            right > 590 && clusters.len() > 5 && projection.len() == 40 * 65,
-            "{right}"
-        );
-        assert!(
-            (20..600)
-                .filter(|own| landmarks[*own].cluster == landmarks[own - 20].cluster)
-                .count()
-                > 550
-        );
-    }
-
-    #[test]
-    fn few_or_equal_embeddings_get_places_too() {
-        let (one, other) = (vec![1.0, 0.0], vec![0.0, 1.0]);
-        for embeddings in [
+    fn few_or_identical_embeddings_give_a_valid_layout() {
+        let x_axis = vec![1.0, 0.0];
+        let y_axis = vec![0.0, 1.0];
+        let samples = [
             vec![vec![1.0]],
-            vec![one.clone(), other.clone()],
-            vec![one.clone(); 50],
-            [vec![one; 30], vec![other]].concat(),
-        ] {
-            let Layout {
-                landmarks,
-                clusters,
-                projection,
-            } = lay_out(&embeddings, 4);
-            assert!(
-                projection
-                    .iter()
-                    .chain(clusters.iter().flat_map(|one| &one.mean))
-                    .all(|number| number.is_finite())
-            );
-            assert!(
-                landmarks
-                    .iter()
-                    .all(|one| one.place.iter().all(|side| (0.0..=1.0).contains(side)) && one.cluster < clusters.len())
-            );
+            vec![x_axis.clone(), y_axis.clone()],
+            vec![x_axis.clone(); 50],
+            [vec![x_axis; 30], vec![y_axis]].concat(),
+        ];
+
+        for embeddings in samples {
+            let layout = compute_layout(&embeddings, 4);
+
+            assert!(layout.projection.iter().all(|value| value.is_finite()));
+            for cluster in &layout.clusters {
+                assert!(cluster.mean.iter().all(|value| value.is_finite()));
+            }
+            for landmark in &layout.landmarks {
+                assert!(
+                    landmark
+                        .position
+                        .iter()
+                        .all(|coordinate| (0.0..=1.0).contains(coordinate))
+                );
+                assert!(landmark.cluster < layout.clusters.len());
+            }
         }
     }
 }

@@ -1,78 +1,93 @@
-//! Learning from made-up embeddings, whose best projection is known.
+//! Tests of [`learn_projection`] on synthetic embeddings, for which the best projection is known.
 
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::{Method, learn};
+use crate::{Method, learn_projection};
 
 const DIMENSION: usize = 40;
+/// The number of leading dimensions that have their own amount of within-class variation.
+const NUISANCE_DIMENSIONS: usize = 5;
+const OPEN_SET: bool = false;
+const CLOSED_SET: bool = true;
 
-/// Classes that differ in all dimensions. Images of a class differ by `noise` in these, and by `nuisance` in the first five.
-fn classes(count: usize, size: usize, noise: f32, nuisance: f32) -> Vec<Vec<Vec<f32>>> {
+/// Generates classes whose centers differ in all dimensions. An image deviates from its class center by up to
+/// `nuisance` in the first [`NUISANCE_DIMENSIONS`] dimensions, and by up to `noise` in the others.
+fn generate_classes(class_count: usize, class_size: usize, noise: f32, nuisance: f32) -> Vec<Vec<Vec<f32>>> {
     let mut rng = SmallRng::seed_from_u64(50);
-    let mut class = |_| {
-        let centre: Vec<f32> = (0..DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect();
-        let mut image = |_| {
-            let spread = |i: usize| if i < 5 { nuisance } else { noise };
-            let numbers: Vec<f32> = (0..DIMENSION)
-                .map(|i| centre[i] + spread(i) * rng.random_range(-1.0..1.0))
-                .collect();
-            let length = numbers.iter().map(|x| x * x).sum::<f32>().sqrt();
-            numbers.iter().map(|x| x / length).collect()
-        };
-        (0..size).map(&mut image).collect()
+    let spread = |dimension: usize| {
+        if dimension < NUISANCE_DIMENSIONS {
+            nuisance
+        } else {
+            noise
+        }
     };
-    (0..count).map(&mut class).collect()
+
+    let mut classes = Vec::new();
+    for _ in 0..class_count {
+        let center: Vec<f32> = (0..DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect();
+        let mut class = Vec::new();
+        for _ in 0..class_size {
+            let embedding: Vec<f32> = (0..DIMENSION)
+                .map(|i| center[i] + spread(i) * rng.random_range(-1.0..1.0))
+                .collect();
+            let norm = embedding.iter().map(|x| x * x).sum::<f32>().sqrt();
+            class.push(embedding.iter().map(|x| x / norm).collect());
+        }
+        classes.push(class);
+    }
+    classes
 }
 
 #[test]
-fn what_differs_within_classes_is_ignored_afterwards_also_for_new_classes() {
-    let chosen = learn(&classes(12, 30, 1.0, 9.0), false).chosen.unwrap();
-    assert_eq!(
-        (chosen.trial.method, chosen.numbers.len()),
-        (Some(Method::Whitening), DIMENSION * (DIMENSION + 1))
-    );
-    assert!(
-        chosen.trial.new_classes.unwrap().mean_average_precision > 0.9,
-        "{:?}",
-        chosen.trial
-    );
+fn whitening_suppresses_nuisance_dimensions_and_generalizes_to_new_classes() {
+    let classes = generate_classes(12, 30, 1.0, 9.0);
+
+    let model = learn_projection(&classes, OPEN_SET).selected.unwrap();
+
+    assert_eq!(model.evaluation.method, Some(Method::Whitening));
+    assert_eq!(model.weights.len(), DIMENSION * (DIMENSION + 1));
+    let metrics = model.evaluation.new_classes.unwrap();
+    assert!(metrics.mean_average_precision > 0.9, "{:?}", model.evaluation);
 }
 
 #[test]
-fn the_analysis_is_chosen_if_there_will_be_no_other_classes() {
-    let learned = learn(&classes(8, 100, 2.5, 9.0), true);
-    let chosen = learned.chosen.unwrap();
-    assert_eq!(
-        (chosen.trial.method, chosen.numbers.len()),
-        (Some(Method::Lda), DIMENSION * 8)
-    );
-    assert_eq!(
-        learned.evaluations.iter().map(|trial| trial.method).collect::<Vec<_>>(),
-        [None, Some(Method::Whitening), Some(Method::Lda)]
-    );
+fn lda_is_selected_for_a_closed_set_of_classes() {
+    let classes = generate_classes(8, 100, 2.5, 9.0);
+
+    let result = learn_projection(&classes, CLOSED_SET);
+
+    let model = result.selected.unwrap();
+    assert_eq!(model.evaluation.method, Some(Method::Lda));
+    // Eight classes give seven components, which follow the mean.
+    assert_eq!(model.weights.len(), DIMENSION * 8);
+    let methods: Vec<_> = result.evaluations.iter().map(|evaluation| evaluation.method).collect();
+    assert_eq!(methods, [None, Some(Method::Whitening), Some(Method::Lda)]);
 }
 
 #[test]
-fn nothing_is_chosen_that_is_not_better() {
-    let (perfect, mut mixed) = (
-        classes(10, 20, 0.1, 0.1),
-        classes(1, 400, 5.0, 5.0).remove(0).into_iter(),
-    );
-    let by_chance: Vec<Vec<_>> = (0..10).map(|_| mixed.by_ref().take(40).collect()).collect();
-    for classes in [perfect, by_chance, classes(10, 20, 0.0, 0.0), classes(2, 2, 1.0, 9.0)] {
-        assert_eq!([true, false].map(|all| learn(&classes, all).chosen), [None, None]);
+fn no_projection_is_selected_unless_it_beats_the_baseline() {
+    let already_separated = generate_classes(10, 20, 0.1, 0.1);
+    let single_class = generate_classes(1, 400, 5.0, 5.0).remove(0);
+    let random_labels = single_class.chunks(40).map(<[_]>::to_vec).collect();
+    let without_variance = generate_classes(10, 20, 0.0, 0.0);
+    let too_few_images = generate_classes(2, 2, 1.0, 9.0);
+
+    for classes in [already_separated, random_labels, without_variance, too_few_images] {
+        assert_eq!(learn_projection(&classes, CLOSED_SET).selected, None);
+        assert_eq!(learn_projection(&classes, OPEN_SET).selected, None);
     }
 }
 
 #[test]
-fn pairs_and_more_classes_than_dimensions_will_do() {
-    let learned = learn(&classes(300, 2, 1.0, 9.0), false);
-    assert!(
-        learned
-            .evaluations
-            .iter()
-            .all(|trial| trial.known_classes.is_none() && trial.new_classes.is_some())
-    );
-    assert!(learned.chosen.is_some());
+fn learns_from_pairs_with_more_classes_than_dimensions() {
+    let pairs = generate_classes(300, 2, 1.0, 9.0);
+
+    let result = learn_projection(&pairs, OPEN_SET);
+
+    for evaluation in &result.evaluations {
+        assert!(evaluation.known_classes.is_none());
+        assert!(evaluation.new_classes.is_some());
+    }
+    assert!(result.selected.is_some());
 }

@@ -8,7 +8,7 @@ use omma_common::limits::{MAX_IDS, MAX_PAGE_BYTES};
 use omma_common::plan::{self, Collapser};
 use omma_common::schema::FieldView;
 use omma_common::vector::{normalise, to_bytes};
-use omma_learn::{Interest, nearest};
+use omma_learn::{Interest, nearest_neighbor};
 use omma_proto::internal::v1::{Calibration, GroupQuery, ScoreScale};
 use omma_proto::v1 as pb;
 
@@ -180,7 +180,7 @@ fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calib
     let (scale, dimension) = (calibration.pictures, likes.embeddings[0].len());
     // Two kinds of fruit are alike, too, and still two interests.
     let same = scale.map(|scale| 1.0 - (1.0 - scale.alike) / 4.0);
-    let interests = omma_learn::interests(&likes.embeddings, MAX_INTERESTS.min(k), same);
+    let interests = omma_learn::cluster_interests(&likes.embeddings, MAX_INTERESTS.min(k), same);
     let term = |mut embedding: Vec<f32>, weight| {
         normalise(&mut embedding, dimension).ok().map(|()| Term {
             embedding,
@@ -191,7 +191,7 @@ fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calib
     // A dislike that resembles no like says nothing about them.
     let is_related = |(_, score): &(usize, f32)| scale.is_none_or(|scale| 2.0 * score > scale.unrelated + scale.alike);
     let nearest_like =
-        |dislike: &Vec<f32>| nearest(likes.embeddings.iter().map(Vec::as_slice), dislike).filter(is_related);
+        |dislike: &Vec<f32>| nearest_neighbor(likes.embeddings.iter().map(Vec::as_slice), dislike).filter(is_related);
     let nearest_likes: Vec<_> = dislikes.embeddings.iter().map(nearest_like).collect();
     let aim = |interest: &Interest| {
         let mut avoided = vec![0.0; dimension];
@@ -204,7 +204,7 @@ fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calib
                 .for_each(|(sum, number)| *sum += number);
         }
         let terms = Vec::from_iter(
-            term(interest.sum.clone(), 1.0)
+            term(interest.embedding_sum.clone(), 1.0)
                 .into_iter()
                 .chain(term(avoided, -DISLIKE_WEIGHT)),
         );
@@ -220,7 +220,7 @@ fn take_turns(interests: &[Interest], found: Vec<Vec<PageHit>>, k: usize) -> Vec
     let (mut seen, mut groups) = (HashSet::new(), Collapser::new(1));
     let weights: Vec<usize> = interests.iter().map(|interest| interest.likes.len()).collect();
     let (mut left, mut hits): (Vec<_>, _) = (found.into_iter().map(Vec::into_iter).collect(), Vec::new());
-    for turn in omma_learn::turns(&weights) {
+    for turn in omma_learn::interleave_by_weight(&weights) {
         if hits.len() == k || left.iter().all(|hits| hits.len() == 0) {
             break;
         }
@@ -257,7 +257,7 @@ async fn explained(
         let candidates = own.iter().map(|at| likes.embeddings[*at].as_slice());
         let best = embeddings
             .get(&hit.id)
-            .and_then(|embedding| nearest(candidates, embedding))
+            .and_then(|embedding| nearest_neighbor(candidates, embedding))
             .map_or(0, |(at, _)| at);
         PageHit {
             hit: pb::Hit {

@@ -1,58 +1,77 @@
-//! Divides places into clusters by Ward's method. The cells of a grid stand for the places in them, which bounds the work.
+//! Clusters the points of a map agglomeratively, with Ward linkage.
+//!
+//! The initial clusters are the occupied cells of a grid rather than single points, which bounds the cost.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::{Point, squared_distance};
 
-const CELLS: f32 = 32.0;
-/// More names would crowd the map.
+/// The number of grid cells along each side of the unit square.
+const GRID_SIDE: f32 = 32.0;
+/// The maximum number of clusters. Each one gets a label, and more labels would crowd the map.
 const MAX_CLUSTERS: usize = 32;
 
-struct Part {
+struct PointCluster {
+    /// The indices of the points.
     members: Vec<usize>,
-    centre: Point,
+    centroid: Point,
 }
 
-impl Part {
-    fn of(members: Vec<usize>, places: &[Point]) -> Self {
-        let centre = [0, 1].map(|side| members.iter().map(|at| places[*at][side]).sum::<f32>() / members.len() as f32);
-        Self { members, centre }
+impl PointCluster {
+    fn new(members: Vec<usize>, positions: &[Point]) -> Self {
+        let centroid = [0, 1].map(|axis| {
+            let sum: f32 = members.iter().map(|&member| positions[member][axis]).sum();
+            sum / members.len() as f32
+        });
+        Self { members, centroid }
     }
 
-    /// By how much the squared distances to the centres grow if the two are joined.
-    fn cost(&self, other: &Self) -> f32 {
-        let (own, theirs) = (self.members.len() as f32, other.members.len() as f32);
-        own * theirs / (own + theirs) * squared_distance(self.centre, other.centre)
+    /// Returns Ward's criterion: the increase in the within-cluster sum of squares if the two clusters are merged.
+    fn merge_cost(&self, other: &Self) -> f32 {
+        let size = self.members.len() as f32;
+        let other_size = other.members.len() as f32;
+        size * other_size / (size + other_size) * squared_distance(self.centroid, other.centroid)
     }
 }
 
-/// The cluster of each place in the unit square. They are numbered from the largest.
-pub(super) fn of(places: &[Point]) -> Vec<usize> {
-    let mut cells = BTreeMap::<_, Vec<usize>>::new();
-    places.iter().enumerate().for_each(|(at, place)| {
-        cells
-            .entry(place.map(|side| (side * CELLS) as u8))
-            .or_default()
-            .push(at)
-    });
-    let mut clusters = Vec::from_iter(cells.into_values().map(|members| Part::of(members, places)));
-    while clusters.len() > (places.len() / 2).isqrt().clamp(1, MAX_CLUSTERS) {
-        let pairs = (0..clusters.len()).flat_map(|b| (0..b).map(move |a| (a, b)));
-        let costs = pairs.map(|(a, b)| (clusters[a].cost(&clusters[b]), a, b));
-        let Some((_, a, b)) = costs.min_by(|x, y| x.0.total_cmp(&y.0)) else {
+/// Returns the cluster label of each position in the unit square. Labels start at 0 for the largest cluster.
+pub(super) fn assign_clusters(positions: &[Point]) -> Vec<usize> {
+    let mut cells: BTreeMap<[u8; 2], Vec<usize>> = BTreeMap::new();
+    for (index, position) in positions.iter().enumerate() {
+        let cell = position.map(|coordinate| (coordinate * GRID_SIDE) as u8);
+        cells.entry(cell).or_default().push(index);
+    }
+    let mut clusters: Vec<PointCluster> = cells
+        .into_values()
+        .map(|members| PointCluster::new(members, positions))
+        .collect();
+
+    let target_count = (positions.len() / 2).isqrt().clamp(1, MAX_CLUSTERS);
+    while clusters.len() > target_count {
+        let Some((first, second)) = cheapest_merge(&clusters) else {
             break;
         };
-        let members = [
-            clusters.swap_remove(b).members,
-            std::mem::take(&mut clusters[a].members),
-        ]
-        .concat();
-        clusters[a] = Part::of(members, places);
+        let mut members = clusters.swap_remove(second).members;
+        members.append(&mut clusters[first].members);
+        clusters[first] = PointCluster::new(members, positions);
     }
-    clusters.sort_by_key(|cluster| std::cmp::Reverse(cluster.members.len()));
-    let mut numbers = vec![0; places.len()];
-    for (number, cluster) in clusters.iter().enumerate() {
-        cluster.members.iter().for_each(|at| numbers[*at] = number);
+
+    clusters.sort_by_key(|cluster| Reverse(cluster.members.len()));
+    let mut labels = vec![0; positions.len()];
+    for (label, cluster) in clusters.iter().enumerate() {
+        for &member in &cluster.members {
+            labels[member] = label;
+        }
     }
-    numbers
+    labels
+}
+
+/// Returns the indices of the two clusters with the lowest merge cost, in ascending order.
+fn cheapest_merge(clusters: &[PointCluster]) -> Option<(usize, usize)> {
+    let pairs = (0..clusters.len()).flat_map(|second| (0..second).map(move |first| (first, second)));
+    pairs
+        .map(|(first, second)| (clusters[first].merge_cost(&clusters[second]), (first, second)))
+        .min_by(|(a, _), (b, _)| a.total_cmp(b))
+        .map(|(_, pair)| pair)
 }

@@ -1,98 +1,137 @@
-//! UMAP (McInnes, Healy and Melville, 2018) with its usual settings: neighbours attract each other, and random pairs repel.
+//! The layout optimization of UMAP (McInnes, Healy and Melville, 2018), with its usual parameters.
+//!
+//! It runs stochastic gradient descent in which neighbors attract each other, and randomly sampled points repel.
 
 use std::collections::BTreeMap;
 
 use rand::RngExt;
 use rand::rngs::SmallRng;
 
+use super::neighbors::Neighbor;
 use super::{Point, squared_distance};
 
-/// Without the point itself.
-pub(super) const NEIGHBOURS: usize = 14;
-/// Two points at a distance d are neighbours with the probability 1 / (1 + A d^2B). These keep points about 0.1 apart.
-const A: f32 = 1.577;
-const B: f32 = 0.895;
+/// The number of neighbors of a point. It corresponds to `n_neighbors = 15`, which includes the point itself.
+pub(super) const NEIGHBOR_COUNT: usize = 14;
+/// The parameter `a` of the output similarity `1 / (1 + a d^(2b))` at distance `d`, fitted for `min_dist = 0.1`.
+const CURVE_A: f32 = 1.577;
+/// The parameter `b` of the output similarity. See [`CURVE_A`].
+const CURVE_B: f32 = 0.895;
 const EPOCHS: usize = 400;
-/// Random points that repel, for each pull of a neighbour.
-const NEGATIVES: usize = 5;
-/// The side of the first layout, and the longest step along a side.
-const SIDE: f32 = 10.0;
-const MAX_STEP: f32 = 4.0;
+/// The number of repulsive updates for each attractive update.
+const NEGATIVE_SAMPLE_RATE: usize = 5;
+/// The width and height of the initial layout.
+const INITIAL_EXTENT: f32 = 10.0;
+/// The maximum random offset that is added to the initial positions. Coincident points would otherwise never separate.
+const INITIAL_JITTER: f32 = 1e-3;
+/// Each component of a gradient is clipped to this magnitude.
+const GRADIENT_CLIP: f32 = 4.0;
+/// The number of bisection steps that determine the kernel bandwidth of a point.
+const BANDWIDTH_SEARCH_STEPS: usize = 20;
 
-/// Moves `places`, which begin in the unit square. `near` has the neighbours of each with their distances, the nearest first.
-pub(super) fn optimise(places: &mut [Point], near: &[Vec<(usize, f32)>], rng: &mut SmallRng) {
-    // Points at the same place would never part.
-    places
-        .iter_mut()
-        .flatten()
-        .for_each(|side| *side = *side * SIDE + rng.random_range(-1e-3..1e-3));
-    let edges = edges(near);
+/// A directed edge of the fuzzy neighbor graph.
+struct Edge {
+    head: usize,
+    tail: usize,
+    /// The membership strength, from 0 to 1.
+    weight: f32,
+}
+
+impl Edge {
+    /// Returns whether the edge is sampled in an epoch. The fraction of the epochs that sample it equals its weight.
+    fn is_sampled_in(&self, epoch: usize) -> bool {
+        (self.weight * (epoch + 1) as f32) as u32 > (self.weight * epoch as f32) as u32
+    }
+}
+
+/// Optimizes `positions` in place. They must start in the unit square, and end up in UMAP's unbounded output units.
+/// `knn_graph` holds the neighbors of each point in ascending order of distance.
+pub(super) fn optimize_layout(positions: &mut [Point], knn_graph: &[Vec<Neighbor>], rng: &mut SmallRng) {
+    for coordinate in positions.as_flattened_mut() {
+        *coordinate = *coordinate * INITIAL_EXTENT + rng.random_range(-INITIAL_JITTER..INITIAL_JITTER);
+    }
+
+    let edges = fuzzy_graph(knn_graph);
     for epoch in 0..EPOCHS {
-        let rate = 1.0 - epoch as f32 / EPOCHS as f32;
-        let is_due = |weight: f32| (weight * (epoch + 1) as f32) as u32 > (weight * epoch as f32) as u32;
-        for &(own, other, _) in edges.iter().filter(|(.., weight)| is_due(*weight)) {
-            let squares = squared_distance(places[own], places[other]).max(1e-12);
-            let power = squares.powf(B);
-            let step = step(
-                places[own],
-                places[other],
-                -2.0 * A * B * power / squares / (1.0 + A * power),
-            );
-            shift(&mut places[own], step, rate);
-            shift(&mut places[other], step, -rate);
-            for _ in 0..NEGATIVES {
-                let (at, stranger) = (places[own], places[rng.random_range(0..places.len())]);
-                let squares = squared_distance(at, stranger);
-                let force = 2.0 * B / (0.001 + squares) / (1.0 + A * squares.powf(B));
-                shift(&mut places[own], self::step(at, stranger, force), rate);
+        let learning_rate = 1.0 - epoch as f32 / EPOCHS as f32;
+        for &Edge { head, tail, .. } in edges.iter().filter(|edge| edge.is_sampled_in(epoch)) {
+            let attraction = attractive_gradient(positions[head], positions[tail]);
+            apply_gradient(&mut positions[head], attraction, learning_rate);
+            apply_gradient(&mut positions[tail], attraction, -learning_rate);
+
+            for _ in 0..NEGATIVE_SAMPLE_RATE {
+                let negative_sample = positions[rng.random_range(0..positions.len())];
+                let repulsion = repulsive_gradient(positions[head], negative_sample);
+                apply_gradient(&mut positions[head], repulsion, learning_rate);
             }
         }
     }
 }
 
-fn step(own: Point, away_from: Point, force: f32) -> Point {
-    [0, 1].map(|side| (force * (own[side] - away_from[side])).clamp(-MAX_STEP, MAX_STEP))
+/// Returns the step that moves `point` toward `neighbor`.
+fn attractive_gradient(point: Point, neighbor: Point) -> Point {
+    let distance_squared = squared_distance(point, neighbor).max(1e-12);
+    let power = distance_squared.powf(CURVE_B);
+    let coefficient = -2.0 * CURVE_A * CURVE_B * power / distance_squared / (1.0 + CURVE_A * power);
+    clipped_gradient(point, neighbor, coefficient)
 }
 
-fn shift(at: &mut Point, step: Point, rate: f32) {
-    *at = [at[0] + step[0] * rate, at[1] + step[1] * rate];
+/// Returns the step that moves `point` away from `other`.
+fn repulsive_gradient(point: Point, other: Point) -> Point {
+    let distance_squared = squared_distance(point, other);
+    let coefficient = 2.0 * CURVE_B / (0.001 + distance_squared) / (1.0 + CURVE_A * distance_squared.powf(CURVE_B));
+    clipped_gradient(point, other, coefficient)
 }
 
-/// Both directions of each pair, with the probability that one of the two counts the other as a neighbour.
-fn edges(near: &[Vec<(usize, f32)>]) -> Vec<(usize, usize, f32)> {
-    let mut all = BTreeMap::<_, f32>::new();
-    for (own, others) in near.iter().enumerate() {
-        for ((other, _), weight) in others.iter().zip(memberships(others)) {
-            for pair in [(own, *other), (*other, own)] {
-                all.entry(pair)
-                    .and_modify(|known| *known += weight - *known * weight)
-                    .or_insert(weight);
+/// Returns `coefficient * (point - other)`, with each component clipped.
+fn clipped_gradient(point: Point, other: Point, coefficient: f32) -> Point {
+    [0, 1].map(|axis| (coefficient * (point[axis] - other[axis])).clamp(-GRADIENT_CLIP, GRADIENT_CLIP))
+}
+
+fn apply_gradient(point: &mut Point, gradient: Point, learning_rate: f32) {
+    point[0] += gradient[0] * learning_rate;
+    point[1] += gradient[1] * learning_rate;
+}
+
+/// Builds the symmetric fuzzy graph, which has an edge in each direction for every pair of neighbors. The membership
+/// strengths `p` and `q` of the two directions are combined by the fuzzy union `p + q - p q`.
+fn fuzzy_graph(knn_graph: &[Vec<Neighbor>]) -> Vec<Edge> {
+    let mut weights: BTreeMap<(usize, usize), f32> = BTreeMap::new();
+    for (point, neighbors) in knn_graph.iter().enumerate() {
+        for (neighbor, strength) in neighbors.iter().zip(membership_strengths(neighbors)) {
+            for pair in [(point, neighbor.index), (neighbor.index, point)] {
+                weights
+                    .entry(pair)
+                    .and_modify(|weight| *weight += strength - *weight * strength)
+                    .or_insert(strength);
             }
         }
     }
-    all.into_iter()
-        .map(|((own, other), weight)| (own, other, weight))
+    weights
+        .into_iter()
+        .map(|((head, tail), weight)| Edge { head, tail, weight })
         .collect()
 }
 
-/// 1 for the nearest neighbour and less for the others, so that all add up to the logarithm of their number.
-fn memberships(near: &[(usize, f32)]) -> Vec<f32> {
-    let nearest = near
-        .iter()
-        .map(|(_, distance)| *distance)
-        .find(|distance| *distance > 0.0)
-        .unwrap_or(0.0);
-    let weights = |width: f32| {
-        near.iter()
-            .map(move |(_, distance)| (-(distance - nearest).max(0.0) / width).exp())
-    };
-    let halve = |(low, high): (f32, f32), _| {
-        let middle = (low * high).sqrt();
-        if weights(middle).sum::<f32>() < (near.len() as f32 + 1.0).log2() {
-            (middle, high)
+/// Returns the membership strength `exp(-(distance - rho) / sigma)` of each neighbor of one point.
+///
+/// `rho` is the smallest nonzero distance, so the nearest neighbor has a strength of 1. The bandwidth `sigma` is chosen
+/// so that the strengths add up to `log2(neighbors.len() + 1)`.
+fn membership_strengths(neighbors: &[Neighbor]) -> Vec<f32> {
+    let distances = || neighbors.iter().map(|neighbor| neighbor.distance);
+    let rho = distances().find(|&distance| distance > 0.0).unwrap_or(0.0);
+    let strengths = |sigma: f32| distances().map(move |distance| (-(distance - rho).max(0.0) / sigma).exp());
+    let target_sum = (neighbors.len() as f32 + 1.0).log2();
+
+    // Bisect on a logarithmic scale.
+    let mut low = 1e-5_f32;
+    let mut high = 10.0;
+    for _ in 0..BANDWIDTH_SEARCH_STEPS {
+        let sigma = (low * high).sqrt();
+        if strengths(sigma).sum::<f32>() < target_sum {
+            low = sigma;
         } else {
-            (low, middle)
+            high = sigma;
         }
-    };
-    weights((0..20).fold((1e-5, 10.0), halve).1).collect()
+    }
+    strengths(high).collect()
 }

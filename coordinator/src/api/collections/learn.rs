@@ -6,7 +6,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_PROJECTED_DIMENSION;
 use omma_common::schema::FieldView;
 use omma_common::vector::to_bytes;
-use omma_learn::{Chosen, Method};
+use omma_learn::{Method, SelectedModel};
 use omma_proto::v1 as pb;
 
 use super::fields;
@@ -64,14 +64,16 @@ pub(crate) async fn learn(
     let (classes, mut answer) = Box::pin(labels::read(reader, input, &request)).await?;
     let all_classes = request.all_classes;
     // The computation keeps the turn, even if its caller gives up.
-    let learning = tokio::task::spawn_blocking(move || (omma_learn::learn(&classes, all_classes), turn));
+    let learning = tokio::task::spawn_blocking(move || (omma_learn::learn_projection(&classes, all_classes), turn));
     let (learned, _) = learning
         .await
         .map_err(|error| ApiError::new(Reason::Internal, format!("learning has failed: {error}")))?;
     answer.evaluations = learned.evaluations.iter().map(evaluation).collect();
-    answer.set_method(method(learned.chosen.as_ref().and_then(|chosen| chosen.trial.method)));
-    if let Some(chosen) = learned.chosen.filter(|_| !request.dry_run) {
-        let projection = projection(&chosen);
+    answer.set_method(method(
+        learned.selected.as_ref().and_then(|model| model.evaluation.method),
+    ));
+    if let Some(model) = learned.selected.filter(|_| !request.dry_run) {
+        let projection = projection(&model);
         let name = if request.name.is_empty() {
             free_name(collection, &projection)
         } else {
@@ -132,18 +134,18 @@ fn input<'a>(collection: &'a Collection, name: &str) -> Result<FieldView<'a>, Ap
     Ok(input)
 }
 
-fn projection(chosen: &Chosen) -> pb::Projection {
-    let quality = chosen
-        .trial
+fn projection(model: &SelectedModel) -> pb::Projection {
+    let quality = model
+        .evaluation
         .known_classes
-        .or(chosen.trial.new_classes)
+        .or(model.evaluation.new_classes)
         .unwrap_or_default();
     let (unrelated_score, match_threshold) = (
-        quality.unrelated_score,
-        quality.unrelated_score.midpoint(quality.same_score),
+        quality.mean_negative_score,
+        quality.mean_negative_score.midpoint(quality.mean_positive_score),
     );
     pb::Projection {
-        weights: to_bytes(&chosen.numbers),
+        weights: to_bytes(&model.weights),
         unrelated_score,
         match_threshold,
         ..Default::default()
@@ -170,13 +172,9 @@ fn method(method: Option<Method>) -> pb::LearningMethod {
 }
 
 fn evaluation(trial: &omma_learn::Evaluation) -> pb::Evaluation {
-    let quality = |omma_learn::Quality {
-                       precision,
-                       mean_average_precision,
-                       ..
-                   }| pb::Quality {
-        precision_at_1: precision,
-        mean_average_precision,
+    let quality = |metrics: omma_learn::RetrievalMetrics| pb::Quality {
+        precision_at_1: metrics.precision_at_1,
+        mean_average_precision: metrics.mean_average_precision,
     };
     let [known_classes, new_classes] = [trial.known_classes, trial.new_classes].map(|own| own.map(quality));
     pb::Evaluation {

@@ -66,7 +66,7 @@ impl Stage for Diversify {
         );
         let chosen = reader
             .context
-            .compute(move || omma_learn::diverse(&worths, &embeddings, k, diversity))
+            .compute(move || omma_learn::select_by_mmr(&worths, &embeddings, k, diversity))
             .await?;
         ranking.hits = chosen
             .into_iter()

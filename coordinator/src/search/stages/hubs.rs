@@ -1,4 +1,4 @@
-//! Puts those of the best hits last that are near to all of them: see [`omma_learn::hubs_last`].
+//! Puts those of the best hits last that are near to all of them: see [`omma_learn::demote_hubs`].
 
 use omma_common::error::ApiError;
 
@@ -40,7 +40,7 @@ impl Stage for HubsLast {
             let (scores, embeddings): (Vec<_>, Vec<_>) =
                 best.iter().map(|hit| (hit.score, &known[&hit.id][..])).unzip();
             Vec::from_iter(
-                omma_learn::hubs_last(&scores, &embeddings)
+                omma_learn::demote_hubs(&scores, &embeddings)
                     .into_iter()
                     .map(|at| std::mem::take(&mut best[at])),
             )

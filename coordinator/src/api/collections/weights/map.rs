@@ -44,7 +44,7 @@ pub(super) async fn of(
         .ok_or_else(busy)?;
     let sample = sample(reader, input).await?;
     // The computation keeps the turn, even if its caller gives up.
-    let layout = tokio::task::spawn_blocking(move || (omma_learn::lay_out(&sample, MAP_ROWS), turn).0);
+    let layout = tokio::task::spawn_blocking(move || (omma_learn::compute_layout(&sample, MAP_ROWS), turn).0);
     let everyday = EVERYDAY_WORDS
         .split(',')
         .map(|word| word.trim().to_owned())
@@ -75,11 +75,11 @@ pub(super) async fn of(
     let (names, positions) = names(&clusters, &best_words(&clusters, &known, threshold(reader, input)));
     for Landmark {
         projected,
-        place,
+        position,
         cluster,
     } in landmarks
     {
-        projection.extend(projected.into_iter().chain(place).chain([positions[cluster] as f32]));
+        projection.extend(projected.into_iter().chain(position).chain([positions[cluster] as f32]));
     }
     Ok((
         pb::Projection {
@@ -166,8 +166,9 @@ fn best_words<'a>(clusters: &[Cluster], words: &'a [(String, Vec<f32>)], thresho
 /// The different names, and the position of each cluster's among them. Where a word is missing or taken, the name has a number.
 fn names(clusters: &[Cluster], words: &[Option<&str>]) -> (Vec<String>, Vec<usize>) {
     let (mut names, mut positions) = (Vec::new(), Vec::new());
-    for (Cluster { place: [x, y], .. }, word) in clusters.iter().zip(words) {
-        let is_near = |other: &usize| (x - clusters[*other].place[0]).hypot(y - clusters[*other].place[1]) <= NEAR;
+    for (Cluster { position: [x, y], .. }, word) in clusters.iter().zip(words) {
+        let is_near =
+            |other: &usize| (x - clusters[*other].position[0]).hypot(y - clusters[*other].position[1]) <= NEAR;
         let twin = (0..positions.len())
             .filter(|other| word.is_some() && words[*other] == *word)
             .find(is_near);
@@ -209,7 +210,7 @@ mod tests {
         ]
         .map(|(mean, x)| Cluster {
             mean: mean.to_vec(),
-            place: [x, 0.0],
+            position: [x, 0.0],
         });
         let (names, positions) = names(&clusters, &best_words(&clusters, &words, 0.3));
         assert_eq!(

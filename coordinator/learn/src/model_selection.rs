@@ -1,0 +1,188 @@
+//! Selects a projection method and its shrinkage by holdout validation, and refits the best one to all images.
+//!
+//! Each candidate is validated on two splits. The *known classes* split holds out half of the images of every class.
+//! The *new classes* split holds out half of the classes.
+
+use std::cmp::Ordering;
+
+use crate::metrics::{RetrievalMetrics, ValidationSet};
+use crate::projection::{Class, ClassStatistics, Method, Projection};
+
+/// The minimum number of classes for which [`learn_projection`] is useful.
+pub const MIN_CLASSES: usize = 2;
+/// The minimum total number of images for which [`learn_projection`] is useful.
+pub const MIN_IMAGES: usize = 40;
+/// The values of the shrinkage that are tried. See [`ClassStatistics::fit_whitening`].
+const SHRINKAGE_GRID: [f32; 3] = [0.05, 0.5, 3.0];
+/// The minimum gain in mean average precision. A smaller one may be due to chance, and does not justify another index.
+const MIN_GAIN: f32 = 0.01;
+
+/// The validation results of one method.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Evaluation {
+    /// The method, or `None` for the baseline, which uses the embeddings without a projection.
+    pub method: Option<Method>,
+    /// The metrics on held-out images of the training classes, or `None` if there is too little data for this split.
+    pub known_classes: Option<RetrievalMetrics>,
+    /// The metrics on held-out classes, or `None` if there is too little data for this split.
+    pub new_classes: Option<RetrievalMetrics>,
+    shrinkage: f32,
+}
+
+/// The best projection, refitted to all images.
+#[derive(Debug, Clone, PartialEq)]
+pub struct SelectedModel {
+    /// The validation results of the method that was selected.
+    pub evaluation: Evaluation,
+    /// The mean (one value for each input dimension), followed by the projection matrix in row-major order (one row for
+    /// each output dimension). An embedding `x` is projected to `matrix * (x - mean)`.
+    pub weights: Vec<f32>,
+}
+
+/// The result of [`learn_projection`].
+#[derive(Debug, Clone, PartialEq)]
+pub struct LearningResult {
+    /// The evaluation of the baseline, followed by that of each method with its best shrinkage.
+    pub evaluations: Vec<Evaluation>,
+    /// The best projection, or `None` if no method beats the baseline.
+    pub selected: Option<SelectedModel>,
+}
+
+/// Learns a linear projection that improves retrieval of images of the same class.
+///
+/// `classes` holds the embeddings of each class, and must have at least [`MIN_CLASSES`] entries. The validation splits
+/// are taken by position, so both the classes and their images should be in random order.
+///
+/// Set `is_closed_set` if no other classes will ever be searched for. Otherwise, a projection is only selected if it
+/// also performs at least as well as the baseline on classes that it was not trained on.
+pub fn learn_projection(classes: &[Vec<Vec<f32>>], is_closed_set: bool) -> LearningResult {
+    let classes: Vec<Class> = classes
+        .iter()
+        .map(|class| class.iter().map(Vec::as_slice).collect())
+        .collect();
+    let candidates = evaluate_candidates(&classes);
+
+    let baseline = &candidates[0];
+    let improvement = |candidate: &Evaluation| Improvement::new(candidate, baseline, is_closed_set);
+    let by_improvement =
+        |a: &&Evaluation, b: &&Evaluation| improvement(a).partial_cmp(&improvement(b)).unwrap_or(Ordering::Equal);
+
+    let mut evaluations = Vec::new();
+    for method in [None, Some(Method::Whitening), Some(Method::Lda)] {
+        let with_method = candidates.iter().filter(|candidate| candidate.method == method);
+        evaluations.extend(with_method.max_by(by_improvement));
+    }
+
+    let selected = candidates
+        .iter()
+        .filter(|candidate| improvement(candidate).is_acceptable)
+        .max_by(by_improvement)
+        .and_then(|best| refit(&classes, *best));
+    LearningResult { evaluations, selected }
+}
+
+/// Fits the method and shrinkage of `evaluation` to all images.
+fn refit(classes: &[Class], evaluation: Evaluation) -> Option<SelectedModel> {
+    let statistics = ClassStatistics::new(classes)?;
+    let mut projection = statistics.fit_whitening(evaluation.shrinkage)?;
+    if evaluation.method == Some(Method::Lda) {
+        projection = statistics.fit_lda(&projection)?;
+    }
+    Some(SelectedModel {
+        evaluation,
+        weights: projection.to_weights(),
+    })
+}
+
+/// How a candidate compares to the baseline. Acceptable candidates are ordered above all others, and then by their
+/// gain.
+#[derive(PartialEq, PartialOrd)]
+struct Improvement {
+    /// Whether the candidate is clearly better than the baseline overall, and no worse on any relevant split.
+    is_acceptable: bool,
+    /// The gain in mean average precision, averaged over the relevant splits.
+    mean_gain: f32,
+}
+
+impl Improvement {
+    fn new(candidate: &Evaluation, baseline: &Evaluation, is_closed_set: bool) -> Self {
+        let known_gain = gain(candidate.known_classes, baseline.known_classes);
+        let new_gain = gain(candidate.new_classes, baseline.new_classes);
+
+        // For a closed set, the split with new classes only matters if it is the only one.
+        let relevant_gains: Vec<f32> = match known_gain {
+            Some(known_gain) if is_closed_set => vec![known_gain],
+            _ => known_gain.into_iter().chain(new_gain).collect(),
+        };
+        let mean_gain = relevant_gains.iter().sum::<f32>() / relevant_gains.len().max(1) as f32;
+
+        // LDA discards dimensions, so it is assumed to harm new classes unless it could be validated on some.
+        let may_harm_new_classes = !is_closed_set && new_gain.is_none() && candidate.method == Some(Method::Lda);
+        let is_never_worse = relevant_gains.iter().all(|&gain| gain >= 0.0);
+        Self {
+            is_acceptable: mean_gain >= MIN_GAIN && is_never_worse && !may_harm_new_classes,
+            mean_gain,
+        }
+    }
+}
+
+/// Returns a candidate's gain in mean average precision on one split, or `None` if the split has too little data.
+/// A candidate that could not be fitted counts as having a precision of 0.
+fn gain(candidate: Option<RetrievalMetrics>, baseline: Option<RetrievalMetrics>) -> Option<f32> {
+    Some(candidate.unwrap_or_default().mean_average_precision - baseline?.mean_average_precision)
+}
+
+/// Validates the baseline, which is returned first, and each method with each shrinkage.
+fn evaluate_candidates(classes: &[Class]) -> Vec<Evaluation> {
+    let (training_images, held_out_images): (Vec<Class>, Vec<Class>) =
+        classes.iter().map(|class| split_in_half(class)).unzip();
+    let known_metrics = evaluate_split(&training_images, &held_out_images);
+
+    let (training_classes, held_out_classes) = split_in_half(classes);
+    let new_metrics = evaluate_split(&training_classes, &held_out_classes);
+
+    hyperparameters()
+        .into_iter()
+        .enumerate()
+        .map(|(index, (method, shrinkage))| Evaluation {
+            method,
+            known_classes: known_metrics[index],
+            new_classes: new_metrics[index],
+            shrinkage,
+        })
+        .collect()
+}
+
+/// Splits a slice in the middle. If its length is odd, the first half gets the extra item.
+fn split_in_half<T: Clone>(items: &[T]) -> (Vec<T>, Vec<T>) {
+    let (first, second) = items.split_at(items.len().div_ceil(2));
+    (first.to_vec(), second.to_vec())
+}
+
+/// Returns the method and the shrinkage of every candidate, starting with the baseline.
+fn hyperparameters() -> Vec<(Option<Method>, f32)> {
+    let mut candidates = vec![(None, 0.0)];
+    for shrinkage in SHRINKAGE_GRID {
+        candidates.push((Some(Method::Whitening), shrinkage));
+        candidates.push((Some(Method::Lda), shrinkage));
+    }
+    candidates
+}
+
+/// Returns the metrics of every candidate on one split, in the order of [`hyperparameters`]. An entry is `None` if
+/// there is too little data to fit or to validate that candidate.
+fn evaluate_split(training: &[Class], held_out: &[Class]) -> Vec<Option<RetrievalMetrics>> {
+    let Some((validation, statistics)) = ValidationSet::new(held_out).zip(ClassStatistics::new(training)) else {
+        return vec![None; hyperparameters().len()];
+    };
+    let evaluate = |projection: &Projection| validation.evaluate(&projection.apply(&validation.embeddings));
+
+    let mut metrics = vec![Some(validation.evaluate(&validation.embeddings))];
+    for shrinkage in SHRINKAGE_GRID {
+        let whitening = statistics.fit_whitening(shrinkage);
+        let lda = whitening.as_ref().and_then(|whitening| statistics.fit_lda(whitening));
+        metrics.push(whitening.as_ref().map(evaluate));
+        metrics.push(lda.as_ref().map(evaluate));
+    }
+    metrics
+}
