@@ -222,7 +222,7 @@ impl Preprocessing {
             colours.apply(&mut part);
         }
         single_colour::darken(&mut part);
-        resizer.keep_at_most(MAX_BUFFER_BYTES);
+        resizer.free_buffers_above(MAX_BUFFER_BYTES);
         let mut padded = vec![0; self.bytes()];
         let rows = padded.chunks_exact_mut(3 * width as usize).skip(y.offset as usize);
         for (row, visible) in rows.zip(part.chunks_exact(3 * x.visible as usize)) {

@@ -2,7 +2,7 @@
 
 use image::RgbImage;
 use omma_decode::{SrgbConversion, strip_metadata};
-use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, jpeg};
+use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, encode_jpeg};
 
 /// Pixels on the shorter side of a thumbnail.
 pub(crate) const SHORT_SIDE: u32 = 256;
@@ -41,7 +41,7 @@ pub(crate) fn thumbnail(
     };
     let (small_width, small_height) = thumbnail_size(width, height);
     if (small_width, small_height) == (width, height) && colours.is_none() {
-        return jpeg(pixels, QUALITY);
+        return encode_jpeg(pixels, QUALITY);
     }
     let whole = CropBox {
         left: 0.0,
@@ -58,7 +58,7 @@ pub(crate) fn thumbnail(
     if let Some(colours) = colours {
         colours.apply(&mut small);
     }
-    jpeg(
+    encode_jpeg(
         Pixels {
             width: small_width,
             height: small_height,
@@ -105,7 +105,7 @@ mod tests {
     fn a_small_jpeg_is_its_own_thumbnail() {
         let mut resizer = Resizer::new();
         let picture = RgbImage::from_pixel(400, 300, image::Rgb([9, 99, 199]));
-        let file = jpeg(
+        let file = encode_jpeg(
             Pixels {
                 width: 400,
                 height: 300,
@@ -118,7 +118,7 @@ mod tests {
         let noise = RgbImage::from_fn(400, 300, |x, y| {
             image::Rgb([(x * x * 7 + y * y * 13) as u8, (x * y) as u8, 0])
         });
-        let file = jpeg(
+        let file = encode_jpeg(
             Pixels {
                 width: 400,
                 height: 300,

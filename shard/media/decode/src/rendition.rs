@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, jpeg};
+use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, encode_jpeg};
 use omma_sandbox::{Sandbox, Task, Work};
 use serde::{Deserialize, Serialize};
 
@@ -249,7 +249,7 @@ fn rendered(picture: Picture, mut size: (u32, u32), bytes: usize) -> Result<(Rep
         };
         let mut small = Resizer::new().resize(pixels, whole, size, Algorithm::Convolution(FilterType::CatmullRom))?;
         picture.colours.iter().for_each(|colours| colours.apply(&mut small));
-        let written = jpeg(
+        let written = encode_jpeg(
             Pixels {
                 width: size.0,
                 height: size.1,

@@ -1,4 +1,4 @@
-use omma_resize::{Algorithm, CropBox, FilterType, Resizer, jpeg, read_reduced};
+use omma_resize::{Algorithm, CropBox, FilterType, Resizer, decode_jpeg_scaled, encode_jpeg};
 
 use super::*;
 
@@ -44,7 +44,9 @@ fn photo(seed: u32) -> Vec<u8> {
 
 /// Encodes the image as a JPEG, and decodes it again.
 fn compress(bytes: &[u8], quality: u8) -> Vec<u8> {
-    read_reduced(&jpeg(square(bytes), quality).unwrap(), 1).unwrap().1
+    decode_jpeg_scaled(&encode_jpeg(square(bytes), quality).unwrap(), 1)
+        .unwrap()
+        .rgb
 }
 
 /// Draws rows of strokes, each 10 pixels long, on paper. The stroke at (90, 72) has the given length instead.

@@ -1,95 +1,143 @@
-//! Resizes RGB pixels, reads and writes JPEGs. The libraries for it consist of generic code, which takes minutes to
-//! compile in each crate that uses it, tests included. This crate compiles it once.
+//! Resizes RGB images, and encodes and decodes JPEG.
+//!
+//! The underlying libraries consist of generic code, which takes minutes to compile in every crate that instantiates
+//! it. This crate wraps them in non-generic functions, so that they are compiled only once.
+//!
+//! | decoder | use it to |
+//! |---|---|
+//! | [`JpegReader`] | decode a whole image, and get an error if it is corrupt |
+//! | [`decode_jpeg_scaled`] | decode quickly at a fraction of the size |
+//! | [`decode_jpeg_region`] | decode a rectangle at full resolution |
+//! | [`decode_jpeg_lenient`] | recover as much as possible from a corrupt file |
+//!
+//! # Example
+//!
+//! ```
+//! use omma_resize::{Algorithm, CropBox, FilterType, JpegReader, Pixels, Resizer, encode_jpeg};
+//!
+//! let rgb = vec![128; 64 * 48 * 3];
+//! let source = Pixels { width: 64, height: 48, bytes: &rgb };
+//!
+//! // Resize the left half to 16 x 24 pixels.
+//! let left_half = CropBox { left: 0.0, top: 0.0, width: 32.0, height: 48.0 };
+//! let lanczos = Algorithm::Convolution(FilterType::Lanczos3);
+//! let resized = Resizer::new().resize(source, left_half, (16, 24), lanczos)?;
+//!
+//! let jpeg = encode_jpeg(Pixels { width: 16, height: 24, bytes: &resized }, 90)?;
+//! let reader = JpegReader::new(&jpeg).map_err(|error| format!("{error:?}"))?;
+//! assert_eq!(reader.size, (16, 24));
+//! # Ok::<(), String>(())
+//! ```
 
 #![forbid(unsafe_code)]
+#![warn(clippy::missing_errors_doc)]
+
+mod lenient;
+mod partial;
+mod reader;
 
 use fast_image_resize::images::{Image, TypedImageRef};
 use fast_image_resize::pixels::U8x3;
-use fast_image_resize::{PixelType, ResizeOptions, Resizer as Inner};
+use fast_image_resize::{PixelType, ResizeOptions};
+use libjpeg_turbo_rs::{DecodeLimits, Decoder};
 
-mod damaged;
-mod reader;
-mod reduced;
-
-pub use damaged::{DamagedJpeg, read_around_damage};
 pub use fast_image_resize::{FilterType, ResizeAlg as Algorithm};
+pub use lenient::{RecoveredJpeg, decode_jpeg_lenient};
+pub use partial::{DecodedPixels, decode_jpeg_region, decode_jpeg_scaled};
 pub use reader::{JpegError, JpegReader};
-pub use reduced::{read_part, read_reduced};
 
-/// Pixels, row by row, three bytes each.
+/// The maximum number of scans in a progressive JPEG. Only files crafted for denial of service have more.
+const MAX_SCANS: usize = 100;
+
+/// A borrowed RGB image with 8 bits per channel.
 #[derive(Debug, Clone, Copy)]
 pub struct Pixels<'a> {
-    /// Pixels in a row.
+    /// The width in pixels.
     pub width: u32,
-    /// Rows.
+    /// The height in pixels.
     pub height: u32,
-    /// `3 * width * height` bytes.
+    /// The pixels in row-major order, without padding: `3 * width * height` bytes.
     pub bytes: &'a [u8],
 }
 
-/// A rectangle of the source, in pixels; its edges may be fractional.
+/// A rectangle in a source image. Its edges may lie between pixels.
 #[derive(Debug, Clone, Copy)]
-#[allow(missing_docs)]
 pub struct CropBox {
+    /// The distance from the left edge of the image, in pixels.
     pub left: f64,
+    /// The distance from the top edge of the image, in pixels.
     pub top: f64,
+    /// The width in pixels.
     pub width: f64,
+    /// The height in pixels.
     pub height: f64,
 }
 
-/// Resizes pictures, and keeps its buffers between them.
+/// Resizes images, and reuses its scratch buffers from one image to the next.
 #[derive(Debug, Default)]
-pub struct Resizer(Inner);
+pub struct Resizer(fast_image_resize::Resizer);
 
 impl Resizer {
-    /// Creates a resizer without buffers.
+    /// Creates a resizer. Its buffers are allocated on first use.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Resizes `part` of `source` to `width` x `height` pixels, three bytes each.
+    /// Resizes the rectangle `crop` of `source` to `width` x `height` pixels, and returns them as row-major RGB.
     ///
     /// # Errors
-    /// If `source` has fewer pixels than it declares, or `part` is not inside it: the library's message.
+    /// Returns a message if `source` has too few bytes for its size, or if `crop` does not lie inside it.
     pub fn resize(
         &mut self,
         source: Pixels<'_>,
-        part: CropBox,
+        crop: CropBox,
         (width, height): (u32, u32),
         algorithm: Algorithm,
     ) -> Result<Vec<u8>, String> {
-        let pixels = TypedImageRef::<U8x3>::from_buffer(source.width, source.height, source.bytes);
-        let pixels = pixels.map_err(|e| e.to_string())?;
+        let input = TypedImageRef::<U8x3>::from_buffer(source.width, source.height, source.bytes)
+            .map_err(|error| error.to_string())?;
         let mut resized = Image::new(width, height, PixelType::U8x3);
-        let mut into = resized.typed_image_mut::<U8x3>().ok_or("pixels of another type")?;
+        let mut output = resized
+            .typed_image_mut::<U8x3>()
+            .ok_or("the output buffer is not RGB")?;
+
         let options = ResizeOptions::new()
             .resize_alg(algorithm)
-            .crop(part.left, part.top, part.width, part.height);
+            .crop(crop.left, crop.top, crop.width, crop.height);
         self.0
-            .resize_typed(&pixels, &mut into, &options)
-            .map_err(|e| e.to_string())?;
+            .resize_typed(&input, &mut output, &options)
+            .map_err(|error| error.to_string())?;
         Ok(resized.into_vec())
     }
 
-    /// Frees its buffers if they have more than `bytes` in all.
-    pub fn keep_at_most(&mut self, bytes: usize) {
-        if self.0.size_of_internal_buffers() > bytes {
+    /// Frees the scratch buffers if their total size exceeds `max_bytes`.
+    pub fn free_buffers_above(&mut self, max_bytes: usize) {
+        if self.0.size_of_internal_buffers() > max_bytes {
             self.0.reset_internal_buffers();
         }
     }
 }
 
-/// Encodes the pixels as a JPEG of this `quality`, 1 to 100.
+/// Encodes an image as a JPEG with the given `quality`, from 1 to 100.
 ///
 /// # Errors
-/// If a side has more than 65,535 pixels, or there are fewer pixels than declared: the library's message.
-pub fn jpeg(pixels: Pixels<'_>, quality: u8) -> Result<Vec<u8>, String> {
-    let side = |pixels: u32| u16::try_from(pixels).map_err(|e| e.to_string());
-    let (width, height) = (side(pixels.width)?, side(pixels.height)?);
-    let mut written = Vec::new();
-    let encoder = jpeg_encoder::Encoder::new(&mut written, quality);
-    encoder
+/// Returns a message if the width or height exceeds 65,535, or if `pixels` has too few bytes for its size.
+pub fn encode_jpeg(pixels: Pixels<'_>, quality: u8) -> Result<Vec<u8>, String> {
+    let width = u16::try_from(pixels.width).map_err(|error| error.to_string())?;
+    let height = u16::try_from(pixels.height).map_err(|error| error.to_string())?;
+
+    let mut jpeg = Vec::new();
+    jpeg_encoder::Encoder::new(&mut jpeg, quality)
         .encode(pixels.bytes, width, height, jpeg_encoder::ColorType::Rgb)
-        .map_err(|e| e.to_string())?;
-    Ok(written)
+        .map_err(|error| error.to_string())?;
+    Ok(jpeg)
+}
+
+/// Creates a libjpeg-turbo decoder that is limited to [`MAX_SCANS`]. Returns `None` if the header is invalid.
+fn turbo_decoder(jpeg: &[u8]) -> Option<Decoder<'_>> {
+    let limits = DecodeLimits {
+        max_scans: MAX_SCANS,
+        ..DecodeLimits::default()
+    };
+    Decoder::new_with_limits(jpeg, limits).ok()
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use omma_decode::{ToneMap, Transfer};
-use omma_resize::{Pixels, jpeg};
+use omma_resize::{Pixels, encode_jpeg};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 
 /// Largest accepted frame, in bytes. ffmpeg is told to write smaller ones.
@@ -104,7 +104,7 @@ impl RawFrame {
             height: self.height,
             bytes: &self.pixels,
         };
-        jpeg(pixels, QUALITY).map(Bytes::from)
+        encode_jpeg(pixels, QUALITY).map(Bytes::from)
     }
 }
 

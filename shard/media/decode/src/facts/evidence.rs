@@ -4,7 +4,7 @@ use image::RgbImage;
 use image::metadata::Orientation;
 use memchr::memmem;
 use omma_forensics::{is_page_of_text, mean_color, spectrum};
-use omma_resize::{Pixels, read_part};
+use omma_resize::{DecodedPixels, Pixels, decode_jpeg_region};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::{Facts, digests, named};
@@ -142,7 +142,10 @@ fn large_jpeg_spectrum(file: &[u8], size: (u32, u32)) -> Option<[u8; 16]> {
         width + left_margin,
         height + top_margin,
     ];
-    let (region_size, bytes) = read_part(&jpeg::top(file, top + height)?, region)?;
+    let DecodedPixels {
+        size: region_size,
+        rgb: bytes,
+    } = decode_jpeg_region(&jpeg::top(file, top + height)?, region)?;
     if region_size != (region[2], region[3]) {
         return None;
     }

@@ -44,7 +44,7 @@ impl ImageDecoder for JpegDecoder<'_> {
     }
 
     fn color_type(&self) -> ColorType {
-        if self.reader.gray {
+        if self.reader.is_grayscale {
             ColorType::L8
         } else {
             ColorType::Rgb8

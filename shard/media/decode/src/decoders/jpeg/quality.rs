@@ -29,7 +29,7 @@ fn libjpeg_steps(quality: u8) -> LumaSteps {
 
 #[cfg(test)]
 mod tests {
-    use omma_resize::{Pixels, jpeg};
+    use omma_resize::{Pixels, encode_jpeg};
 
     #[test]
     fn the_quality_of_an_encoded_file_is_recovered() {
@@ -39,7 +39,7 @@ mod tests {
             bytes: &[0; 3],
         };
         for quality in [13, 50, 75, 90] {
-            let file = jpeg(image, quality).unwrap();
+            let file = encode_jpeg(image, quality).unwrap();
             assert_eq!(crate::decoders::jpeg::estimate_quality(&file), Some(quality));
         }
     }

@@ -1,7 +1,7 @@
 //! Chooses how a JPEG is decoded: at a reduced size, whole, or around its damage.
 
 use image::{ImageDecoder, RgbImage};
-use omma_resize::{read_around_damage, read_reduced};
+use omma_resize::{DecodedPixels, decode_jpeg_lenient, decode_jpeg_scaled};
 
 use super::{JpegDecoder, Markers, restarts};
 use crate::decode::{Decode, Decoded, MAX_DECODE_BYTES_PER_PIXEL, TRUNCATED, area, catch_panic, from_image};
@@ -64,7 +64,7 @@ impl Decode<'_> {
                 .err();
             refusal.is_none()
         };
-        let read = catch_panic(|| has_end.then(|| read_around_damage(picture, allow)))
+        let read = catch_panic(|| has_end.then(|| decode_jpeg_lenient(picture, allow)))
             .flatten()
             .flatten();
         let Some(read) = read else {
@@ -106,9 +106,9 @@ impl Decode<'_> {
         self.check_size(Format::Jpeg, (width, height))?;
         let pixels = area((width.div_ceil(divisor), height.div_ceil(divisor)));
         (self.reserve)(extra_bytes + pixels * REDUCED_BYTES_PER_PIXEL)?;
-        let reduced = catch_panic(|| read_reduced(jpeg, divisor)).flatten();
-        Ok(reduced.and_then(|((reduced_width, reduced_height), rgb)| {
-            let pixels = RgbImage::from_raw(reduced_width, reduced_height, rgb)?;
+        let reduced = catch_panic(|| decode_jpeg_scaled(jpeg, divisor)).flatten();
+        Ok(reduced.and_then(|DecodedPixels { size, rgb }| {
+            let pixels = RgbImage::from_raw(size.0, size.1, rgb)?;
             Some(Decoded {
                 pixels,
                 reduced: Some(((width, height), divisor)),
@@ -128,5 +128,5 @@ fn may_be_damaged(jpeg: &[u8], pixels: &RgbImage) -> bool {
     let repeats =
         (2 * BLOCK..last.len()).all(|at| (value(at) - 2 * value(at - BLOCK) + value(at - 2 * BLOCK)).abs() <= 3);
     (repeats || pixels.width() < 48 || restarts::are_used(jpeg))
-        && catch_panic(|| read_reduced(jpeg, 8)).flatten().is_none()
+        && catch_panic(|| decode_jpeg_scaled(jpeg, 8)).flatten().is_none()
 }

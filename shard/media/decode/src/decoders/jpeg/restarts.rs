@@ -53,13 +53,13 @@ pub(super) fn mend(jpeg: &[u8]) -> Option<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use omma_resize::{Pixels, jpeg};
+    use omma_resize::{Pixels, encode_jpeg};
 
     use super::*;
 
     #[test]
     fn false_markers_go_and_lost_ones_return() {
-        let plain = jpeg(
+        let plain = encode_jpeg(
             Pixels {
                 width: 8,
                 height: 8,
