@@ -192,7 +192,7 @@ fn run(sandbox: &mut Sandbox<Compare>, call: &Call) -> Answer {
         is_same_file: false,
         time_limit: TIME_LIMIT,
         deadline: call.deadline.instant().into_std(),
-        max_reply_bytes: 0,
+        max_payload_bytes: 0,
         reserve: &mut |_| None,
     };
     let mut replies = match sandbox.run(task) {

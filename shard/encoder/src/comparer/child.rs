@@ -5,7 +5,7 @@ use std::sync::Arc;
 use omma_common::duplicates::relation::inverse;
 use omma_decode::{Decode, catch_panic};
 use omma_proto::v1::{BoundingBox, Difference, DuplicateKind, Relation};
-use omma_sandbox::Work;
+use omma_sandbox::Worker;
 use omma_verify::{Kind, Thumbnail, Verification, compare, locate};
 use quick_cache::unsync::Cache;
 use serde::{Deserialize, Serialize};
@@ -166,17 +166,17 @@ pub(super) struct Compare(Cache<blake3::Hash, Decoded>);
 
 omma_sandbox::register!(Compare);
 
-impl Work for Compare {
+impl Worker for Compare {
     const NAME: &'static str = "omma-comparer";
     type Request = Request;
-    type Reply = Vec<Result<Option<Reply>, NotCompared>>;
+    type Response = Vec<Result<Option<Reply>, NotCompared>>;
 
     fn start() -> Self {
         crate::os::keep_free_memory();
         Self(Cache::new(CACHED))
     }
 
-    fn run(&mut self, request: Request, mut file: &[u8], _: &mut dyn FnMut(u64)) -> (Self::Reply, Vec<u8>) {
+    fn run(&mut self, request: Request, mut file: &[u8], _: &mut dyn FnMut(u64)) -> (Self::Response, Vec<u8>) {
         let mut next = |bytes: usize| self.picture(file.split_off(..bytes).ok_or(NotCompared)?, request.look);
         let own = next(request.bytes);
         let replies = request.candidates.into_iter().map(|(bytes, is_first)| {

@@ -12,7 +12,7 @@ use omma_common::limits::MAX_REGIONS;
 use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_decode::{Decode, DecodeError, Facts, Picture, catch_panic, load_libheif};
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
-use omma_sandbox::{Failure, Sandbox, Task, Work};
+use omma_sandbox::{Failure, Sandbox, Task, Worker};
 use serde::{Deserialize, Serialize};
 
 use super::framing::{Framing, View, Window, is_blank, shorter_side};
@@ -87,7 +87,9 @@ impl Decoder {
 
     /// Tries a child process, and logs if the operating system does not confine it. Blocks.
     pub(crate) fn check() -> Result<(), ApiError> {
-        match Sandbox::<Prepare>::weakness().map_err(|error| failed(Failure::NotStarted(error), Duration::ZERO))? {
+        match Sandbox::<Prepare>::check_isolation()
+            .map_err(|error| failed(Failure::NotStarted(error), Duration::ZERO))?
+        {
             Some(why) => tracing::warn!("pictures are decoded in processes of their own, but {why}"),
             None => tracing::debug!("pictures are decoded in a sandbox"),
         }
@@ -113,14 +115,14 @@ impl Decoder {
             Options { pixels: true, .. } => MAX_PIXEL_BYTES,
             Options { thumbnail, .. } => usize::from(thumbnail) * MAX_THUMBNAIL_BYTES,
         };
-        let max_reply_bytes = (input_bytes + most_rest) as u64;
+        let max_payload_bytes = (input_bytes + most_rest) as u64;
         let task = Task {
             request,
             file,
             is_same_file: false,
             time_limit,
             deadline,
-            max_reply_bytes,
+            max_payload_bytes,
             reserve,
         };
         let (reply, bytes) = self.sandbox.run(task).map_err(|failure| failed(failure, time_limit))?;
@@ -214,17 +216,17 @@ struct Prepare(Resizer);
 
 omma_sandbox::register!(Prepare);
 
-impl Work for Prepare {
+impl Worker for Prepare {
     const NAME: &'static str = "omma-decoder";
     type Request = Request;
-    type Reply = Result<Reply, DecodeError>;
+    type Response = Result<Reply, DecodeError>;
 
     fn start() -> Self {
         load_libheif();
         Self(Resizer::new())
     }
 
-    fn run(&mut self, request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Self::Reply, Vec<u8>) {
+    fn run(&mut self, request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Self::Response, Vec<u8>) {
         let mut bytes = Vec::new();
         let reply = catch_panic(|| self.prepare(&request, file, reserve, &mut bytes)).unwrap_or_else(|| {
             // A panic may have left its buffers in any state.

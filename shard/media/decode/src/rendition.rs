@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, encode_jpeg};
-use omma_sandbox::{Sandbox, Task, Work};
+use omma_sandbox::{Sandbox, Task, Worker};
 use serde::{Deserialize, Serialize};
 
 use crate::comparison::{Comparison, compare};
@@ -115,7 +115,7 @@ impl Renderer {
             is_same_file,
             time_limit,
             deadline,
-            max_reply_bytes: 4 * AREA,
+            max_payload_bytes: 4 * AREA,
             reserve,
         };
         self.0.run(task).map_err(|failure| format!("its decoder {failure}"))
@@ -148,10 +148,10 @@ struct Render;
 
 omma_sandbox::register!(Render);
 
-impl Work for Render {
+impl Worker for Render {
     const NAME: &'static str = "omma-renderer";
     type Request = Request;
-    type Reply = Reply;
+    type Response = Reply;
 
     fn start() -> Self {
         crate::load_libheif();

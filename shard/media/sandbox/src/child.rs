@@ -1,49 +1,63 @@
-//! The life of a child process. Its standard input is a socket to its parent.
+//! The main loop of a child process. Its standard input is a socket that is connected to the parent.
 
+use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 
-use crate::message::{FromChild, WORK_VARIABLE, receive, send};
-use crate::{Work, confine};
+use crate::protocol::{ChildMessage, WORKER_ENV_VAR, receive, send};
+use crate::{Worker, isolation};
 
-/// If this process was started as a child for `W`: does that work until the parent has gone, and ends the process.
-pub fn serve_if_asked<W: Work>() {
-    if std::env::var_os(WORK_VARIABLE).is_some_and(|name| name == W::NAME) {
-        // A message about a panic would have nowhere to go.
-        std::panic::set_hook(Box::new(drop_message));
-        confine::detach(W::NAME);
-        let _ = serve::<W>();
-        confine::exit();
+/// If this process was started as a child for `W`, handles requests until the parent disconnects, and then exits.
+/// In any other process, returns immediately.
+pub fn serve_if_child<W: Worker>() {
+    let is_child = std::env::var_os(WORKER_ENV_VAR).is_some_and(|name| name == W::NAME);
+    if !is_child {
+        return;
     }
+
+    // Standard error is /dev/null, so there is no point in formatting panic messages.
+    std::panic::set_hook(Box::new(ignore_panic));
+    isolation::prepare_process(W::NAME);
+    // An error means that the connection to the parent is broken, so it cannot be reported.
+    let _ = serve::<W>();
+    isolation::exit_immediately();
 }
 
-fn drop_message(_: &std::panic::PanicHookInfo<'_>) {}
+fn ignore_panic(_: &std::panic::PanicHookInfo<'_>) {}
 
-fn serve<W: Work>() -> std::io::Result<()> {
-    let parent = UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned()?);
-    let (mut work, address_space) = (W::start(), confine::address_space());
-    let weakness = confine::confine().err();
-    send(
-        &mut &parent,
-        &FromChild::<()>::Ready {
-            address_space,
-            weakness,
-        },
-        &[],
-    )?;
+fn serve<W: Worker>() -> io::Result<()> {
+    let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let mut worker = W::start();
+
+    // The address space is read from a file, which is only possible before entering the sandbox.
+    let idle_address_space = isolation::address_space_bytes();
+    let isolation_error = isolation::enter_sandbox().err();
+    let ready = ChildMessage::<()>::Ready {
+        idle_address_space,
+        isolation_error,
+    };
+    send(&mut &socket, &ready, &[])?;
+
     let mut reserve = |bytes| {
-        let asked = send(&mut &parent, &FromChild::<()>::Reserve(bytes), &[]);
-        if asked.and_then(|()| receive::<()>(&mut &parent, 0)).is_err() {
-            confine::exit();
+        if reserve_memory(&socket, bytes).is_err() {
+            isolation::exit_immediately();
         }
     };
     let mut file = Vec::new();
     loop {
-        let ((request, is_same_file), new_file): ((W::Request, bool), _) = receive(&mut &parent, u64::MAX)?;
+        let ((request, is_same_file), new_file) = receive::<(W::Request, bool)>(&mut &socket, u64::MAX)?;
         if !is_same_file {
             file = new_file;
         }
-        let (reply, bytes) = work.run(request, &file, &mut reserve);
-        send(&mut &parent, &FromChild::Done(reply), &bytes)?;
+
+        let (response, payload) = worker.run(request, &file, &mut reserve);
+        send(&mut &socket, &ChildMessage::Done(response), &payload)?;
     }
+}
+
+/// Requests memory from the parent, and blocks until it is granted.
+fn reserve_memory(mut socket: &UnixStream, bytes: u64) -> io::Result<()> {
+    send(&mut socket, &ChildMessage::<()>::Reserve(bytes), &[])?;
+    receive::<()>(&mut socket, 0)?;
+    Ok(())
 }

@@ -1,56 +1,107 @@
-//! Runs work on strangers' bytes in a child process that has no files, no network and none of its parent's memory.
+//! Processes untrusted input in a child process that has no access to files, the network or its parent's memory.
 //!
-//! A [`Sandbox`] starts this same program again as its `child`, which `confine`s itself and then answers one `message` after
-//! the other. The `parent` limits its time and memory, trusts nothing that it says, and replaces it after any failure.
+//! A [`Sandbox`] starts the current executable again as a child process. The child isolates itself (with seccomp on
+//! Linux, and the system sandbox on macOS), and then handles one request at a time with a [`Worker`]. The parent limits
+//! the child's time and, on Linux, its memory. It replaces the child after any failure.
+//!
+//! The input may exploit a bug and take over the child, so callers must validate every response.
+//!
+//! # Example
+//!
+//! ```
+//! use std::time::{Duration, Instant};
+//!
+//! use omma_sandbox::{Failure, Sandbox, Task, Worker};
+//!
+//! /// Counts the occurrences of a byte in a file.
+//! struct ByteCounter;
+//!
+//! impl Worker for ByteCounter {
+//!     const NAME: &'static str = "byte-counter";
+//!     type Request = u8;
+//!     type Response = usize;
+//!
+//!     fn start() -> Self {
+//!         Self
+//!     }
+//!
+//!     fn run(&mut self, needle: u8, file: &[u8], _reserve: &mut dyn FnMut(u64)) -> (usize, Vec<u8>) {
+//!         let count = file.iter().filter(|&&byte| byte == needle).count();
+//!         (count, Vec::new())
+//!     }
+//! }
+//!
+//! omma_sandbox::register!(ByteCounter);
+//!
+//! fn main() -> Result<(), Failure> {
+//!     let mut sandbox = Sandbox::<ByteCounter>::new();
+//!     let (count, _payload) = sandbox.run(Task {
+//!         request: &b'a',
+//!         file: b"banana",
+//!         is_same_file: false,
+//!         time_limit: Duration::from_secs(10),
+//!         deadline: Instant::now() + Duration::from_secs(60),
+//!         max_payload_bytes: 0,
+//!         reserve: &mut |bytes| Some(bytes),
+//!     })?;
+//!     assert_eq!(count, 3);
+//!     Ok(())
+//! }
+//! ```
 
 #![deny(unsafe_code)]
+#![warn(clippy::missing_errors_doc)]
 
 mod child;
 mod clock;
-mod confine;
-mod message;
+mod isolation;
 mod parent;
+mod protocol;
+#[cfg(test)]
+mod tests;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 #[doc(hidden)]
-pub use child::serve_if_asked;
+pub use child::serve_if_child;
 pub use parent::{Failure, Sandbox, Task};
 
-/// Work for a child process. Name it in [`register!`].
-pub trait Work {
-    /// The name of its processes: unique in the program, and of at most 15 bytes.
+/// The code that handles requests in a child process. Each implementation must be passed to [`register!`].
+pub trait Worker {
+    /// The name of the child processes. It must be unique within the executable, and have at most 15 bytes.
     const NAME: &'static str;
-    /// What the parent asks, beside the file.
+    /// The parameters that the parent sends along with the input file.
     type Request: Serialize + DeserializeOwned;
-    /// What the child answers, beside some bytes.
-    type Reply: Serialize + DeserializeOwned;
+    /// The result that the child returns along with a binary payload.
+    type Response: Serialize + DeserializeOwned;
 
-    /// Prepares a child, which may still open files, such as libraries.
+    /// Creates the worker. This runs before the child is isolated, so it may still open files and load libraries.
     fn start() -> Self;
 
-    /// Answers a request. `reserve` waits until the work may use so many bytes of memory; it replaces an earlier reservation.
-    fn run(&mut self, request: Self::Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Self::Reply, Vec<u8>);
+    /// Handles one request, and returns the response and its binary payload.
+    ///
+    /// `reserve(bytes)` blocks until the parent allows the worker to use that much memory. Each call replaces the
+    /// previous reservation.
+    fn run(&mut self, request: Self::Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Self::Response, Vec<u8>);
 }
 
-/// Lets every program that contains a [`Work`] be its child process. The child takes over before `main`, so it never reads the
-/// program's flags or keys, and no program, test or benchmark can forget the sandbox.
+/// Enables every executable that links a [`Worker`] to act as that worker's child process.
+///
+/// The macro installs a constructor that takes over before `main`. A child therefore never reads the program's flags or
+/// keys, and no binary, test or benchmark needs any setup to use the sandbox.
 #[macro_export]
 macro_rules! register {
-    ($work:ty) => {
+    ($worker:ty) => {
         #[used]
         #[allow(unsafe_code)]
         #[cfg_attr(target_os = "macos", unsafe(link_section = "__DATA,__mod_init_func"))]
         #[cfg_attr(not(target_os = "macos"), unsafe(link_section = ".init_array"))]
         static BEFORE_MAIN: extern "C" fn() = {
             extern "C" fn serve() {
-                $crate::serve_if_asked::<$work>();
+                $crate::serve_if_child::<$worker>();
             }
             serve
         };
     };
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,4 +1,4 @@
-//! Starts a child, gives it tasks, and holds it to its limits.
+//! The parent's side of the sandbox: it starts a child process, sends it tasks, and enforces their limits.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::marker::PhantomData;
@@ -8,238 +8,235 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::Work;
+use crate::Worker;
 use crate::clock::cpu_time;
-use crate::message::{FromChild, WORK_VARIABLE, receive, send};
+use crate::protocol::{ChildMessage, WORKER_ENV_VAR, receive, send};
 
-/// The variables that a child inherits: those that say where libraries are.
-const INHERITED: [&str; 3] = ["LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "LIBHEIF_PLUGIN_PATH"];
-/// Addresses that a child may use without a reservation, in bytes: for stacks, tables, and what its allocator keeps.
-const SPARE_BYTES: u64 = 256 << 20;
-/// How often the clock is read while a child says nothing.
-const POLL: Duration = Duration::from_millis(20);
+/// The only environment variables that a child inherits. They specify where shared libraries are.
+const INHERITED_ENV_VARS: [&str; 3] = ["LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "LIBHEIF_PLUGIN_PATH"];
+/// The address space that a child may use without a reservation, for stacks, lookup tables and allocator caches.
+const UNRESERVED_BYTES: u64 = 256 << 20;
+/// The interval at which the time limits are checked while waiting for a child.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A child has stalled if it uses no CPU time for as long as its task's time limit, but at least for this long.
 const MIN_STALL_TIME: Duration = Duration::from_secs(2);
-/// Longest time for the start of a child.
-const START_TIME: Duration = Duration::from_secs(60);
-/// Most reservations of one task. Each one starts its time anew.
+/// The maximum time that a child may take to start.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
+/// The maximum number of memory reservations per task. It must be bounded because each one restarts the time limit.
 const MAX_RESERVATIONS: usize = 8;
+/// The signals that indicate that a child was killed from outside. No fault in a program raises them.
+const EXTERNAL_SIGNALS: [i32; 4] = [libc::SIGHUP, libc::SIGINT, libc::SIGKILL, libc::SIGTERM];
 
-/// Why a task has no reply. Its child has been killed; the next task gets a new one.
+/// The reason why a task produced no response. The child process is gone, and the next task starts a new one.
+///
+/// The messages are predicates, to which the caller adds a subject such as "the decoder".
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// This is not the task's fault.
+    /// The child process could not be started. The input is not the cause.
     #[error("cannot be started: {0}")]
     NotStarted(io::Error),
-    /// With how it ended. A child that needs more memory than it has reserved ends like this, too.
+    /// The child crashed, violated the protocol, or used more memory than it had reserved. Holds its exit status.
     #[error("has crashed or exceeded its memory ({0})")]
     Crashed(String),
-    /// By another process, or by the kernel when memory is short. This is not the task's fault.
+    /// The child was killed by another process or by the kernel's OOM killer. The input is not the cause.
     #[error("was killed ({0})")]
     Killed(ExitStatus),
-    /// See [`Task::time_limit`].
+    /// The child exceeded [`Task::time_limit`].
     #[error("takes too long")]
     TooSlow,
     /// The child was blocked, stopped or starved of CPU time. A retry may succeed.
     #[error("was killed because it made no progress")]
     Stalled,
-    /// The deadline has passed, or memory was refused.
+    /// [`Task::deadline`] has passed, or [`Task::reserve`] rejected a reservation.
     #[error("was not finished before the deadline")]
     Cancelled,
 }
 
-/// A request, and its limits.
+/// A request to a [`Worker`], with its resource limits.
 pub struct Task<'a, Request> {
-    /// What to do.
+    /// The parameters for the worker.
     pub request: &'a Request,
-    /// The bytes that it is about.
+    /// The untrusted input.
     pub file: &'a [u8],
-    /// The previous task had the same file, so that it need not be copied again.
+    /// Whether `file` is the same as in the previous task. If so, it is not sent again to a child that still has it.
     pub is_same_file: bool,
-    /// Maximum CPU time of the work since its latest reservation. Waiting for a busy machine does not count, except outside
-    /// Linux, where this is wall-clock time.
+    /// The maximum CPU time, counted from the start of the task or from its latest memory reservation. Time spent
+    /// waiting for a CPU does not count. Outside Linux, this limits wall-clock time instead.
     pub time_limit: Duration,
-    /// When nobody waits for the reply any longer.
+    /// The time at which the caller stops waiting for the response.
     pub deadline: Instant,
-    /// Most bytes beside the reply.
-    pub max_reply_bytes: u64,
-    /// Waits for so many bytes of memory, and returns how many the child may use. `None` cancels the task.
+    /// The maximum size of the binary payload that accompanies the response.
+    pub max_payload_bytes: u64,
+    /// Called when the worker reserves memory. It must block until the requested number of bytes is available, and
+    /// return the number that the child may use. Returning `None` cancels the task.
     pub reserve: &'a mut dyn FnMut(u64) -> Option<u64>,
 }
 
-/// At most one child process, which is started when it is needed. It has the priority of the thread that starts it, and ends
-/// with that thread, so a sandbox stays on its thread.
+/// Runs tasks for the worker `W` in a child process, one at a time.
+///
+/// The child is started on first use and reused until a task fails. It inherits the scheduling priority of the thread
+/// that starts it, and Linux kills it when that thread exits. A sandbox is therefore not `Send`.
 pub struct Sandbox<W> {
-    child: Option<Running>,
-    work: PhantomData<*const W>,
+    child: Option<ChildProcess>,
+    worker: PhantomData<*const W>,
 }
 
-impl<W: Work> Default for Sandbox<W> {
+impl<W: Worker> Default for Sandbox<W> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl<W: Work> Sandbox<W> {
-    /// Starts no process yet.
+impl<W: Worker> Sandbox<W> {
+    /// Creates a sandbox without starting a child process.
     pub const fn new() -> Self {
         Self {
             child: None,
-            work: PhantomData,
+            worker: PhantomData,
         }
     }
 
-    /// Starts a child, and returns why the operating system does not confine it, if that is so. Blocks.
+    /// Starts a temporary child process to test the isolation, and blocks until it is ready. Returns `None` if the
+    /// child is fully isolated, and otherwise a message that says which protection is missing.
     ///
     /// # Errors
-    /// If no child can be started.
-    pub fn weakness() -> io::Result<Option<String>> {
-        Running::start(W::NAME).map(|(_, weakness)| weakness)
+    /// Fails if the child process cannot be started.
+    pub fn check_isolation() -> io::Result<Option<String>> {
+        let mut child = ChildProcess::start(W::NAME)?;
+        Ok(child.isolation_error.take())
     }
 
-    /// Does a task; blocks. The reply and its bytes are those of a process that the file may have taken over.
+    /// Runs a task, and blocks until the worker returns its response and binary payload.
+    /// Both are untrusted, because the input may have taken over the child.
     ///
     /// # Errors
-    /// See [`Failure`].
-    pub fn run(&mut self, mut task: Task<'_, W::Request>) -> Result<(W::Reply, Vec<u8>), Failure> {
-        // One that has died meanwhile is not the fault of this task.
-        let living = self
-            .child
-            .take()
-            .and_then(|mut child| matches!(child.process.try_wait(), Ok(None)).then_some(child));
-        task.is_same_file &= living.is_some();
-        let mut child = match living {
+    /// Fails if the child cannot be started, dies, or exceeds one of the task's limits. See [`Failure`].
+    pub fn run(&mut self, mut task: Task<'_, W::Request>) -> Result<(W::Response, Vec<u8>), Failure> {
+        // A child that died while idle is replaced, rather than making this task fail.
+        let mut child = match self.child.take().and_then(ChildProcess::into_alive) {
             Some(child) => child,
-            None => Running::start(W::NAME).map_err(Failure::NotStarted)?.0,
-        };
-        match child.converse::<W>(task).map_err(io::Error::downcast) {
-            Ok(reply) => {
-                self.child = Some(child);
-                Ok(reply)
+            None => {
+                task.is_same_file = false;
+                ChildProcess::start(W::NAME).map_err(Failure::NotStarted)?
             }
-            Err(Ok(failure)) => Err(failure),
-            Err(Err(error)) => Err(why_ended(&error, child.end())),
+        };
+
+        match child.run_task::<W>(task) {
+            Ok(output) => {
+                self.child = Some(child);
+                Ok(output)
+            }
+            Err(error) => match error.downcast::<Failure>() {
+                Ok(failure) => Err(failure),
+                Err(io_error) => Err(classify_exit(&io_error, child.kill_and_wait())),
+            },
         }
     }
 }
 
-/// The failure of a child that has ended with `status`, after the conversation broke off with `error`.
-fn why_ended(error: &io::Error, status: io::Result<ExitStatus>) -> Failure {
-    /// SIGHUP, SIGINT, SIGKILL and SIGTERM, which no fault of a program causes.
-    const FROM_OUTSIDE: [i32; 4] = [1, 2, 9, 15];
-    // Otherwise this process has killed it, for what it said.
-    let was_gone = matches!(
+/// Determines why a child failed, from the `error` that ended the communication and from the child's exit `status`.
+fn classify_exit(error: &io::Error, status: io::Result<ExitStatus>) -> Failure {
+    let status = match status {
+        Ok(status) => status,
+        Err(wait_error) => return Failure::Crashed(wait_error.to_string()),
+    };
+
+    // After any other error, the child was still running, and it was the parent that killed it for a protocol
+    // violation.
+    let had_disconnected = matches!(
         error.kind(),
         ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe | ErrorKind::ConnectionReset
     );
-    match status {
-        Ok(status) if was_gone && status.signal().is_some_and(|signal| FROM_OUTSIDE.contains(&signal)) => {
-            Failure::Killed(status)
-        }
-        Ok(status) => Failure::Crashed(status.to_string()),
-        Err(error) => Failure::Crashed(error.to_string()),
+    if had_disconnected && status.signal().is_some_and(|signal| EXTERNAL_SIGNALS.contains(&signal)) {
+        Failure::Killed(status)
+    } else {
+        Failure::Crashed(status.to_string())
     }
 }
 
-struct Running {
+/// A running child process. Dropping it kills the process.
+struct ChildProcess {
     process: Child,
     socket: UnixStream,
-    /// Bytes of addresses that it uses while idle; 0 if unknown.
-    address_space: u64,
-    /// Bytes of the file that it still has.
-    file_bytes: u64,
+    /// The size of the idle child's virtual address space in bytes, or 0 if it is unknown.
+    idle_address_space: u64,
+    /// The size of the previous task's file, which the child still holds.
+    cached_file_bytes: u64,
+    /// The reason why the child is not fully isolated, if it is not.
+    isolation_error: Option<String>,
 }
 
-impl Running {
-    fn start(name: &str) -> io::Result<(Self, Option<String>)> {
-        let (socket, theirs) = UnixStream::pair()?;
-        socket.set_read_timeout(Some(POLL))?;
-        socket.set_write_timeout(Some(POLL))?;
-        // This name holds even after an upgrade has replaced the file.
-        let program = if cfg!(target_os = "linux") {
-            "/proc/self/exe".into()
-        } else {
-            std::env::current_exe()?
-        };
-        let inherited = INHERITED
-            .iter()
-            .filter_map(|name| Some((name, std::env::var_os(name)?)));
-        let mut command = Command::new(program);
-        // glibc would take 64 MiB of addresses for each thread.
-        command
-            .arg0(name)
-            .env_clear()
-            .envs(inherited)
-            .env("MALLOC_ARENA_MAX", "1")
-            .env(WORK_VARIABLE, name);
-        let process = command
-            .stdin(OwnedFd::from(theirs))
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()?;
-        // It has the other end of the socket.
-        drop(command);
+impl ChildProcess {
+    /// Starts a child for the worker with the given name, and waits until it is ready.
+    fn start(worker_name: &str) -> io::Result<Self> {
+        let (socket, child_socket) = UnixStream::pair()?;
+        socket.set_read_timeout(Some(POLL_INTERVAL))?;
+        socket.set_write_timeout(Some(POLL_INTERVAL))?;
         let mut child = Self {
-            process,
+            process: spawn(worker_name, child_socket)?,
             socket,
-            address_space: 0,
-            file_bytes: 0,
+            idle_address_space: 0,
+            cached_file_bytes: 0,
+            isolation_error: None,
         };
-        let mut channel = child.channel(START_TIME, Instant::now() + START_TIME);
-        let (
-            FromChild::<()>::Ready {
-                address_space,
-                weakness,
-            },
-            _,
-        ) = receive(&mut channel, 0)?
+
+        let mut channel = child.channel(STARTUP_TIMEOUT, Instant::now() + STARTUP_TIMEOUT);
+        let (message, _) = receive::<ChildMessage<()>>(&mut channel, 0)?;
+        let ChildMessage::Ready {
+            idle_address_space,
+            isolation_error,
+        } = message
         else {
             return Err(ErrorKind::InvalidData.into());
         };
-        child.address_space = address_space;
-        let unlimited = child
-            .limit_memory(0)
+
+        child.idle_address_space = idle_address_space;
+        let memory_limit_error = child
+            .set_memory_limit(0)
             .err()
             .map(|error| format!("their memory cannot be limited ({error})"));
-        Ok((child, weakness.or(unlimited)))
+        child.isolation_error = isolation_error.or(memory_limit_error);
+        Ok(child)
     }
 
-    fn converse<W: Work>(&mut self, task: Task<'_, W::Request>) -> io::Result<(W::Reply, Vec<u8>)> {
-        let Task {
-            request,
-            file,
-            is_same_file,
-            time_limit,
-            deadline,
-            max_reply_bytes,
-            reserve,
-        } = task;
-        // The previous file, this one, and two copies of it.
-        let files = std::mem::replace(&mut self.file_bytes, file.len() as u64) + 3 * file.len() as u64;
-        // `weakness` has said it if this fails.
-        let _ = self.limit_memory(files);
-        let mut channel = self.channel(time_limit, deadline);
-        send(
-            &mut channel,
-            &(request, is_same_file),
-            if is_same_file { &[] } else { file },
-        )?;
+    /// Returns the child if its process is still running.
+    fn into_alive(mut self) -> Option<Self> {
+        matches!(self.process.try_wait(), Ok(None)).then_some(self)
+    }
+
+    /// Sends a task, serves the child's memory reservations, and returns its response and payload.
+    /// If the task exceeds a time limit or is canceled, the error wraps a [`Failure`].
+    fn run_task<W: Worker>(&mut self, task: Task<'_, W::Request>) -> io::Result<(W::Response, Vec<u8>)> {
+        // Leave room for the previous file, the new file, and two copies of the new file.
+        let file_bytes = task.file.len() as u64;
+        let file_memory = self.cached_file_bytes + 3 * file_bytes;
+        self.cached_file_bytes = file_bytes;
+        // If memory cannot be limited on this system, `Sandbox::check_isolation` reports it.
+        let _ = self.set_memory_limit(file_memory);
+
+        let mut channel = self.channel(task.time_limit, task.deadline);
+        let file = if task.is_same_file { &[] } else { task.file };
+        send(&mut channel, &(task.request, task.is_same_file), file)?;
+
         for _ in 0..=MAX_RESERVATIONS {
-            match receive(&mut channel, max_reply_bytes)? {
-                (FromChild::Done(reply), bytes) => return Ok((reply, bytes)),
-                (FromChild::Reserve(bytes), _) => {
-                    let granted = reserve(bytes).ok_or_else(|| io::Error::other(Failure::Cancelled))?;
-                    // Not all addresses are ever touched.
-                    let _ = self.limit_memory(files.saturating_add(granted).saturating_add(granted / 2));
-                    channel = self.channel(time_limit, deadline);
+            let (message, payload) = receive(&mut channel, task.max_payload_bytes)?;
+            match message {
+                ChildMessage::Done(response) => return Ok((response, payload)),
+                ChildMessage::Reserve(bytes) => {
+                    let granted = (task.reserve)(bytes).ok_or_else(|| io::Error::other(Failure::Cancelled))?;
+                    // The limit applies to address space, not all of which is ever touched, so it is 50 % higher.
+                    let _ = self.set_memory_limit(file_memory.saturating_add(granted).saturating_add(granted / 2));
+
+                    channel = self.channel(task.time_limit, task.deadline);
                     send(&mut channel, &(), &[])?;
                 }
-                (FromChild::Ready { .. }, _) => break,
+                ChildMessage::Ready { .. } => break,
             }
         }
         Err(ErrorKind::InvalidData.into())
     }
 
+    /// Returns a channel to the child that allows it `time_limit` of CPU time from now on.
     fn channel(&self, time_limit: Duration, deadline: Instant) -> Channel<'_> {
         Channel {
             child: self,
@@ -249,47 +246,76 @@ impl Running {
         }
     }
 
-    /// The child cannot raise the limit, since it may not make that call.
+    /// Limits the child's address space to its idle size, plus [`UNRESERVED_BYTES`], plus `extra_bytes`.
+    /// The child cannot raise this soft limit, because seccomp blocks the system call.
     #[cfg(target_os = "linux")]
-    fn limit_memory(&self, bytes: u64) -> io::Result<()> {
+    fn set_memory_limit(&self, extra_bytes: u64) -> io::Result<()> {
         use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
-        let maximum = getrlimit(Resource::As).maximum;
-        let current = bytes
-            .saturating_add(self.address_space + SPARE_BYTES)
-            .min(maximum.unwrap_or(u64::MAX));
-        prlimit(
-            Some(Pid::from_child(&self.process)),
-            Resource::As,
-            Rlimit {
-                current: Some(current),
-                maximum,
-            },
-        )?;
+
+        let hard_limit = getrlimit(Resource::As).maximum;
+        let soft_limit = extra_bytes
+            .saturating_add(self.idle_address_space + UNRESERVED_BYTES)
+            .min(hard_limit.unwrap_or(u64::MAX));
+        let limit = Rlimit {
+            current: Some(soft_limit),
+            maximum: hard_limit,
+        };
+        prlimit(Some(Pid::from_child(&self.process)), Resource::As, limit)?;
         Ok(())
     }
 
+    /// Always fails, because only Linux can limit the memory of another process.
     #[cfg(not(target_os = "linux"))]
-    fn limit_memory(&self, _: u64) -> io::Result<()> {
-        let _ = (self.address_space, SPARE_BYTES);
+    fn set_memory_limit(&self, _extra_bytes: u64) -> io::Result<()> {
+        // This avoids warnings about dead code.
+        let _ = (self.idle_address_space, UNRESERVED_BYTES);
         Err(ErrorKind::Unsupported.into())
     }
 
-    /// Kills it, and says how it has ended.
-    fn end(&mut self) -> io::Result<ExitStatus> {
+    /// Kills the child unless it has already exited, and returns its exit status.
+    fn kill_and_wait(&mut self) -> io::Result<ExitStatus> {
         let _ = self.process.kill();
         self.process.wait()
     }
 }
 
-impl Drop for Running {
+impl Drop for ChildProcess {
     fn drop(&mut self) {
-        let _ = self.end();
+        let _ = self.kill_and_wait();
     }
 }
 
-/// The socket to a child. Once the time is up, it fails with a [`Failure`].
+/// Starts the current executable as a child for the named worker, with `child_socket` as its standard input.
+///
+/// The parent's copy of `child_socket` is closed on return, so that the parent sees the end of the stream if the child
+/// dies.
+fn spawn(worker_name: &str, child_socket: UnixStream) -> io::Result<Child> {
+    // On Linux, this path refers to the running executable even after an upgrade has replaced its file.
+    let executable = if cfg!(target_os = "linux") {
+        "/proc/self/exe".into()
+    } else {
+        std::env::current_exe()?
+    };
+    let inherited_env = INHERITED_ENV_VARS
+        .iter()
+        .filter_map(|name| Some((name, std::env::var_os(name)?)));
+
+    Command::new(executable)
+        .arg0(worker_name)
+        .env_clear()
+        .envs(inherited_env)
+        // By default, glibc would reserve 64 MiB of address space for each thread's arena.
+        .env("MALLOC_ARENA_MAX", "1")
+        .env(WORKER_ENV_VAR, worker_name)
+        .stdin(OwnedFd::from(child_socket))
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+}
+
+/// The socket to a child, with time limits. Once a limit is exceeded, I/O fails with an error that wraps a [`Failure`].
 struct Channel<'a> {
-    child: &'a Running,
+    child: &'a ChildProcess,
     /// The child's total CPU time at which the task is too slow.
     max_cpu_time: Duration,
     /// How long the child may go without using any CPU time.
@@ -298,23 +324,24 @@ struct Channel<'a> {
 }
 
 impl Channel<'_> {
-    fn in_time(&self, mut transfer: impl FnMut(&UnixStream) -> io::Result<usize>) -> io::Result<usize> {
+    /// Retries a read or write whenever the socket times out, and checks the time limits before each attempt.
+    fn with_time_limits(&self, mut transfer: impl FnMut(&UnixStream) -> io::Result<usize>) -> io::Result<usize> {
         let mut previous_cpu_time = None;
-        // Counted in polls, so that a pause of the whole machine is not held against the child.
+        // The idle time is counted in polls, so that a pause of the whole machine does not look like a stall.
         let mut idle_time = Duration::ZERO;
 
         loop {
-            let used = cpu_time(self.child.process.id());
-            if used > self.max_cpu_time {
+            let current_cpu_time = cpu_time(self.child.process.id());
+            if current_cpu_time > self.max_cpu_time {
                 return Err(io::Error::other(Failure::TooSlow));
             }
 
-            if previous_cpu_time == Some(used) {
-                idle_time += POLL;
+            if previous_cpu_time == Some(current_cpu_time) {
+                idle_time += POLL_INTERVAL;
             } else {
                 idle_time = Duration::ZERO;
             }
-            previous_cpu_time = Some(used);
+            previous_cpu_time = Some(current_cpu_time);
             if idle_time > self.stall_time {
                 return Err(io::Error::other(Failure::Stalled));
             }
@@ -322,23 +349,24 @@ impl Channel<'_> {
             if Instant::now() > self.deadline {
                 return Err(io::Error::other(Failure::Cancelled));
             }
+
             match transfer(&self.child.socket) {
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
-                transferred => return transferred,
+                result => return result,
             }
         }
     }
 }
 
 impl Read for Channel<'_> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        self.in_time(|mut socket| socket.read(into))
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.with_time_limits(|mut socket| socket.read(buffer))
     }
 }
 
 impl Write for Channel<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.in_time(|mut socket| socket.write(bytes))
+        self.with_time_limits(|mut socket| socket.write(bytes))
     }
 
     fn flush(&mut self) -> io::Result<()> {

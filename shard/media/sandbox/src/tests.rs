@@ -1,3 +1,5 @@
+//! Tests of the sandbox with a worker that misbehaves on request.
+
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
@@ -5,155 +7,179 @@ use serde::Deserialize;
 
 use super::*;
 
+const LONG_TIME_LIMIT: Duration = Duration::from_secs(60);
+const SHORT_TIME_LIMIT: Duration = Duration::from_millis(200);
+const MAX_PAYLOAD_BYTES: u64 = 4 << 20;
+/// The parent rejects memory reservations of at least this many bytes.
+const REJECTED_RESERVATION: u64 = 1 << 40;
+/// Tasks with this file claim that it is the same as the previous task's.
+const UNCHANGED_FILE: &[u8] = b"same";
+
+/// What the test worker does before it returns the input file as its payload.
 #[derive(Serialize, Deserialize)]
-enum Deed {
+enum Action {
     Echo,
     Abort,
-    Loop,
+    SpinForever,
     Sleep,
     SleepForever,
-    /// Reserves the first number of bytes, and takes the second.
-    Allocate(u64, usize),
-    ReserveForEver,
-    /// Replies with the forbidden things that have worked.
+    Allocate {
+        reserved_bytes: u64,
+        allocated_bytes: usize,
+    },
+    ReserveForever,
+    /// Attempts forbidden operations, and responds with the names of those that succeeded.
     Escape {
-        parent: i32,
+        parent_pid: i32,
         port: u16,
     },
 }
 
-struct Rogue;
+struct TestWorker;
 
-register!(Rogue);
+register!(TestWorker);
 
-impl Work for Rogue {
-    const NAME: &'static str = "omma-rogue";
-    type Request = Deed;
-    type Reply = Vec<String>;
+impl Worker for TestWorker {
+    const NAME: &'static str = "omma-test";
+    type Request = Action;
+    type Response = Vec<String>;
 
     fn start() -> Self {
         Self
     }
 
-    fn run(&mut self, deed: Deed, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Vec<String>, Vec<u8>) {
-        match deed {
-            Deed::Echo => {}
-            Deed::Abort => std::process::abort(),
-            Deed::Loop => while black_box(true) {},
-            Deed::Sleep => std::thread::park_timeout(Duration::from_millis(400)),
-            Deed::SleepForever => loop {
+    fn run(&mut self, action: Action, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Vec<String>, Vec<u8>) {
+        match action {
+            Action::Echo => {}
+            Action::Abort => std::process::abort(),
+            Action::SpinForever => while black_box(true) {},
+            Action::Sleep => std::thread::park_timeout(Duration::from_millis(400)),
+            Action::SleepForever => loop {
                 std::thread::park();
             },
-            Deed::Allocate(reserved, taken) => {
-                reserve(reserved);
-                black_box(Vec::<u8>::with_capacity(taken));
+            Action::Allocate {
+                reserved_bytes,
+                allocated_bytes,
+            } => {
+                reserve(reserved_bytes);
+                black_box(Vec::<u8>::with_capacity(allocated_bytes));
             }
-            Deed::ReserveForEver => loop {
+            Action::ReserveForever => loop {
                 reserve(1);
             },
-            Deed::Escape { parent, port } => return (escape(parent, port), Vec::new()),
+            Action::Escape { parent_pid, port } => return (attempt_escape(parent_pid, port), Vec::new()),
         }
         (Vec::new(), file.to_vec())
     }
 }
 
-fn escape(parent: i32, port: u16) -> Vec<String> {
+/// Returns the names of the forbidden operations that succeed.
+fn attempt_escape(parent_pid: i32, port: u16) -> Vec<String> {
     use rustix::process::{Pid, Resource, Rlimit, setrlimit, test_kill_process};
+
+    let parent = Pid::from_raw(parent_pid).unwrap();
+    let unlimited = Rlimit {
+        current: None,
+        maximum: None,
+    };
     let attempts = [
         ("read a file", std::fs::File::open("/etc/passwd").is_ok()),
         ("write a file", std::fs::File::create("/dev/null").is_ok()),
         ("connect", std::net::TcpStream::connect(("127.0.0.1", port)).is_ok()),
         ("start a program", std::process::Command::new("/bin/sh").spawn().is_ok()),
-        ("signal", test_kill_process(Pid::from_raw(parent).unwrap()).is_ok()),
-        (
-            "raise its limit",
-            setrlimit(
-                Resource::As,
-                Rlimit {
-                    current: None,
-                    maximum: None,
-                },
-            )
-            .is_ok(),
-        ),
+        ("signal the parent", test_kill_process(parent).is_ok()),
+        ("raise the memory limit", setrlimit(Resource::As, unlimited).is_ok()),
         ("read the environment", std::env::var_os("PATH").is_some()),
     ];
     attempts
-        .iter()
-        .filter(|(_, has_worked)| *has_worked)
-        .map(|(what, _)| (*what).to_owned())
+        .into_iter()
+        .filter(|(_, succeeded)| *succeeded)
+        .map(|(name, _)| name.to_owned())
         .collect()
 }
 
-const LONG: Duration = Duration::from_secs(60);
-const SHORT: Duration = Duration::from_millis(200);
-
-fn ask(
-    sandbox: &mut Sandbox<Rogue>,
-    deed: Deed,
+fn run_action(
+    sandbox: &mut Sandbox<TestWorker>,
+    action: Action,
     file: &[u8],
-    limit: Duration,
+    time_limit: Duration,
 ) -> Result<(Vec<String>, Vec<u8>), Failure> {
-    let (deadline, is_same_file) = (Instant::now() + 2 * LONG, file == b"same");
-    let reserve = &mut |bytes| (bytes < 1 << 40).then_some(bytes);
     sandbox.run(Task {
-        request: &deed,
+        request: &action,
         file,
-        is_same_file,
-        time_limit: limit,
-        deadline,
-        max_reply_bytes: 4 << 20,
-        reserve,
+        is_same_file: file == UNCHANGED_FILE,
+        time_limit,
+        deadline: Instant::now() + 2 * LONG_TIME_LIMIT,
+        max_payload_bytes: MAX_PAYLOAD_BYTES,
+        reserve: &mut |bytes| (bytes < REJECTED_RESERVATION).then_some(bytes),
     })
 }
 
-#[test]
-fn each_misdeed_costs_one_error() {
-    let mut sandbox = Sandbox::new();
-    let mut misdeeds = vec![
-        (Deed::Abort, LONG, "crashed"),
-        (Deed::Loop, SHORT, "too long"),
-        (Deed::ReserveForEver, LONG, "crashed"),
-        (Deed::Allocate(1 << 40, 0), LONG, "deadline"),
-    ];
-    misdeeds.extend(cfg!(target_os = "linux").then_some((Deed::Allocate(1 << 20, 1 << 30), LONG, "its memory")));
-    let file = vec![7; 3 << 20];
-    for (deed, limit, told) in misdeeds {
-        let failure = ask(&mut sandbox, deed, b"x", limit).unwrap_err();
-        assert!(failure.to_string().contains(told), "{failure} instead of {told}");
-        assert!(
-            ask(&mut sandbox, Deed::Allocate(1 << 30, 1 << 30), &file, LONG)
-                .unwrap()
-                .1
-                == file
-        );
-    }
-    assert!(
-        matches!(
-            ask(&mut sandbox, Deed::Echo, &[0; 5 << 20], LONG),
-            Err(Failure::Crashed(_))
-        ),
-        "too long a reply"
-    );
+/// Returns the file that the child has after being sent `file`.
+fn echo(sandbox: &mut Sandbox<TestWorker>, file: &[u8]) -> Vec<u8> {
+    let (_, payload) = run_action(sandbox, Action::Echo, file, LONG_TIME_LIMIT).unwrap();
+    payload
 }
 
 #[test]
-fn a_file_is_only_sent_again_to_a_new_child() {
+fn misbehaving_child_fails_only_its_own_task() {
+    let allocate = |reserved_bytes, allocated_bytes| Action::Allocate {
+        reserved_bytes,
+        allocated_bytes,
+    };
+    let mut cases = vec![
+        (Action::Abort, LONG_TIME_LIMIT, "crashed"),
+        (Action::SpinForever, SHORT_TIME_LIMIT, "too long"),
+        (Action::ReserveForever, LONG_TIME_LIMIT, "crashed"),
+        (allocate(REJECTED_RESERVATION, 0), LONG_TIME_LIMIT, "deadline"),
+    ];
+    if cfg!(target_os = "linux") {
+        cases.push((allocate(1 << 20, 1 << 30), LONG_TIME_LIMIT, "its memory"));
+    }
+
     let mut sandbox = Sandbox::new();
-    let replies = [&b"same"[..], b"new", b"same"].map(|file| ask(&mut sandbox, Deed::Echo, file, LONG).unwrap().1);
-    assert_eq!(replies, [&b"same"[..], b"new", b"new"]);
+    let file = vec![7; 3 << 20];
+    for (action, time_limit, expected) in cases {
+        let failure = run_action(&mut sandbox, action, b"x", time_limit).unwrap_err();
+        assert!(
+            failure.to_string().contains(expected),
+            "{failure} instead of {expected}"
+        );
+
+        let (_, payload) = run_action(&mut sandbox, allocate(1 << 30, 1 << 30), &file, LONG_TIME_LIMIT).unwrap();
+        assert!(payload == file, "the next task returned the wrong payload");
+    }
+}
+
+#[test]
+fn oversized_payload_is_reported_as_a_crash() {
+    let file = vec![0; 5 << 20];
+    let result = run_action(&mut Sandbox::new(), Action::Echo, &file, LONG_TIME_LIMIT);
+    assert!(matches!(result, Err(Failure::Crashed(_))));
+}
+
+#[test]
+fn unchanged_file_is_sent_only_to_a_new_child() {
+    let mut sandbox = Sandbox::new();
+
+    assert_eq!(echo(&mut sandbox, UNCHANGED_FILE), UNCHANGED_FILE);
+    assert_eq!(echo(&mut sandbox, b"new"), b"new");
+    assert_eq!(echo(&mut sandbox, UNCHANGED_FILE), b"new");
 }
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_child_reaches_nothing() {
+fn child_cannot_access_files_the_network_or_other_processes() {
+    assert_eq!(Sandbox::<TestWorker>::check_isolation().unwrap(), None);
+
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let (parent, port) = (std::process::id() as i32, listener.local_addr().unwrap().port());
-    assert_eq!(Sandbox::<Rogue>::weakness().unwrap(), None);
-    let escaped = ask(&mut Sandbox::new(), Deed::Escape { parent, port }, b"x", LONG)
-        .unwrap()
-        .0;
-    assert_eq!(escaped, [""; 0]);
+    let escape = Action::Escape {
+        parent_pid: std::process::id() as i32,
+        port: listener.local_addr().unwrap().port(),
+    };
+    let (succeeded, _) = run_action(&mut Sandbox::new(), escape, b"x", LONG_TIME_LIMIT).unwrap();
+
+    assert!(succeeded.is_empty(), "{succeeded:?}");
 }
 
 #[test]
@@ -161,21 +187,19 @@ fn a_child_reaches_nothing() {
 fn only_cpu_time_counts_toward_the_limit() {
     let mut sandbox = Sandbox::new();
 
-    assert!(ask(&mut sandbox, Deed::Sleep, b"x", SHORT).is_ok());
-    assert!(matches!(
-        ask(&mut sandbox, Deed::Loop, b"x", SHORT),
-        Err(Failure::TooSlow)
-    ));
+    assert!(run_action(&mut sandbox, Action::Sleep, b"x", SHORT_TIME_LIMIT).is_ok());
+
+    let result = run_action(&mut sandbox, Action::SpinForever, b"x", SHORT_TIME_LIMIT);
+    assert!(matches!(result, Err(Failure::TooSlow)));
 }
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_child_that_sleeps_forever_is_replaced_without_blaming_the_file() {
+fn child_that_sleeps_forever_is_reported_as_stalled_and_replaced() {
     let mut sandbox = Sandbox::new();
 
-    assert!(matches!(
-        ask(&mut sandbox, Deed::SleepForever, b"x", SHORT),
-        Err(Failure::Stalled)
-    ));
-    assert_eq!(ask(&mut sandbox, Deed::Echo, b"next", LONG).unwrap().1, b"next");
+    let result = run_action(&mut sandbox, Action::SleepForever, b"x", SHORT_TIME_LIMIT);
+    assert!(matches!(result, Err(Failure::Stalled)));
+
+    assert_eq!(echo(&mut sandbox, b"next"), b"next");
 }
