@@ -81,7 +81,7 @@ fn fetched(name: &str) -> Option<PathBuf> {
 
 /// A model of two repositories may have been fetched in part.
 fn is_whole(folder: &Path) -> bool {
-    !folder.ends_with(crate::hub::ocr::NAME) || omma_ocr::Files::find(folder).is_some()
+    !folder.ends_with(crate::hub::ocr::NAME) || omma_ocr::ModelFiles::find(folder).is_some()
 }
 
 fn is_built_in(name: &str) -> bool {
@@ -192,8 +192,8 @@ fn own_files(folder: &Path) -> Result<Vec<String>, CliError> {
             .collect::<Vec<_>>()
             .join("/"))
     };
-    if let Some(files) = omma_ocr::Files::find(folder) {
-        return files.all().map(Path::to_owned).map(within).collect();
+    if let Some(files) = omma_ocr::ModelFiles::find(folder) {
+        return files.paths().map(Path::to_owned).map(within).collect();
     }
     let files = omma_encoder::model_files(folder).map_err(|error| CliError::Failed(error.to_string()))?;
     files.into_iter().map(within).collect()

@@ -103,9 +103,11 @@ fn answer(mut stream: TcpStream, files: &Files, faults: &mut Faults, requests: &
         .unwrap_or(0);
     requests.lock().push(format!("{path} {begin}"));
     // Those of OCR are other names of the same repository.
-    let as_own =
-        |path: String, (_, name, commit): &(&str, &str, &str)| path.replace(name, REPOSITORY).replace(commit, COMMIT);
-    let path = &omma_ocr::PUBLISHED.iter().fold(path.to_owned(), as_own);
+    let as_own = |path: String, source: &omma_ocr::DownloadSource| {
+        path.replace(source.repository, REPOSITORY)
+            .replace(source.commit, COMMIT)
+    };
+    let path = &omma_ocr::DEFAULT_MODEL_SOURCES.iter().fold(path.to_owned(), as_own);
     let api = path.strip_prefix(&format!("/api/models/{REPOSITORY}/"));
     let file = |prefix: &str| files.iter().find(|(name, _)| path.strip_prefix(prefix) == Some(name));
     let (file, weights) = (file(&format!("/{REPOSITORY}/resolve/{COMMIT}/")), file("/elsewhere/"));

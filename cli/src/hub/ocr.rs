@@ -16,16 +16,16 @@ pub(crate) fn folder() -> Option<PathBuf> {
 
 /// Fetches what `folder` lacks from `hub`, and checks the rest. `cache` is that of the hub's tools.
 pub(crate) async fn fetch(hub: &str, cache: Option<&Path>, folder: &Path) -> Result<(), CliError> {
-    for (part, repository, commit) in omma_ocr::PUBLISHED {
-        let own = folder.join(part);
+    for source in omma_ocr::DEFAULT_MODEL_SOURCES {
+        let own = folder.join(source.subfolder);
         if own.exists() {
             let check =
                 move || omma_encoder::check_fetched_model(&own).map_err(|damaged| CliError::Failed(damaged.message));
             blocking("checking the model's files", check).await??;
         } else {
-            Repository::new(hub, repository, cache)?
+            Repository::new(hub, source.repository, cache)?
                 .with_files(&FILES)
-                .fetch(commit, &own)
+                .fetch(source.commit, &own)
                 .await?;
         }
     }

@@ -307,7 +307,7 @@ async fn the_two_repositories_of_ocr_become_one_model_that_is_checked_when_it_is
         ocr::fetch(&hub.url, None, home.path()).await.unwrap();
     }
     assert_eq!(hub.requests_of("/resolve/").len(), 4);
-    assert_eq!(omma_ocr::Files::find(home.path()).unwrap().all().count(), 3);
+    assert_eq!(omma_ocr::ModelFiles::find(home.path()).unwrap().paths().count(), 3);
     std::fs::write(home.path().join("rec/inference.onnx"), "damaged").unwrap();
     ocr::fetch(&hub.url, None, home.path()).await.unwrap_err();
 }

@@ -1,34 +1,41 @@
-//! Reads the alphabet of a recogniser: the list `character_dict` in its settings, which are YAML with one entry on each line.
+//! Parses the alphabet of a recognition model from its YAML configuration.
+//!
+//! This is not a general YAML parser. It only reads the list `character_dict`, which has one item per line.
 
-/// The entries; none if there is no such list.
-pub(crate) fn of_settings(yaml: &str) -> Vec<String> {
-    // Other kinds of spaces are characters.
-    let mut lines = yaml
-        .lines()
+/// Returns the items of `character_dict`, or an empty vector if the configuration has no such list.
+pub(crate) fn parse_character_dict(yaml: &str) -> Vec<String> {
+    // Only ASCII spaces are indentation. Other whitespace, such as the ideographic space, can be an item.
+    yaml.lines()
         .map(|line| line.trim_start_matches(' '))
-        .skip_while(|line| *line != "character_dict:");
-    lines.next();
-    lines.map_while(|line| line.strip_prefix("- ")).map(scalar).collect()
+        .skip_while(|line| *line != "character_dict:")
+        .skip(1)
+        .map_while(|line| line.strip_prefix("- "))
+        .map(parse_scalar)
+        .collect()
 }
 
-fn scalar(written: &str) -> String {
-    let within = |quote: char| written.strip_prefix(quote)?.strip_suffix(quote);
-    match (within('\''), within('"')) {
-        (Some(text), _) => text.replace("''", "'"),
-        (_, Some(text)) => text.strip_prefix('\\').map_or_else(|| text.to_owned(), escaped),
-        _ => written.to_owned(),
+/// Parses a plain, single-quoted or double-quoted YAML scalar that represents one character.
+fn parse_scalar(scalar: &str) -> String {
+    let strip_quotes = |quote: char| scalar.strip_prefix(quote)?.strip_suffix(quote);
+    if let Some(text) = strip_quotes('\'') {
+        text.replace("''", "'")
+    } else if let Some(text) = strip_quotes('"') {
+        text.strip_prefix('\\').map_or_else(|| text.to_owned(), parse_escape)
+    } else {
+        scalar.to_owned()
     }
 }
 
-/// What a backslash and `code` stand for.
-fn escaped(code: &str) -> String {
-    let numbered = code
+/// Parses an escape sequence, given without its leading backslash.
+fn parse_escape(escape: &str) -> String {
+    let code_point = escape
         .strip_prefix(['x', 'u', 'U'])
-        .and_then(|digits| char::from_u32(u32::from_str_radix(digits, 16).ok()?));
-    match numbered {
+        .and_then(|digits| u32::from_str_radix(digits, 16).ok())
+        .and_then(char::from_u32);
+    match code_point {
         Some(character) => character.into(),
-        None if ["\"", "\\", "/"].contains(&code) => code.to_owned(),
-        // The others are spaces and control characters.
+        None if ["\"", "\\", "/"].contains(&escape) => escape.to_owned(),
+        // All remaining YAML escapes denote whitespace or control characters.
         None => " ".to_owned(),
     }
 }
@@ -38,10 +45,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_may_be_quoted_or_escaped() {
-        let yaml = "PostProcess:\n  name: CTC\n  character_dict:\n  - \u{3000}\n  - 一\n  - ''''\n  - '\"'\n  - '-'\n  - \\\n  \
-                    - \"\\U0001F600\"\n  - \"\\_\"\nPreProcess:\n  - other\n";
-        assert_eq!(of_settings(yaml), ["\u{3000}", "一", "'", "\"", "-", "\\", "😀", " "]);
-        assert!(of_settings("name: DB\n- a").is_empty());
+    fn parses_plain_quoted_and_escaped_items() {
+        let lines = [
+            "PostProcess:",
+            "  name: CTC",
+            "  character_dict:",
+            "  - \u{3000}",
+            "  - 一",
+            "  - ''''",
+            r#"  - '"'"#,
+            "  - '-'",
+            r"  - \",
+            r#"  - "\U0001F600""#,
+            r#"  - "\_""#,
+            "PreProcess:",
+            "  - other",
+        ];
+        let alphabet = parse_character_dict(&lines.join("\n"));
+        assert_eq!(alphabet, ["\u{3000}", "一", "'", "\"", "-", "\\", "😀", " "]);
+    }
+
+    #[test]
+    fn configuration_without_a_character_dict_gives_an_empty_alphabet() {
+        assert!(parse_character_dict("name: DB\n- a").is_empty());
     }
 }

@@ -1,181 +1,242 @@
-//! Finds the lines of text. The graph says for each pixel how likely it is in the core of one (Liao et al. 2020, "Real-time scene text
-//! detection with differentiable binarization"). The constants are its publisher's.
+//! Detects lines of text with DBNet: Liao et al., "Real-time scene text detection with differentiable binarization"
+//! (2020).
+//!
+//! The model outputs, for each pixel, the probability that it lies in a text *kernel*, which is a shrunken version of a
+//! line. Post-processing binarizes this map, fits a rectangle to each connected component, and expands ("unclips") the
+//! rectangle to the full line. The thresholds are the ones that PP-OCR publishes.
 
 use omma_common::error::ApiError;
 use omma_encoder::{Graph, RgbImage};
 
-use crate::geometry::{Point, Quad, Rectangle};
-use crate::{sample, unusable};
+use crate::geometry::{Point, Quad, RotatedRect};
+use crate::preprocess::{Normalization, to_input_tensor};
+use crate::unusable_model;
 
-const MEAN: [f32; 3] = [0.485, 0.456, 0.406];
-const DEVIATION: [f32; 3] = [0.229, 0.224, 0.225];
-/// The sides of the input are multiples of this.
-const STEP: f32 = 32.0;
-/// Its fewest and most pixels. With a limit on the longer side, the text of a long receipt would vanish.
-const AREA: [f32; 2] = [512.0 * 512.0, 1280.0 * 960.0];
-/// Longest side.
-const MAX_SIDE: f32 = 8192.0;
-/// Pixels from this likelihood on form cores, and a core needs this mean.
-const OF_PIXEL: f32 = 0.2;
-const OF_CORE: f32 = 0.45;
-/// A line is larger than its core by this, times its area, over its perimeter.
-const GROWTH: f32 = 1.4;
-/// Shortest side of a core.
-const MIN_SIDE: f32 = 3.0;
-const MAX_CORES: usize = 3000;
-/// A thumbnail with so many pixels of [`OF_CORE`] has text.
-const GATE_PIXELS: usize = 8;
+const NORMALIZATION: Normalization = Normalization {
+    mean: [0.485, 0.456, 0.406],
+    std_dev: [0.229, 0.224, 0.225],
+};
+/// The width and height of the model's input must be multiples of this.
+const INPUT_SIDE_MULTIPLE: f32 = 32.0;
+/// Images with fewer pixels than this are upscaled before lines are detected.
+const MIN_INPUT_AREA: f32 = 512.0 * 512.0;
+/// Images with more pixels than this are downscaled. Limiting the longer side instead would make the text on a long
+/// receipt too small to detect.
+const MAX_INPUT_AREA: f32 = 1280.0 * 960.0;
+/// The maximum width and height of the model's input.
+const MAX_INPUT_SIDE: f32 = 8192.0;
+/// Pixels with a probability above this belong to a kernel.
+const BINARIZATION_THRESHOLD: f32 = 0.2;
+/// The minimum mean probability within a kernel's rectangle.
+const BOX_THRESHOLD: f32 = 0.45;
+/// A kernel is expanded on each side by `UNCLIP_RATIO * area / perimeter`.
+const UNCLIP_RATIO: f32 = 1.4;
+/// The minimum width and height of a kernel, in pixels.
+const MIN_BOX_SIDE: f32 = 3.0;
+/// The maximum number of kernels that are considered in one image.
+const MAX_CANDIDATES: usize = 3000;
+/// A thumbnail contains text if at least this many pixels have a probability above [`BOX_THRESHOLD`].
+const MIN_TEXT_PIXELS: usize = 8;
 
-/// The likelihood of each pixel, row by row.
-struct Map {
-    width: usize,
-    likelihoods: Vec<f32>,
+/// Returns the lines of text in an image, in reading order. Each has a nonzero width and height.
+pub(crate) fn detect_lines(detector: &mut Graph, image: &RgbImage) -> Result<Vec<Quad>, ApiError> {
+    let map = ProbabilityMap::predict(detector, image, MIN_INPUT_AREA)?;
+    Ok(map.extract_lines(image.dimensions()))
 }
 
-impl Map {
-    fn of(detector: &mut Graph, picture: &RgbImage, least_area: f32) -> Result<Self, ApiError> {
-        let area = picture.width() as f32 * picture.height() as f32;
-        let scale = (area.clamp(least_area, AREA[1]) / area).sqrt();
-        let side = |side: u32| ((side as f32 * scale / STEP).round() * STEP).clamp(STEP, MAX_SIDE) as usize;
-        let (width, height) = (side(picture.width()), side(picture.height()));
-        let input = sample::planes(picture, (width, height), width, MEAN, DEVIATION);
-        match detector.run([1, 3, height, width], &input, |_, output| output.to_vec())? {
-            likelihoods if likelihoods.len() == width * height => Ok(Self { width, likelihoods }),
-            _ => Err(unusable("its detector gives no number for each pixel")),
+/// Returns whether a thumbnail appears to contain text. The thumbnail is not upscaled, which keeps this check fast.
+pub(crate) fn has_text(detector: &mut Graph, thumbnail: &RgbImage) -> Result<bool, ApiError> {
+    let map = ProbabilityMap::predict(detector, thumbnail, 0.0)?;
+    let text_pixels = map
+        .probabilities
+        .iter()
+        .filter(|&&probability| probability > BOX_THRESHOLD)
+        .count();
+    Ok(text_pixels >= MIN_TEXT_PIXELS)
+}
+
+/// The output of the detection model.
+struct ProbabilityMap {
+    width: usize,
+    /// The probability that each pixel belongs to a text kernel, in row-major order.
+    probabilities: Vec<f32>,
+}
+
+impl ProbabilityMap {
+    /// Scales `image` to an area between `min_area` and [`MAX_INPUT_AREA`] pixels, and runs the model on it.
+    fn predict(detector: &mut Graph, image: &RgbImage, min_area: f32) -> Result<Self, ApiError> {
+        let area = image.width() as f32 * image.height() as f32;
+        let scale = (area.clamp(min_area, MAX_INPUT_AREA) / area).sqrt();
+        let input_side = |side: u32| {
+            let rounded = (side as f32 * scale / INPUT_SIDE_MULTIPLE).round() * INPUT_SIDE_MULTIPLE;
+            rounded.clamp(INPUT_SIDE_MULTIPLE, MAX_INPUT_SIDE) as usize
+        };
+        let width = input_side(image.width());
+        let height = input_side(image.height());
+
+        let input = to_input_tensor(image, (width, height), width, NORMALIZATION);
+        let probabilities = detector.run([1, 3, height, width], &input, |_, output| output.to_vec())?;
+        if probabilities.len() != width * height {
+            return Err(unusable_model("its detector does not output one probability per pixel"));
         }
+        Ok(Self { width, probabilities })
     }
 
     fn height(&self) -> usize {
-        self.likelihoods.len() / self.width
+        self.probabilities.len() / self.width
     }
 
-    /// The connected areas of likely pixels, each as the ends of its runs.
-    fn cores(&self) -> impl Iterator<Item = Vec<Point>> {
-        let (mut is_left, width) = (
-            Vec::from_iter(self.likelihoods.iter().map(|own| *own > OF_PIXEL)),
-            self.width,
-        );
-        (0..is_left.len()).filter_map(move |first| {
-            let (mut ends, mut open) = (
-                Vec::new(),
-                is_left[first].then(|| vec![(first % width, first / width)])?,
-            );
-            while let Some((x, y)) = open.pop() {
-                let row = &mut is_left[y * width..][..width];
-                let Some(length) = Some(row[x..].iter().take_while(|own| **own).count()).filter(|length| *length > 0)
-                else {
-                    continue;
-                };
-                let run = x - row[..x].iter().rev().take_while(|own| **own).count()..x + length;
-                row[run.clone()].fill(false);
-                ends.extend([run.start, run.end - 1].map(|x| [x as f32, y as f32]));
-                for y in [y.wrapping_sub(1), y + 1].into_iter().filter(|y| *y < self.height()) {
-                    let beside = run.start.saturating_sub(1)..(run.end + 1).min(width);
-                    open.extend(beside.filter(|x| is_left[y * width + x]).map(|x| (x, y)));
-                }
-            }
-            Some(ends)
+    /// Returns the lines in reading order, in the pixel coordinates of an original image with the given size.
+    fn extract_lines(&self, image_size: (u32, u32)) -> Vec<Quad> {
+        let mut lines: Vec<Quad> = self
+            .connected_components()
+            .filter_map(RotatedRect::min_area_rect)
+            .filter(|kernel| kernel.side_lengths().iter().all(|&side| side >= MIN_BOX_SIDE))
+            .take(MAX_CANDIDATES)
+            .filter(|&kernel| self.mean_probability(kernel) >= BOX_THRESHOLD)
+            .filter_map(unclip)
+            .map(|line| self.scale_to_image(line, image_size))
+            .filter(|line| line.shorter_side() > MIN_BOX_SIDE as u32)
+            .collect();
+        sort_in_reading_order(&mut lines);
+        lines
+    }
+
+    /// Returns the 8-connected components of the binarized map. Each is represented by the end points of its horizontal
+    /// runs, which have the same convex hull as the component.
+    fn connected_components(&self) -> impl Iterator<Item = Vec<Point>> {
+        let mut mask: Vec<bool> = self
+            .probabilities
+            .iter()
+            .map(|&probability| probability > BINARIZATION_THRESHOLD)
+            .collect();
+        let width = self.width;
+        let mut seed = 0;
+        std::iter::from_fn(move || {
+            seed += mask[seed..].iter().position(|&is_set| is_set)?;
+            Some(take_component(&mut mask, width, seed))
         })
     }
 
-    fn mean_within(&self, core: Rectangle) -> f32 {
-        let ([[left, top], [right, bottom]], core) = (core.quad().extremes(), core.grown(0.5));
-        let span = |from: f32, to: f32, side: usize| from as usize..side.min(to as usize + 2);
-        let around = span(top, bottom, self.height()).flat_map(|y| span(left, right, self.width).map(move |x| (x, y)));
-        let inside = around.filter(|(x, y)| core.contains([*x as f32, *y as f32]));
-        let (sum, count) = inside.fold((0.0, 0.0), |(sum, count), (x, y)| {
-            (sum + self.likelihoods[y * self.width + x], count + 1.0)
-        });
-        sum / f32::max(count, 1.0)
+    /// Returns the mean probability of the pixels inside a rectangle.
+    fn mean_probability(&self, rect: RotatedRect) -> f32 {
+        let [[left, top], [right, bottom]] = rect.to_quad().bounds();
+        let pixel_range = |min: f32, max: f32, length: usize| min as usize..length.min(max as usize + 2);
+        let with_boundary = rect.expanded(0.5);
+
+        let mut sum = 0.0;
+        let mut count = 0.0_f32;
+        for y in pixel_range(top, bottom, self.height()) {
+            for x in pixel_range(left, right, self.width) {
+                if with_boundary.contains([x as f32, y as f32]) {
+                    sum += self.probabilities[y * self.width + x];
+                    count += 1.0;
+                }
+            }
+        }
+        sum / count.max(1.0)
     }
 
-    /// The lines, in a picture of this size.
-    fn lines(&self, (width, height): (u32, u32)) -> Vec<Quad> {
-        let place = |at: f32, own_side: usize, side: u32| {
-            (at / own_side as f32 * side as f32)
-                .round_ties_even()
-                .clamp(0.0, side as f32 - 1.0)
+    /// Converts a quad from the coordinates of this map to whole pixels inside an image with the given size.
+    fn scale_to_image(&self, quad: Quad, (image_width, image_height): (u32, u32)) -> Quad {
+        let scale = |coordinate: f32, map_side: usize, image_side: u32| {
+            let scaled = coordinate / map_side as f32 * image_side as f32;
+            scaled.round_ties_even().clamp(0.0, image_side as f32 - 1.0)
         };
-        let line = |core: Rectangle| {
-            let margin = GROWTH * core.area() / (2.0 * core.sides().iter().sum::<f32>());
-            let Quad(corners) = core.quad().offset(margin)?.quad();
-            Some(Quad(corners.map(|[x, y]| {
-                [place(x, self.width, width), place(y, self.height(), height)]
-            })))
-        };
-        let cores = self
-            .cores()
-            .filter_map(Rectangle::around)
-            .filter(|core| core.sides().iter().all(|side| *side >= MIN_SIDE));
-        let lines = cores
-            .take(MAX_CORES)
-            .filter(|core| self.mean_within(*core) >= OF_CORE)
-            .filter_map(line);
-        in_reading_order(
-            lines
-                .filter(|line| line.size().0.min(line.size().1) > MIN_SIDE as u32)
-                .collect(),
+        Quad(
+            quad.0
+                .map(|[x, y]| [scale(x, self.width, image_width), scale(y, self.height(), image_height)]),
         )
     }
 }
 
-/// From the top, and from the left among those whose middles are within the height of the first.
-fn in_reading_order(mut lines: Vec<Quad>) -> Vec<Quad> {
-    let middle = |line: &Quad| line.at(0.5, 0.5)[1];
-    lines.sort_by(|a, b| middle(a).total_cmp(&middle(b)));
-    let mut rest = &mut lines[..];
-    while let Some(first) = rest.first() {
-        let bottom = middle(first) + first.size().0.min(first.size().1) as f32 / 2.0;
-        let (row, others) = rest.split_at_mut(rest.partition_point(|line| middle(line) <= bottom));
-        row.sort_by(|a, b| a.0[0][0].total_cmp(&b.0[0][0]));
-        rest = others;
+/// Clears the 8-connected component of `mask` that contains the pixel with the index `seed`, by a scanline flood fill.
+/// Returns the first and the last pixel of each of its horizontal runs.
+fn take_component(mask: &mut [bool], width: usize, seed: usize) -> Vec<Point> {
+    let height = mask.len() / width;
+    let mut run_ends = Vec::new();
+    let mut stack = vec![(seed % width, seed / width)];
+
+    while let Some((x, y)) = stack.pop() {
+        let row = &mut mask[y * width..][..width];
+        if !row[x] {
+            continue;
+        }
+
+        let start = x - row[..x].iter().rev().take_while(|&&is_set| is_set).count();
+        let end = x + row[x..].iter().take_while(|&&is_set| is_set).count();
+        row[start..end].fill(false);
+        run_ends.push([start as f32, y as f32]);
+        run_ends.push([(end - 1) as f32, y as f32]);
+
+        // For the top row, the subtraction wraps to a value that the filter removes.
+        let adjacent_rows = [y.wrapping_sub(1), y + 1].into_iter().filter(|&y| y < height);
+        for y in adjacent_rows {
+            let adjacent_columns = start.saturating_sub(1)..(end + 1).min(width);
+            stack.extend(adjacent_columns.filter(|&x| mask[y * width + x]).map(|x| (x, y)));
+        }
     }
-    lines
+    run_ends
 }
 
-/// The lines of a picture in the order of reading. Each has a size.
-pub(crate) fn lines(detector: &mut Graph, picture: &RgbImage) -> Result<Vec<Quad>, ApiError> {
-    Ok(Map::of(detector, picture, AREA[0])?.lines(picture.dimensions()))
+/// Expands a text kernel to the full line.
+fn unclip(kernel: RotatedRect) -> Option<Quad> {
+    let [width, height] = kernel.side_lengths();
+    let perimeter = 2.0 * (width + height);
+    let margin = UNCLIP_RATIO * kernel.area() / perimeter;
+    Some(kernel.to_quad().offset(margin)?.to_quad())
 }
 
-/// Whether there are any, as far as so few pixels tell.
-pub(crate) fn shows_text(detector: &mut Graph, thumbnail: &RgbImage) -> Result<bool, ApiError> {
-    Ok(Map::of(detector, thumbnail, 0.0)?
-        .likelihoods
-        .iter()
-        .filter(|own| **own > OF_CORE)
-        .count()
-        >= GATE_PIXELS)
+/// Sorts lines into rows from top to bottom, and each row from left to right. A row consists of the topmost remaining
+/// line, and all lines whose centers are not below its bottom edge.
+fn sort_in_reading_order(lines: &mut [Quad]) {
+    let center_y = |line: &Quad| line.point_at(0.5, 0.5)[1];
+    let left_x = |line: &Quad| line.0[0][0];
+    lines.sort_by(|a, b| center_y(a).total_cmp(&center_y(b)));
+
+    let mut remaining = lines;
+    while let Some(first) = remaining.first() {
+        let row_bottom = center_y(first) + first.shorter_side() as f32 / 2.0;
+        let row_length = remaining.partition_point(|line| center_y(line) <= row_bottom);
+        let (row, below) = remaining.split_at_mut(row_length);
+        row.sort_by(|a, b| left_x(a).total_cmp(&left_x(b)));
+        remaining = below;
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use super::*;
 
     #[test]
-    fn likely_cores_become_larger_lines_in_the_order_of_reading() {
-        let mut map = Map {
+    fn confident_kernels_are_expanded_to_lines_in_reading_order() {
+        let mut map = ProbabilityMap {
             width: 100,
-            likelihoods: vec![0.0; 100 * 60],
+            probabilities: vec![0.0; 100 * 60],
         };
-        // A right one that is a little higher, a left one, a lower one at the edge, a faint one, and a speck.
-        for (xs, ys, likelihood) in [
-            (60..91, 9..16, 0.9),
-            (10..41, 10..17, 0.9),
-            (0..100, 53..60, 0.5),
-            (10..41, 30..37, 0.3),
-            (70..72, 30..32, 1.0),
-        ] {
-            ys.for_each(|y: usize| map.likelihoods[y * 100..][xs.clone()].fill(likelihood));
-        }
-        let found = Vec::from_iter(map.lines((200, 120)).into_iter().map(|line| line.extremes()));
-        assert_eq!(
-            found,
-            [
-                [[14.0, 14.0], [88.0, 40.0]],
-                [[114.0, 12.0], [188.0, 38.0]],
-                [[0.0, 98.0], [199.0, 119.0]]
-            ]
-        );
+        let mut fill = |columns: Range<usize>, rows: Range<usize>, probability: f32| {
+            for y in rows {
+                map.probabilities[y * 100..][columns.clone()].fill(probability);
+            }
+        };
+        // Two kernels in one row, of which the right one is slightly higher.
+        fill(60..91, 9..16, 0.9);
+        fill(10..41, 10..17, 0.9);
+        // A kernel that touches three edges of the map.
+        fill(0..100, 53..60, 0.5);
+        // A kernel that is too faint, and one that is too small.
+        fill(10..41, 30..37, 0.3);
+        fill(70..72, 30..32, 1.0);
+
+        let bounds: Vec<_> = map.extract_lines((200, 120)).into_iter().map(Quad::bounds).collect();
+
+        let expected = [
+            [[14.0, 14.0], [88.0, 40.0]],
+            [[114.0, 12.0], [188.0, 38.0]],
+            [[0.0, 98.0], [199.0, 119.0]],
+        ];
+        assert_eq!(bounds, expected);
     }
 }

@@ -1,16 +1,42 @@
-//! Reads the text in pictures with the two graphs of PP-OCR (Du et al. 2020, arxiv.org/abs/2009.09941).
+//! Optical character recognition (OCR) with the two ONNX models of PP-OCR (Du et al., 2020, arXiv:2009.09941).
 //!
-//! `files` finds them in a folder. `detect` finds the lines, each in a turned rectangle of `geometry`; `sample` cuts a line out and
-//! straightens it; `recognise` turns it into the characters of the `alphabet`.
+//! The detection model finds each line of text as a rotated rectangle (modules `detect` and `geometry`). Each line is
+//! then cropped and rectified (`preprocess`), and the recognition model converts it to a string (`recognize`).
+//!
+//! # Example
+//!
+//! ```no_run
+//! use std::path::Path;
+//! use std::time::Duration;
+//!
+//! use omma_common::deadline::Deadline;
+//! use omma_common::error::ApiError;
+//! use omma_encoder::{Graphs, RgbImage};
+//! use omma_ocr::{ModelFiles, OcrEngine};
+//!
+//! fn print_text(runtime: Graphs, model_folder: &Path, image: &RgbImage) -> Result<(), ApiError> {
+//!     let Some(files) = ModelFiles::find(model_folder) else {
+//!         println!("the folder contains no OCR model");
+//!         return Ok(());
+//!     };
+//!     let engine = OcrEngine::load(runtime, files)?;
+//!
+//!     for line in engine.read_text(image, Deadline::after(Duration::from_secs(30)))? {
+//!         println!("{}", line.text);
+//!     }
+//!     Ok(())
+//! }
+//! ```
 
 #![forbid(unsafe_code)]
+#![warn(clippy::missing_errors_doc)]
 
 mod alphabet;
 mod detect;
 mod files;
 mod geometry;
-mod recognise;
-mod sample;
+mod preprocess;
+mod recognize;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
@@ -21,139 +47,171 @@ use omma_encoder::{Graph, Graphs, RgbImage};
 use omma_proto::v1::{TextLine, VectorSpace};
 use parking_lot::Mutex;
 
-pub use self::files::{Files, PUBLISHED};
-use self::recognise::Recogniser;
+pub use self::files::{DEFAULT_MODEL_SOURCES, DownloadSource, ModelFiles};
+use self::recognize::Recognizer;
 
-/// Most pictures of one tenant that are read at once. Further cores share their work.
+/// The maximum number of images of one tenant that are processed concurrently. On a machine with more cores, each image
+/// uses several threads.
 const MAX_WORKERS: usize = 4;
-/// Most pictures that wait for their turns.
-const MAX_WAITING: usize = 4096;
-/// Memory for reading one picture, besides the weights, in bytes.
-const WORKING_BYTES: u64 = 300 << 20;
-/// Most columns of pixels that are recognised of one picture: about 6,000 letters, in 10 s of a core. So each picture meets a deadline.
-const MAX_COLUMNS: usize = 96_000;
+/// The maximum number of images that may wait for a permit.
+const MAX_QUEUED_IMAGES: usize = 4096;
+/// The memory that processing one image needs in addition to the model weights.
+const WORKING_MEMORY_BYTES: u64 = 300 << 20;
+/// The maximum total width, in pixels, of the lines that are recognized in one image. This is about 6,000 characters
+/// and takes about 10 s on one core, so that even a dense page finishes before a typical deadline.
+const MAX_RECOGNIZED_WIDTH: usize = 96_000;
 
-/// A loaded model.
-pub struct Reader {
-    graphs: Graphs,
-    files: Files,
+/// A loaded OCR model. It can be used from several threads at once.
+pub struct OcrEngine {
+    runtime: Graphs,
+    files: ModelFiles,
     space: VectorSpace,
-    turns: FairSemaphore,
-    idle: Mutex<Vec<Sessions>>,
+    semaphore: FairSemaphore,
+    /// A pool of inference sessions that are not in use.
+    idle_sessions: Mutex<Vec<Sessions>>,
 }
 
+/// The inference sessions that process one image at a time.
 struct Sessions {
     detector: Graph,
-    recogniser: Recogniser,
+    recognizer: Recognizer,
 }
 
-/// The number of workers, and the threads of each.
-fn workers() -> (usize, usize) {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    (cores.min(MAX_WORKERS), cores / cores.min(MAX_WORKERS))
+/// How the CPU cores are divided among images.
+struct Parallelism {
+    workers: usize,
+    threads_per_worker: usize,
 }
 
-fn unusable(problem: impl std::fmt::Display) -> ApiError {
-    ApiError::new(
-        Reason::UnusableModel,
-        format!("the model for OCR cannot be used: {problem}"),
-    )
+impl Parallelism {
+    fn for_this_machine() -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let workers = cores.min(MAX_WORKERS);
+        Self {
+            workers,
+            threads_per_worker: cores / workers,
+        }
+    }
 }
 
-impl Reader {
-    /// Approximate memory of a model while one tenant keeps it busy, in bytes.
-    pub fn memory_needed(files: &Files) -> u64 {
-        let weights: u64 = files
-            .all()
-            .filter_map(|file| file.metadata().ok())
-            .map(|file| file.len())
+fn unusable_model(cause: impl std::fmt::Display) -> ApiError {
+    ApiError::new(Reason::UnusableModel, format!("the OCR model cannot be used: {cause}"))
+}
+
+impl OcrEngine {
+    /// Estimates the memory, in bytes, that the model needs while one tenant keeps all workers busy.
+    pub fn memory_needed(files: &ModelFiles) -> u64 {
+        let weight_bytes: u64 = files
+            .paths()
+            .filter_map(|path| path.metadata().ok())
+            .map(|metadata| metadata.len())
             .sum();
-        workers().0 as u64 * (2 * weights + WORKING_BYTES)
+        Parallelism::for_this_machine().workers as u64 * (2 * weight_bytes + WORKING_MEMORY_BYTES)
     }
 
-    /// Loads and tests a model. Its files must stay. Blocks.
+    /// Loads a model, and tests it on a blank image. This call blocks.
+    /// The files must remain in place, because further sessions are opened on demand.
     ///
     /// # Errors
-    /// If they are unusable.
-    pub fn load(graphs: Graphs, files: Files) -> Result<Self, ApiError> {
-        let (space, turns) = (
-            reader_space(&files.digest().map_err(unusable)?),
-            FairSemaphore::new(2 * workers().0, MAX_WAITING),
-        );
-        let reader = Self {
-            graphs,
+    /// Fails if a file cannot be read, if a model is not a PP-OCR model, or if the alphabet does not match the
+    /// recognizer.
+    pub fn load(runtime: Graphs, files: ModelFiles) -> Result<Self, ApiError> {
+        let digest = files.digest().map_err(unusable_model)?;
+        // A tenant gets at most half of the permits, so this allows a single tenant to use all workers.
+        let permit_count = 2 * Parallelism::for_this_machine().workers;
+        let engine = Self {
+            runtime,
             files,
-            space,
-            turns,
-            idle: Mutex::default(),
+            space: reader_space(&digest),
+            semaphore: FairSemaphore::new(permit_count, MAX_QUEUED_IMAGES),
+            idle_sessions: Mutex::default(),
         };
-        let plain = RgbImage::new(64, 48);
-        reader.with_sessions(|own| detect::shows_text(&mut own.detector, &plain).and(own.recogniser.read(&plain)))?;
-        Ok(reader)
+
+        let blank = RgbImage::new(64, 48);
+        engine.with_sessions(|sessions| {
+            detect::has_text(&mut sessions.detector, &blank)?;
+            sessions.recognizer.recognize(&blank)
+        })?;
+        Ok(engine)
     }
 
-    /// What the cluster knows it by.
+    /// Returns the identity of this model within the cluster, which is derived from the digest of its files.
     pub fn space(&self) -> &VectorSpace {
         &self.space
     }
 
-    /// Waits until a client may read another picture. It holds the result meanwhile.
+    /// Waits until `client` may process another image. The caller must hold the permit until it has finished.
     ///
     /// # Errors
-    /// If too many of its pictures wait, or the deadline passes.
-    pub async fn turn(&self, client: u64, deadline: Deadline) -> Result<Permits, ApiError> {
-        let turn = deadline.run("waiting for OCR", self.turns.acquire(client)).await?;
-        turn.ok_or_else(|| ApiError::new(Reason::Overloaded, "too many pictures wait for OCR"))
+    /// Fails if too many of the client's images are already waiting, or if the deadline passes.
+    pub async fn acquire_permit(&self, client: u64, deadline: Deadline) -> Result<Permits, ApiError> {
+        let permit = deadline.run("waiting for OCR", self.semaphore.acquire(client)).await?;
+        permit.ok_or_else(|| ApiError::new(Reason::Overloaded, "too many images are waiting for OCR"))
     }
 
-    /// Whether a thumbnail seems to have text. Blocks for about 50 ms.
+    /// Returns whether a thumbnail appears to contain text. This call blocks for about 50 ms, which is much less than
+    /// [`OcrEngine::read_text`] takes.
     ///
     /// # Errors
-    /// If the model fails.
-    pub fn sees_text(&self, thumbnail: &RgbImage) -> Result<bool, ApiError> {
-        self.with_sessions(|own| detect::shows_text(&mut own.detector, thumbnail))
+    /// Fails if the model cannot be opened or run.
+    pub fn has_text(&self, thumbnail: &RgbImage) -> Result<bool, ApiError> {
+        self.with_sessions(|sessions| detect::has_text(&mut sessions.detector, thumbnail))
     }
 
-    /// The lines of a picture, which has at least one pixel, in the order of reading. Blocks for up to seconds.
+    /// Returns the lines of text in a non-empty image, in reading order. This call can block for several seconds.
+    /// The result is truncated after [`MAX_TEXT_LINES`] lines, or after about 6,000 characters.
     ///
     /// # Errors
-    /// If the model fails, or the deadline passes.
-    pub fn read(&self, picture: &RgbImage, deadline: Deadline) -> Result<Vec<TextLine>, ApiError> {
-        self.with_sessions(|Sessions { detector, recogniser }| {
-            let (mut lines, first_column) = (Vec::new(), recogniser.columns);
-            for quad in detect::lines(detector, picture)? {
+    /// Fails if the model cannot be opened or run, or if the deadline passes.
+    pub fn read_text(&self, image: &RgbImage, deadline: Deadline) -> Result<Vec<TextLine>, ApiError> {
+        self.with_sessions(|Sessions { detector, recognizer }| {
+            let initial_width = recognizer.total_input_width;
+            let mut lines = Vec::new();
+            for quad in detect::detect_lines(detector, image)? {
                 if deadline.passed() {
-                    return Err(ApiError::new(
-                        Reason::DeadlineExceeded,
-                        "the picture's text was not read before the deadline",
-                    ));
-                } else if recogniser.columns - first_column > MAX_COLUMNS || lines.len() == MAX_TEXT_LINES {
+                    let message = "the text in the image was not read before the deadline";
+                    return Err(ApiError::new(Reason::DeadlineExceeded, message));
+                }
+                let recognized_width = recognizer.total_input_width - initial_width;
+                if recognized_width > MAX_RECOGNIZED_WIDTH || lines.len() == MAX_TEXT_LINES {
                     break;
                 }
-                let text = recogniser.read_any_way(sample::straightened(picture, quad))?;
-                lines.extend(text.map(|text| TextLine {
-                    text,
-                    r#box: Some(quad.bounds(picture.dimensions())),
-                }));
+
+                let line_image = preprocess::rectify(image, quad);
+                if let Some(text) = recognizer.recognize_in_any_orientation(&line_image)? {
+                    lines.push(TextLine {
+                        text,
+                        r#box: Some(quad.normalized_bounding_box(image.dimensions())),
+                    });
+                }
             }
             Ok(lines)
         })
     }
 
-    fn with_sessions<T>(&self, work: impl FnOnce(&mut Sessions) -> Result<T, ApiError>) -> Result<T, ApiError> {
-        let ((workers, threads), idle) = (workers(), self.idle.lock().pop());
-        let mut own = match idle {
-            Some(own) => own,
-            None => Sessions {
-                detector: self.graphs.open(&self.files.detector, threads)?,
-                recogniser: Recogniser::new(self.graphs.open(&self.files.recogniser, threads)?, &self.files)?,
-            },
+    /// Runs `operation` with sessions from the pool, and opens new ones if the pool is empty.
+    fn with_sessions<T>(&self, operation: impl FnOnce(&mut Sessions) -> Result<T, ApiError>) -> Result<T, ApiError> {
+        let parallelism = Parallelism::for_this_machine();
+        // This is a separate statement so that the lock is not held while new sessions are opened.
+        let pooled = self.idle_sessions.lock().pop();
+        let mut sessions = match pooled {
+            Some(sessions) => sessions,
+            None => self.open_sessions(parallelism.threads_per_worker)?,
         };
-        let result = work(&mut own);
-        let mut idle = self.idle.lock();
-        if idle.len() < workers {
-            idle.push(own);
+
+        let result = operation(&mut sessions);
+
+        let mut idle_sessions = self.idle_sessions.lock();
+        if idle_sessions.len() < parallelism.workers {
+            idle_sessions.push(sessions);
         }
         result
+    }
+
+    fn open_sessions(&self, threads: usize) -> Result<Sessions, ApiError> {
+        let detector = self.runtime.open(&self.files.detector, threads)?;
+        let recognition_model = self.runtime.open(&self.files.recognizer, threads)?;
+        let recognizer = Recognizer::new(recognition_model, &self.files)?;
+        Ok(Sessions { detector, recognizer })
     }
 }

@@ -15,7 +15,7 @@ use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::model_files;
 use omma_common::tls::Dialer;
 use omma_encoder::{Encoder, LoadedModel, ModelSource};
-pub(super) use omma_ocr::Reader;
+pub(super) use omma_ocr::OcrEngine;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto::internal::v1::{Metadata, ReadModelFileRequest};
 use omma_proto::v1::{Model, ModelFile, UploadModelFileRequest, VectorSpace};
@@ -36,7 +36,7 @@ const PART_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub(super) enum Loaded {
     Embeds(LoadedModel),
-    Reads(Arc<Reader>),
+    Reads(Arc<OcrEngine>),
 }
 
 impl Loaded {
@@ -127,10 +127,10 @@ impl Loader {
             .sum();
         let of_reader = folder
             .as_ref()
-            .and_then(|folder| omma_ocr::Files::find(&folder.path().join(name)));
+            .and_then(|folder| omma_ocr::ModelFiles::find(&folder.path().join(name)));
         let needed = of_reader.as_ref().map_or_else(
             || self.encoder.memory_needed(&source),
-            |own| Ok(Reader::memory_needed(own)),
+            |own| Ok(OcrEngine::memory_needed(own)),
         )?;
         let share = |mib: u64| (mib.saturating_mul(1 << 20) / 2).saturating_sub(taken);
         let share = self.memory_limit_mib.map(|mib| Limit {
@@ -147,7 +147,7 @@ impl Loader {
             return Err(ApiError::new(Reason::UnusableModel, message));
         }
         let model = match of_reader {
-            Some(files) => Loaded::Reads(Arc::new(Reader::load(self.encoder.graphs(), files)?)),
+            Some(files) => Loaded::Reads(Arc::new(OcrEngine::load(self.encoder.graphs(), files)?)),
             None => Loaded::Embeds(self.encoder.load(&source)?),
         };
         let installed = Installed {

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use entry::Entry;
 pub(crate) use files::ModelFiles;
 pub(crate) use loader::Loader;
-use loader::{Loaded, Reader};
+use loader::{Loaded, OcrEngine};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::check_collection_name;
 use omma_common::metrics::Scrape;
@@ -102,7 +102,7 @@ impl Models {
     }
 
     /// The cluster's model of this name, if it is loaded and reads text.
-    pub(crate) fn reader(&self, name: &str) -> Option<Arc<Reader>> {
+    pub(crate) fn reader(&self, name: &str) -> Option<Arc<OcrEngine>> {
         match self.outcome(self.metadata().models.iter().find(|model| model.name == name)?)? {
             Ok(Loaded::Reads(reader)) => Some(reader),
             _ => None,

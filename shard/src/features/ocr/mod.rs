@@ -47,11 +47,11 @@ impl Deriver for Ocr {
                 image.deadline,
             );
             // Before any pixels are in memory. The blocking work keeps it, even if the caller goes away.
-            let mut turn = reader.turn(image.flow.client, deadline).await?;
+            let mut turn = reader.acquire_permit(image.flow.client, deadline).await?;
             if field.gated && !image.thumbnail().is_empty() {
                 let (reader, thumbnail) = (reader.clone(), image.pixels().await?);
                 let seen;
-                (seen, turn) = blocking(move || (reader.sees_text(&thumbnail), turn)).await;
+                (seen, turn) = blocking(move || (reader.has_text(&thumbnail), turn)).await;
                 if !seen? {
                     return Ok(values::of_lines([]));
                 }
@@ -61,7 +61,7 @@ impl Deriver for Ocr {
                 .encoder
                 .large_pixels(image.picture.clone(), image.flow, deadline)
                 .await?;
-            blocking(move || (reader.read(&pixels, deadline), turn).0)
+            blocking(move || (reader.read_text(&pixels, deadline), turn).0)
                 .await
                 .map(values::of_lines)
         })
