@@ -87,7 +87,7 @@ ENTRYPOINT ["tini", "--", "omma-coordinator"]
 
 FROM base AS with-libheif
 USER 0:0
-# For HEIC and AVIF: see docs/formats.md about patents and licences.
+# For HEIC and AVIF: see docs/reference/formats.md about patents and licences.
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install -y --no-install-recommends libheif1 \

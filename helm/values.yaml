@@ -1,5 +1,5 @@
 # Values of Omma's chart. scripts/values-schema generates values.schema.json from this file: the comment above a key is its
-# description, and `@schema` after it has its constraints. docs/kubernetes.md explains how to use them.
+# description, and `@schema` after it has its constraints. docs/operations/kubernetes.md explains how to use them.
 
 # Name of all objects; derived from the release's name if empty.
 fullnameOverride: ""  # @schema {maxLength: 40, pattern: "^([a-z]([-a-z0-9]*[a-z0-9])?)?$"}
@@ -145,7 +145,7 @@ shard:
   cacheMib: 0  # @schema {minimum: 0}
   # Disks.
   persistence:
-    # Size of each disk. To enlarge it later, follow docs/kubernetes-upgrades.md.
+    # Size of each disk. To enlarge it later, follow docs/operations/kubernetes-upgrades.md.
     size: 20Gi  # @schema {pattern: "^[1-9][0-9]*(Mi|Gi|Ti)$"}
     # Storage class; the cluster's default if empty. Use fast local or network SSDs: every write waits for fsync.
     storageClass: ""
@@ -352,7 +352,7 @@ networkPolicy:
   clients: []
   # Pods that may read metrics; all pods of the Kubernetes cluster by default, none if empty.
   metrics: [{namespaceSelector: {}}]
-  # More destinations that all pods may connect to, as egress rules. docs/kubernetes.md lists those that are open already.
+  # More destinations that all pods may connect to, as egress rules. docs/operations/kubernetes.md lists those that are open already.
   extraEgress: []
 
 # Logs and traces.

@@ -1,4 +1,4 @@
-# Alerts for Omma. Each has a summary for people, and a runbook with instructions. Metrics: docs/observability.md.
+# Alerts for Omma. Each has a summary for people, and a runbook with instructions. Metrics: docs/operations/monitoring.md.
 #
 # Prometheus should scrape the admin ports of all coordinators and shard nodes of a cluster in their own job, with any name.
 # The rules aggregate by `cluster`, `namespace`, `service` and `job`, as far as the targets have these labels: two Omma
@@ -220,7 +220,7 @@ groups:
             new images are refused. Below half of the limit it writes no checkpoints, and below a quarter it stops all writes
             and waits.
           runbook: >-
-            Enlarge the disk (in Kubernetes see "Larger disks" in docs/kubernetes-upgrades.md), delete images, or add shard nodes to
+            Enlarge the disk (in Kubernetes see "Larger disks" in docs/operations/kubernetes-upgrades.md), delete images, or add shard nodes to
             move replicas to.
 
       - alert: OmmaMemoryFull

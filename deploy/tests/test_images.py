@@ -98,7 +98,7 @@ def test_prometheus_scrapes_every_server_of_compose():
 def test_the_manual_has_the_commands_of_compose():
     head = (DEPLOY / "compose.yaml").read_text().split("\nname:")[0]
     lines = re.findall(r"docker compose .*", head)
-    manual = (ROOT / "docs/containers.md").read_text()
+    manual = (ROOT / "docs/operations/containers.md").read_text()
     assert len(lines) == 3 and "\n".join(["```sh", *lines, "```"]) in manual
     verbs = [re.search(r"\b(up|run .* cli (?:index|search))\b", line).group(1).split()[-1] for line in lines]
     assert verbs == ["up", "index", "search"]

@@ -80,7 +80,7 @@ topologySpreadConstraints:
 {{- end }}
 {{- end -}}
 
-{{/* Probes; docs/observability.md explains them: (dict "startup" SECONDS). */}}
+{{/* Probes; docs/operations/monitoring.md explains them: (dict "startup" SECONDS). */}}
 {{- define "omma.probes" -}}
 startupProbe:
   httpGet: {path: /startupz, port: admin}

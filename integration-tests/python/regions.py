@@ -1,4 +1,4 @@
-"""Makes the tables of docs/regions.md through a running server.
+"""Makes the tables of docs/guides/region-search.md through a running server.
 
 Usage: regions.py HOST:PORT DATA_FOLDER SCENES_FOLDER [TABLE ...], with client/python on PYTHONPATH. The tables are strips,
 things, products and wholes; without any, all are made. SCENES_FOLDER has photos at any depth. If it also has labels in YOLO's

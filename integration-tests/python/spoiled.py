@@ -1,4 +1,4 @@
-"""Compares the fields for spoiled pictures with cleanvision, through a running server. Makes the table of docs/spoiled.md.
+"""Compares the fields for spoiled pictures with cleanvision, through a running server. Makes the table of docs/guides/image-quality.md.
 
 Usage: spoiled.py HOST:PORT FOLDER [SEED], with client/python on PYTHONPATH; needs cleanvision and scikit-learn. It takes the photos in
 FOLDER, at any depth, and spoils one in twenty in each of four ways, from slightly to badly.

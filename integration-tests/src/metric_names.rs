@@ -35,12 +35,12 @@ pub fn mentioned_names(text: &str) -> BTreeSet<String> {
     words.map(|word| whole(word).to_owned()).collect()
 }
 
-/// Names in the first column of the tables in `docs/observability.md`.
+/// Names in the first column of the tables in `docs/operations/monitoring.md`.
 ///
 /// # Errors
 /// If the file cannot be read.
 pub fn documented() -> Result<BTreeSet<String>> {
-    let text = std::fs::read_to_string(repository().join("docs/observability.md"))?;
+    let text = std::fs::read_to_string(repository().join("docs/operations/monitoring.md"))?;
     let rows = text
         .lines()
         .filter_map(|line| line.strip_prefix("| `omma_")?.split('`').next());

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2016
-# Runs after the commands of docs/stubs.md, in their shell. Stubs may compile and still fail at their start, so each makes a call.
+# Runs after the commands of docs/guides/grpc-stubs.md, in their shell. Stubs may compile and still fail at their start, so each makes a call.
 cp ~/omma/integration-tests/stubs/call.* ~/omma/client/go/go.{mod,sum} .
 go mod edit -module stubs
 npm install tsx@4.20.6

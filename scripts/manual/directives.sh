@@ -23,7 +23,7 @@ background() {
     await "$1" background.log
 }
 
-# on_each_machine TEXT: the same, on the three machines of docs/cluster.md.
+# on_each_machine TEXT: the same, on the three machines of docs/operations/cluster.md.
 on_each_machine() {
     for ME in "${A:?}" "${B:?}" "${C:?}"; do
         eval "$2" &> "$ME.log" &

@@ -48,13 +48,13 @@ def gather(page, generated, folder):
 
 def main(descriptors, folder):
     references = {
-        "reference-cli.md": reference_cli.paragraphs(),
-        "reference-rest.md": reference_rest.paragraphs(reference_rest.openapi()),
-        "reference-grpc.md": reference_grpc.paragraphs(json.loads(descriptors.read_text())),
-        "reference-python.md": ["**[Open the reference](python/omma.html)**"],
+        DOCS / "reference/cli.md": reference_cli.paragraphs(),
+        DOCS / "reference/rest.md": reference_rest.paragraphs(reference_rest.openapi()),
+        DOCS / "reference/grpc.md": reference_grpc.paragraphs(json.loads(descriptors.read_text())),
+        DOCS / "reference/python.md": ["**[Open the reference](../python/omma.html)**"],
     }
     for page in [SUMMARY, *chapters()]:
-        gather(page, references.get(page.name, []), folder)
+        gather(page, references.get(page, []), folder)
 
 
 if __name__ == "__main__":

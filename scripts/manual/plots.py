@@ -1,8 +1,8 @@
-"""Draws docs/NAME.svg from the table below it in docs/NAME.md. Run this file after a change of such a table."""
+"""Draws docs/internals/NAME.svg from the table below it in NAME.md. Run this file after a change of such a table."""
 
 from pages import DOCS
 
-PLOTS = [DOCS / f"{name}.svg" for name in ("quality", "performance", "reliability")]
+PLOTS = [DOCS / f"internals/{name}.svg" for name in ("quality", "performance", "reliability")]
 WIDTH, NAMES, TOP, ROW, LABEL = 880, 200, 46, 30, 70
 IRIS, GREY = "#e2951b", "#b8b8b8"
 

@@ -1,11 +1,11 @@
-"""Reads the reasons in common/src/error.rs. It writes their table into docs/errors.md, or with the argument `go` prints Go's constants."""
+"""Reads the reasons in common/src/error.rs. It writes their table into docs/reference/errors.md, or with the argument `go` prints Go's constants."""
 
 import re
 import sys
 
 from pages import DOCS, ROOT, table
 
-PAGE = DOCS / "errors.md"
+PAGE = DOCS / "reference/errors.md"
 MARK = "<!-- scripts/manual/reasons.py writes the rest of this page. -->\n\n"
 ROW = re.compile(r'((?: */// .*\n)+) *(\w+) = "(\w+)", (\w+), (?:None|Some\(([\d_]+)\));\n')
 

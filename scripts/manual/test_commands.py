@@ -35,9 +35,9 @@ class Network:
 
 def runs(page):
     """The pages for Docker and Kubernetes need those; deploy/kind/try is their test."""
-    if page.stem == "stubs":
+    if page.stem == "grpc-stubs":
         return STUBS
-    is_local = page.parent == DOCS and not page.name.startswith(("kubernetes", "containers"))
+    is_local = page.is_relative_to(DOCS) and not page.name.startswith(("kubernetes", "containers"))
     return is_local and any(block.language == "sh" and not block.directive.startswith("skip") for block in blocks(page))
 
 
@@ -79,18 +79,18 @@ def test_the_commands_succeed(page, homes):
     home.create(folder, network.http)
     if not REAL_MODELS:
         home.add_tiny_models(folder)
-    if page.stem == "learning":
+    if page.stem == "learning-and-recommendations":
         # Learning needs 40 images, which would slow the other pages down.
         home.add_products(folder, range(10, 26))
-    if page.stem in ("services", "stubs"):
+    if page.stem in ("go-and-typescript", "grpc-stubs"):
         home.add_clone(folder)
-    if page.stem == "first-steps":
+    if page.stem == "quickstart":
         run(network.adapt(script_of(page)), folder)
         return
     before = "omma index ~/Pictures --attributes labels.csv\n"
     if page.stem == "cluster" and REAL_MODELS:
         # The reader brings this model along from the first steps.
         before += "omma collection add-model photos siglip2\n"
-    after = (ROOT / "integration-tests/stubs/calls.sh").read_text() if page.stem == "stubs" else ""
+    after = (ROOT / "integration-tests/stubs/calls.sh").read_text() if page.stem == "grpc-stubs" else ""
     with server(folder / "omma-data", network.grpc, network.shard, network.http):
         run(network.adapt(f"{before}{script_of(page)}\n{after}"), folder)

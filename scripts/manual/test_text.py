@@ -65,12 +65,12 @@ def test_the_table_has_all_reasons():
 
 @pytest.mark.parametrize("language", ["go", "ts"])
 def test_the_first_program_of_a_service_is_short(language):
-    [program] = [block.code for block in blocks(DOCS / "services.md") if block.language == language]
+    [program] = [block.code for block in blocks(DOCS / "guides/go-and-typescript.md") if block.language == language]
     assert len(program.splitlines()) <= 30
 
 
 def test_every_page_is_in_the_summary():
-    assert not set(DOCS.glob("*.md")) - {SUMMARY, *chapters()}
+    assert not set(DOCS.rglob("*.md")) - {SUMMARY, *chapters()}
 
 
 @pytest.mark.parametrize("plot", plots.PLOTS, ids=lambda plot: plot.name)

@@ -63,5 +63,6 @@ def test_the_page_of_the_manual(db: omma.Client, tmp_path: Path, monkeypatch: py
         for number in (1, 2):
             shutil.copy(PHOTOS / f"{name}.jpg", folder / f"{number}.jpg")
     names: dict[str, Any] = {}
-    exec("".join(re.findall(r"```python\n(.*?)```", (ROOT / "docs/matrices.md").read_text(), re.DOTALL)), names)
+    page = (ROOT / "docs/guides/dataframes-and-arrays.md").read_text()
+    exec("".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL)), names)
     assert names["photos"].get("cup/2.jpg")["label"] == "cup" and names["result"].mean_average_precision == 1

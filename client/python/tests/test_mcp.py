@@ -17,7 +17,7 @@ import omma
 from omma.mcp._tools import Tools
 from tests.drawing import PHOTOS, ROOT
 
-PAGE = (ROOT / "docs/assistants.md").read_text()
+PAGE = (ROOT / "docs/guides/mcp.md").read_text()
 
 
 async def converse(client: Client, photos: omma.Collection) -> None:

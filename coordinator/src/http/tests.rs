@@ -147,7 +147,7 @@ async fn each_route_needs_what_its_rpc_needs() {
 fn every_route_is_described_and_documented() {
     let (document, table) = (
         super::openapi::document(&CALLS.routes),
-        include_str!("../../../docs/rest.md"),
+        include_str!("../../../docs/guides/rest-api.md"),
     );
     let mut names = std::collections::BTreeSet::new();
     for route in &CALLS.routes {
@@ -163,7 +163,7 @@ fn every_route_is_described_and_documented() {
             "two routes have one name: {operation}"
         );
         let row = format!("| `{} {}`", route.method, route.path);
-        assert!(table.contains(&row), "{row} is not in docs/rest.md");
+        assert!(table.contains(&row), "{row} is not in docs/guides/rest-api.md");
     }
 }
 

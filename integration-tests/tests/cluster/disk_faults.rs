@@ -60,7 +60,7 @@ fn record_files(data: &Path) -> Result<Vec<PathBuf>> {
 }
 
 /// Flips one bit in each `stretch` bytes of the first half of a file. The other half has the lengths of its parts: a wrong
-/// one could make the store ask for more memory than there is (`docs/reliability.md`).
+/// one could make the store ask for more memory than there is (`docs/internals/reliability.md`).
 fn flip(file: &Path, stretch: usize, rng: &mut impl RngExt) -> Result<()> {
     let mut bytes = std::fs::read(file)?;
     let half = bytes.len() / 2;

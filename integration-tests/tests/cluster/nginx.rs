@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use crate::browser::Browser;
 
 const PATIENCE: Duration = Duration::from_secs(60);
-const DOCUMENT: &str = include_str!("../../../docs/rest.md");
+const DOCUMENT: &str = include_str!("../../../docs/guides/rest-api.md");
 /// Ids as they are sent and as they are stored, with numbers that JavaScript would round to the same.
 const IMAGES: [(&str, &str, i64); 2] = [
     ("2024%2Fcup.jpg", "2024/cup.jpg", 1_234_567_890_123_456_789),

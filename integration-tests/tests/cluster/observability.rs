@@ -138,7 +138,7 @@ async fn metric_names_exist(cluster: &Cluster) -> Result<()> {
     let undocumented: Vec<_> = there.difference(&documented).collect();
     ensure!(
         undocumented.is_empty(),
-        "not in docs/observability.md: {undocumented:?}"
+        "not in docs/operations/monitoring.md: {undocumented:?}"
     );
     let sometimes: BTreeSet<String> = SOMETIMES.iter().map(|&name| name.to_owned()).collect();
     let missing: Vec<_> = documented

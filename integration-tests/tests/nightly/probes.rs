@@ -1,4 +1,4 @@
-//! Shows how Kubernetes would react to the probes of each process during faults. Prints the table of `docs/observability.md`.
+//! Shows how Kubernetes would react to the probes of each process during faults. Prints the table of `docs/operations/monitoring.md`.
 //! Slow; the full disk needs root. Run with:
 //!
 //! ```text

@@ -1,5 +1,5 @@
 //! Runs attacks one after the other, while another client (the neighbour) searches through the same coordinator. Checks that
-//! the neighbour is served and that the servers stay within their memory. Prints the first table of `docs/security.md`.
+//! the neighbour is served and that the servers stay within their memory. Prints the first table of `docs/internals/security-testing.md`.
 //!
 //! More tests: `hostile.rs` for pictures, `security.rs` for certificates, and the coordinator's tests for tokens and keys.
 

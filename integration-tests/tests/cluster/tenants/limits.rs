@@ -90,7 +90,7 @@ const SHARED: &[Shared] = &[
 
 #[test]
 fn the_walk_has_every_limit_that_the_manual_names() {
-    let flags = include_str!("../../../../docs/tenants.md")
+    let flags = include_str!("../../../../docs/operations/multi-tenancy.md")
         .split('`')
         .filter(|quoted| quoted.starts_with("--max-"));
     let without_row = flags.filter(|flag| SHARED.iter().all(|shared| shared.refusal != *flag));

@@ -127,7 +127,7 @@ async fn all_found(client: &Client, ids: &[String]) -> Result<()> {
 }
 
 /// Compares the latencies of the polite client without an attack, and with the one that `begin` begins. It searches with a
-/// picture of `width` pixels. Prints a row of the table in `docs/security.md`.
+/// picture of `width` pixels. Prints a row of the table in `docs/internals/security-testing.md`.
 pub(super) async fn compare(
     name: &str,
     cluster: &Cluster,

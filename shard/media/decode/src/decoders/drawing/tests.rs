@@ -58,7 +58,7 @@ fn an_svg_has_its_shapes_and_words() {
 
 #[test]
 fn nothing_that_an_svg_names_is_opened() {
-    let own = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/page-sentence.jpg");
+    let own = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/images/web-ui-sentence.jpg");
     assert!(std::path::Path::new(own).is_file());
     for name in [own, "http://127.0.0.1:1/a.png"] {
         let error = decode(&svg(&format!("<image width='200' height='100' href='{name}'/>")), 0)
