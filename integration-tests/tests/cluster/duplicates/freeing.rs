@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use image::Rgb;
-use image::imageops::{FilterType, resize};
+use image::imageops::{FilterType, replace, resize};
+use image::{Rgb, RgbImage};
 use omma_integration_tests::pictures::{jpeg, scene};
 
 use crate::home::Home;
@@ -52,12 +52,18 @@ fn image_count(home: &Home) -> Result<usize> {
 async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes() -> Result<()> {
     let home = Home::start("freeing").await?;
     let folder = home.folder.join("photos");
-    let large = resize(&scene(2), 1200, 900, FilterType::Nearest);
-    let small = resize(&large, 800, 600, FilterType::CatmullRom);
+    // A mosaic has real detail at its full size, which an upscaled scene lacks.
+    let mut large = RgbImage::new(1200, 900);
+    for tile in 0..9_u32 {
+        let left = i64::from(tile % 3 * 400);
+        let top = i64::from(tile / 3 * 300);
+        replace(&mut large, &scene(u64::from(10 + tile)), left, top);
+    }
+    let small = resize(&large, 800, 600, FilterType::Triangle);
     // This spot is too small to show in a thumbnail.
     let mut retouched = small.clone();
     let ink = Rgb([if small[(501, 401)][1] < 128 { 220 } else { 30 }; 3]);
-    for n in 0..6 {
+    for n in 0..4 {
         retouched[(500 + n % 2, 400 + n / 2)] = ink;
     }
     for (name, bytes) in [
