@@ -289,7 +289,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end. */
+        /** @description Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end. The job is queued behind the collection's earlier updates and deletions by filter. */
         post: operations["DeleteMatchingImages"];
         delete?: never;
         options?: never;
@@ -307,7 +307,7 @@ export interface paths {
         /** @description Lists the groups that the latest job has found, in the order of their ids. */
         get: operations["ListDuplicates"];
         put?: never;
-        /** @description Starts a job that puts the duplicates of a collection into groups, or returns the one that is running. It only looks at images that are new or changed since the previous job. */
+        /** @description Starts a job that puts the duplicates of a collection into groups. The result covers every write that was acknowledged before this request, so the job is queued if another one is running; requests share a job that is still queued. The job only looks at images that are new or changed since the previous job. */
         post: operations["FindDuplicates"];
         delete?: never;
         options?: never;
@@ -739,7 +739,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end. */
+        /** @description Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end. The job is queued behind the collection's earlier updates and deletions by filter. */
         post: operations["UpdateMatchingImages"];
         delete?: never;
         options?: never;
@@ -928,7 +928,8 @@ export interface components {
             embedding_field?: string;
             /**
              * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute, or with another type, do not expire. At most 256 bytes. Empty: no image expires.
+             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
+             *     At most 256 bytes. Empty: no image expires.
              * @default
              */
             expiry_attribute?: string;
@@ -1157,8 +1158,9 @@ export interface components {
             /** @description Best first: the verified ones, then by score, then by id, unless the query has a diversity. */
             hits?: components["schemas"]["Hit"][];
             /**
-             * @description For each field that the search has used, also regions, the number of images that lack it, if any do. The search could
-             *     not find them by that field. May be too high while slots move.
+             * @description For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
+             *     for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
+             *     incomplete if this is not empty. The counts may be too high while slots move.
              */
             missing_counts?: {
                 [key: string]: number;
@@ -1173,7 +1175,7 @@ export interface components {
              *     takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
              */
             next_page_token?: string;
-            /** @description Absent if the words have neither a date nor a negation. */
+            /** @description Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates. */
             reading?: components["schemas"]["Reading"];
             timings?: components["schemas"]["SearchTimings"];
             /** @description The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest. */
@@ -1222,6 +1224,8 @@ export interface components {
         Box: components["schemas"]["BoundingBox"] | number[] | string;
         /** @description Long work on the images of a collection. */
         CancelJobResponse: {
+            /** @description While the job is queued: the job at the head of its queue. Otherwise 0. */
+            blocking_job_id: string;
             /** @description The collection's own name. */
             collection: string;
             /** Format: date-time */
@@ -1249,7 +1253,10 @@ export interface components {
              */
             job_id: number;
             kind: components["schemas"]["JobKind"];
-            /** @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again. */
+            /**
+             * @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
+             *     While it is queued: that the job it waits for is paused or has failed.
+             */
             last_error: string;
             /**
              * Format: uint64
@@ -1320,7 +1327,8 @@ export interface components {
             embedding_field?: string;
             /**
              * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute, or with another type, do not expire. At most 256 bytes. Empty: no image expires.
+             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
+             *     At most 256 bytes. Empty: no image expires.
              * @default
              */
             expiry_attribute?: string;
@@ -1412,7 +1420,8 @@ export interface components {
             next_page_token: string;
             /**
              * Format: uint32
-             * @description How many of them have no thumbnail, so that at most identical ones were found.
+             * @description How many of them could not be compared fully, so that their duplicates may be missing. The cause can be in either
+             *     collection: see SearchDuplicatesResponse.incomplete.
              */
             skipped_count: number;
         };
@@ -1432,6 +1441,10 @@ export interface components {
             };
             /** Format: uint64 */
             image_count: number;
+            /** @description For each field in the filter or the counted attributes, the number of images that lack it: see SearchResponse.missing_counts. */
+            missing_counts?: {
+                [key: string]: number;
+            };
             /** @description See SearchResponse.mistyped_attributes. */
             mistyped_attributes?: string[];
             /** @description Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it. */
@@ -1475,7 +1488,8 @@ export interface components {
             embedding_field?: string;
             /**
              * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute, or with another type, do not expire. At most 256 bytes. Empty: no image expires.
+             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
+             *     At most 256 bytes. Empty: no image expires.
              * @default
              */
             expiry_attribute?: string;
@@ -1611,6 +1625,10 @@ export interface components {
             collection_uid: number;
             /** @description Its done_count is the number of deleted images. Unless it is done, follow it with GetJob. */
             job?: components["schemas"]["Job"];
+            /** @description For each field in the filter, the number of images that lacked it when the request arrived. The job may pass them over. */
+            missing_counts?: {
+                [key: string]: number;
+            };
             /** @description See ListImagesResponse.unknown_attributes. */
             unknown_attributes?: string[];
         };
@@ -1628,7 +1646,7 @@ export interface components {
          * @description Why a copy is not spare.
          *     - "edited": One of the two is cropped, turned or otherwise changed, or has been through an editor.
          *     - "has_more": See DuplicateImage.extras.
-         *     - "even": The evidence does not say which of the two is the original.
+         *     - "even": Either file may be the original: they are different encodings of one size, or neither is clearly downscaled from the other.
          *     - "fine_detail": It is a page of text or a medical picture, whose small differences thumbnails do not show.
          *     - "same_file": It is a link, or one of several names of one file.
          *     - "only_one_left": The files of the better copies are missing or damaged, or their images are hidden.
@@ -1661,7 +1679,8 @@ export interface components {
             embedding_field?: string;
             /**
              * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute, or with another type, do not expire. At most 256 bytes. Empty: no image expires.
+             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
+             *     At most 256 bytes. Empty: no image expires.
              * @default
              */
             expiry_attribute?: string;
@@ -1764,7 +1783,7 @@ export interface components {
             decision: components["schemas"]["Decision"];
             /** @description With LOOK: why it is not spare. */
             doubt: components["schemas"]["Doubt"];
-            /** @description With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, animation, taken, keywords, or an attribute's name. */
+            /** @description With DOUBT_HAS_MORE: what the kept image lacks, such as pixels, pages, taken, keywords, name, lifetime, or an attribute's name. */
             extras: string[];
             /** @description Those of width, height, bytes, format, page, pages, taken, camera, folder and missing that its file knows. */
             file_attributes: {
@@ -1822,6 +1841,8 @@ export interface components {
             /** @description See SearchDuplicatesResponse.duplicates. */
             duplicates: components["schemas"]["Duplicate"][];
             id: string;
+            /** @description See SearchDuplicatesResponse.incomplete. */
+            incomplete?: boolean;
         };
         /** @description Either a picture or a text. */
         EmbedInput: {
@@ -2062,6 +2083,8 @@ export interface components {
         };
         /** @description Long work on the images of a collection. */
         FindDuplicatesResponse: {
+            /** @description While the job is queued: the job at the head of its queue. Otherwise 0. */
+            blocking_job_id: string;
             /** @description The collection's own name. */
             collection: string;
             /** Format: date-time */
@@ -2089,7 +2112,10 @@ export interface components {
              */
             job_id: number;
             kind: components["schemas"]["JobKind"];
-            /** @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again. */
+            /**
+             * @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
+             *     While it is queued: that the job it waits for is paused or has failed.
+             */
             last_error: string;
             /**
              * Format: uint64
@@ -2141,7 +2167,8 @@ export interface components {
             embedding_field?: string;
             /**
              * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute, or with another type, do not expire. At most 256 bytes. Empty: no image expires.
+             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
+             *     At most 256 bytes. Empty: no image expires.
              * @default
              */
             expiry_attribute?: string;
@@ -2277,6 +2304,8 @@ export interface components {
         };
         /** @description Long work on the images of a collection. */
         GetJobResponse: {
+            /** @description While the job is queued: the job at the head of its queue. Otherwise 0. */
+            blocking_job_id: string;
             /** @description The collection's own name. */
             collection: string;
             /** Format: date-time */
@@ -2304,7 +2333,10 @@ export interface components {
              */
             job_id: number;
             kind: components["schemas"]["JobKind"];
-            /** @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again. */
+            /**
+             * @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
+             *     While it is queued: that the job it waits for is paused or has failed.
+             */
             last_error: string;
             /**
              * Format: uint64
@@ -2492,6 +2524,8 @@ export interface components {
         };
         /** @description Long work on the images of a collection. */
         Job: {
+            /** @description While the job is queued: the job at the head of its queue. Otherwise 0. */
+            blocking_job_id: string;
             /** @description The collection's own name. */
             collection: string;
             /** Format: date-time */
@@ -2519,7 +2553,10 @@ export interface components {
              */
             job_id: number;
             kind: components["schemas"]["JobKind"];
-            /** @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again. */
+            /**
+             * @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
+             *     While it is queued: that the job it waits for is paused or has failed.
+             */
             last_error: string;
             /**
              * Format: uint64
@@ -2556,23 +2593,24 @@ export interface components {
          *     follows the writes for a field in the background.
          *     - "cancelled": By CancelJob, or because its collection or its field is gone.
          *     - "failed": It has made no progress for too long, and last_error says why. Like a paused job it has not ended: ResumeJob goes on
-         *     with it, and the call that started it replaces it.
+         *     with it, and the call that started it replaces it, unless other updates or deletions are queued behind it.
+         *     - "queued": The job starts automatically when the earlier jobs in its queue are done or canceled. Each collection has one queue for
+         *     updates and deletions by filter, and one for finding duplicates.
          * @enum {string}
          */
-        JobState: "unspecified" | "running" | "paused" | "done" | "waiting" | "cancelled" | "failed";
+        JobState: "unspecified" | "running" | "paused" | "done" | "waiting" | "cancelled" | "failed" | "queued";
         /**
          * @description Why one image is preferred to another.
          *     - "decided": Somebody has decided so.
          *     - "not_edited": See Relation.is_edited.
-         *     - "has_date": Its file knows when it was taken, or with which camera.
+         *     - "more_pixels": The other one is a downscaled copy.
          *     - "first_id": They are equally good, and its id is shorter or comes first.
-         *     - "not_enlarged": The other one has more pixels, but less detail.
-         *     - "not_saved_again": The other one has the traces of its compression.
+         *     - "not_enlarged": The other one has more pixels, but seems to be upscaled.
          *     - "not_missing": The other one's file is missing.
-         *     - "more_described": It has keywords, a caption, a rating or a place that the other one lacks.
+         *     - "more_described": It has metadata, or words in its file name, that the other one lacks.
          * @enum {string}
          */
-        KeepReason: "unspecified" | "not_cropped" | "more_pixels" | "less_compressed" | "not_damaged" | "decided" | "not_edited" | "has_date" | "first_id" | "not_enlarged" | "not_saved_again" | "not_missing" | "more_described";
+        KeepReason: "unspecified" | "not_cropped" | "not_damaged" | "decided" | "not_edited" | "more_pixels" | "first_id" | "not_enlarged" | "not_missing" | "more_described";
         /** @description The number of requests that took at most some time. */
         LatencyBucket: {
             /** Format: uint64 */
@@ -2645,6 +2683,10 @@ export interface components {
         };
         ListImagesResponse: {
             images: components["schemas"]["Image"][];
+            /** @description For each field in the filter or the order, the number of images that lack it: see SearchResponse.missing_counts. */
+            missing_counts?: {
+                [key: string]: number;
+            };
             /** @description See SearchResponse.mistyped_attributes. */
             mistyped_attributes?: string[];
             /** @description Empty after the last page. */
@@ -2917,6 +2959,8 @@ export interface components {
         Order: "newest" | "oldest" | "shuffled";
         /** @description Long work on the images of a collection. */
         PauseJobResponse: {
+            /** @description While the job is queued: the job at the head of its queue. Otherwise 0. */
+            blocking_job_id: string;
             /** @description The collection's own name. */
             collection: string;
             /** Format: date-time */
@@ -2944,7 +2988,10 @@ export interface components {
              */
             job_id: number;
             kind: components["schemas"]["JobKind"];
-            /** @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again. */
+            /**
+             * @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
+             *     While it is queued: that the job it waits for is paused or has failed.
+             */
             last_error: string;
             /**
              * Format: uint64
@@ -3019,6 +3066,8 @@ export interface components {
             dropped_fields?: string[];
             /** @description With find_duplicates: see SearchDuplicatesResponse.duplicates. Images that are stored at the same time do not find each other. */
             duplicates?: components["schemas"]["Duplicate"][];
+            /** @description With find_duplicates: see SearchDuplicatesResponse.incomplete. */
+            duplicates_incomplete?: boolean;
             effect?: components["schemas"]["PutEffect"];
             /** @description Absent or code 0 if the image is stored. */
             error?: components["schemas"]["Failure"];
@@ -3039,6 +3088,8 @@ export interface components {
             dropped_fields?: string[];
             /** @description With find_duplicates: see SearchDuplicatesResponse.duplicates. Images that are stored at the same time do not find each other. */
             duplicates?: components["schemas"]["Duplicate"][];
+            /** @description With find_duplicates: see SearchDuplicatesResponse.incomplete. */
+            duplicates_incomplete?: boolean;
             effect?: components["schemas"]["PutEffect"];
             /** @description Absent or code 0 if the image is stored. */
             error?: components["schemas"]["Failure"];
@@ -3144,6 +3195,11 @@ export interface components {
             min_score?: number;
             /** @description The `next_page_token` of the previous page of the same query. Not in a batch. */
             page_token?: string;
+            /**
+             * @description Turns a date in the query text, such as "in March 2022", into a filter on `taken`.
+             * @default false
+             */
+            parse_dates?: boolean;
             picture?: string;
             /** @description Up to 16 targets, which are added up by their weights. */
             terms?: components["schemas"]["Term"][];
@@ -3165,18 +3221,21 @@ export interface components {
             /** @description Empty after the last page. */
             next_page_token: string;
         };
-        /** @description What the words of a query say beside what pictures show. Words in quotation marks are neither a date nor a negation. */
+        /** @description The date and the negation that were found in the text of a query. Text in quotation marks is neither. */
         Reading: {
-            /** @description The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". */
+            /** @description The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". Empty without Query.parse_dates. */
             date: string;
             /**
-             * @description The filter on the attribute taken that they have become, as a text. Empty if no image is of that time: they have stayed words.
-             *     Images with these words in one of their texts pass, too.
+             * @description The filter on the attribute taken that the date has become, in the filter language. Images that have the words of the date in
+             *     one of their texts also pass.
              */
             filter: string;
-            /** @description What follows "without", "no", "not" or "except". Models find just that, so give it as a term with a negative weight instead. */
+            /**
+             * @description The words after "without", "no", "not" or "except". Models ignore negations, so pass these words as a term with a negative
+             *     weight instead. Reporting them does not change the search.
+             */
             negated: string;
-            /** @description With a filter: the words that are left. If the query has nothing else, all images of that time are hits, with the score 1. */
+            /** @description The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1. */
             text: string;
         };
         /**
@@ -3306,7 +3365,8 @@ export interface components {
             embedding_field?: string;
             /**
              * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute, or with another type, do not expire. At most 256 bytes. Empty: no image expires.
+             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
+             *     At most 256 bytes. Empty: no image expires.
              * @default
              */
             expiry_attribute?: string;
@@ -3392,6 +3452,8 @@ export interface components {
         };
         /** @description Long work on the images of a collection. */
         ResumeJobResponse: {
+            /** @description While the job is queued: the job at the head of its queue. Otherwise 0. */
+            blocking_job_id: string;
             /** @description The collection's own name. */
             collection: string;
             /** Format: date-time */
@@ -3419,7 +3481,10 @@ export interface components {
              */
             job_id: number;
             kind: components["schemas"]["JobKind"];
-            /** @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again. */
+            /**
+             * @description Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
+             *     While it is queued: that the job it waits for is paused or has failed.
+             */
             last_error: string;
             /**
              * Format: uint64
@@ -3445,6 +3510,12 @@ export interface components {
         SearchDuplicatesResponse: {
             /** @description Up to 16, the closest first. Hidden images are among them. */
             duplicates: components["schemas"]["Duplicate"][];
+            /**
+             * @description True if duplicates may be missing, because the image could not be compared with all similar images. This happens if it or
+             *     one of them has no thumbnail, if it has no embedding in the vector space of the collection, or if the collection's
+             *     embeddings are still being backfilled.
+             */
+            incomplete?: boolean;
         };
         SearchResponse: {
             coverage?: components["schemas"]["Coverage"];
@@ -3453,8 +3524,9 @@ export interface components {
             /** @description Best first: the verified ones, then by score, then by id, unless the query has a diversity. */
             hits: components["schemas"]["Hit"][];
             /**
-             * @description For each field that the search has used, also regions, the number of images that lack it, if any do. The search could
-             *     not find them by that field. May be too high while slots move.
+             * @description For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
+             *     for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
+             *     incomplete if this is not empty. The counts may be too high while slots move.
              */
             missing_counts?: {
                 [key: string]: number;
@@ -3469,7 +3541,7 @@ export interface components {
              *     takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
              */
             next_page_token: string;
-            /** @description Absent if the words have neither a date nor a negation. */
+            /** @description Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates. */
             reading?: components["schemas"]["Reading"];
             timings?: components["schemas"]["SearchTimings"];
             /** @description The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest. */
@@ -3661,7 +3733,8 @@ export interface components {
             embedding_field?: string;
             /**
              * @description Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-             *     without the attribute, or with another type, do not expire. At most 256 bytes. Empty: no image expires.
+             *     without the attribute do not expire. A write that sets it to anything but a timestamp is rejected.
+             *     At most 256 bytes. Empty: no image expires.
              * @default
              */
             expiry_attribute?: string;
@@ -3752,6 +3825,10 @@ export interface components {
              *     exceeded a limit. Unless it is done, follow it with GetJob.
              */
             job?: components["schemas"]["Job"];
+            /** @description For each field in the filter, the number of images that lacked it when the request arrived. The job may pass them over. */
+            missing_counts?: {
+                [key: string]: number;
+            };
             /** @description See ListImagesResponse.unknown_attributes. */
             unknown_attributes?: string[];
         };
@@ -4412,7 +4489,10 @@ export interface operations {
                     clear_text_attributes?: boolean;
                     /** @description See Collection.default_field. The field may still be backfilling: searches then miss images. Absent: unchanged. */
                     default_field?: string;
-                    /** @description See Collection.expiry_attribute. Empty: images no longer expire. Absent: unchanged. */
+                    /**
+                     * @description See Collection.expiry_attribute. Empty: images no longer expire. Absent: unchanged. Rejected if a stored image
+                     *     has a value in this attribute that is not a timestamp.
+                     */
                     expiry_attribute?: string;
                     /**
                      * @description Turns Collection.keep_gps on, for good. Stored images get their places when they are put with NewImage.reencode.
@@ -5836,6 +5916,7 @@ export interface operations {
                 min_relevance?: number;
                 min_score?: number;
                 page_token?: string;
+                parse_dates?: boolean;
                 text?: string;
                 text_weight?: number;
                 without_regions?: boolean;
@@ -5893,6 +5974,7 @@ export interface operations {
                 min_relevance?: number;
                 min_score?: number;
                 page_token?: string;
+                parse_dates?: boolean;
                 text?: string;
                 text_weight?: number;
                 without_regions?: boolean;
@@ -6265,7 +6347,7 @@ export interface operations {
                     collection_uid?: number;
                     /**
                      * @description Required, unless all_images is set. An image is only updated if it satisfies the filter at that moment. Images that are
-                     *     written while the job runs may or may not be updated.
+                     *     written before the job has ended may or may not be updated.
                      */
                     filter?: components["schemas"]["Filter"];
                     /** @default [] */
