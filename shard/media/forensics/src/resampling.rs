@@ -33,13 +33,17 @@ pub fn downscale(image: Pixels<'_>, size: (u32, u32)) -> Result<Vec<u8>, String>
 /// Fails if an image has fewer bytes than its size requires.
 pub fn may_be_upscaled(large: Pixels<'_>, small: Pixels<'_>) -> Result<bool, String> {
     let downscaling_error = resize_error(large, small, BICUBIC)?;
-    let smooth_error = resize_error(small, large, BICUBIC)?;
-    let blocky_error = resize_error(small, large, Algorithm::Nearest)?;
+    let upscaling_error = resize_error(small, large, BICUBIC)?;
+
+    // Repeating pixels fits a real original worse than interpolating them does.
+    if resize_error(small, large, Algorithm::Nearest)? <= upscaling_error {
+        return Ok(true);
+    }
 
     // Downscaling also averages away some compression noise, which must not be mistaken for detail.
     let scale = f64::from(large.width) / f64::from(small.width);
     let margin = scale.sqrt().min(MAX_MARGIN);
-    Ok(smooth_error.min(blocky_error) <= margin * downscaling_error)
+    Ok(upscaling_error <= margin * downscaling_error)
 }
 
 /// Resizes `source` to the size of `target`, and returns the root mean square difference of their luma.

@@ -38,9 +38,11 @@ mod tests {
             height: 1,
             bytes: &[0; 3],
         };
-        for quality in [13, 50, 75, 90] {
+        for quality in [13, 40, 75, 90] {
             let file = encode_jpeg(image, quality).unwrap();
-            assert_eq!(crate::decoders::jpeg::estimate_quality(&file), Some(quality));
+            let estimate = crate::decoders::jpeg::estimate_quality(&file).unwrap();
+            // Neighboring qualities can have the same steps.
+            assert!(estimate.abs_diff(quality) <= 1, "{estimate} instead of {quality}");
         }
     }
 }
