@@ -1,49 +1,44 @@
-# Omma's images, one per target: coordinator, shard, shard-cuda, cli. Build them from the repository's root with BuildKit:
+# Omma's container images. The targets are coordinator, shard, shard-cuda and cli. Build them from the repository root, with
+# Docker (BuildKit) or Buildah:
 #
 #   docker build -f deploy/Dockerfile --target shard -t omma-shard .
 #
-# All run as user 10001 with a read-only root file system. A shard node stores its data in /var/lib/omma.
+# All images run as user 10001 and support a read-only root file system. A shard node stores its data in /var/lib/omma.
 
 ARG RUST_IMAGE=rust:1.95-slim-bookworm
 ARG BASE_IMAGE=debian:bookworm-slim
-
-# Manifests and empty sources. Only these invalidate the layer with the compiled dependencies.
-FROM ${BASE_IMAGE} AS skeleton
-WORKDIR /src
-COPY . .
-RUN deploy/skeleton /skeleton
 
 FROM ${RUST_IMAGE} AS toolchain
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install -y --no-install-recommends g++ python3-pip \
     && rm -rf /var/lib/apt/lists/*
-# 0 builds in a fraction of the time, but the programs are too slow for anything except a test of the build.
+
+FROM toolchain AS builder
+# Level 0 compiles much faster, but the resulting programs are only fast enough for tests.
 ARG OPT_LEVEL=3
 ENV CARGO_PROFILE_RELEASE_OPT_LEVEL=${OPT_LEVEL} CARGO_PROFILE_RELEASE_DEBUG=false CARGO_TERM_COLOR=never
 WORKDIR /src
-
-FROM toolchain AS dependencies
-COPY --from=skeleton /skeleton .
-RUN cargo build --release --locked -p omma-cli -p omma-shard -p omma-coordinator
-
-FROM dependencies AS builder
 COPY . .
-# Cargo compares times: the sources must be newer than the placeholders that were compiled before.
-RUN find . -name '*.rs' -not -path './target/*' -exec touch {} + \
+# The cache mounts keep the compiled dependencies between builds. Omma's crates are always recompiled: Cargo compares
+# modification times, so it would reuse stale output if the cache was last filled from a checkout with newer files.
+RUN --mount=type=cache,id=omma-registry,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,id=omma-target,target=/src/target,sharing=locked \
+    cargo clean --release --locked --workspace \
     && cargo build --release --locked -p omma-cli -p omma-shard -p omma-coordinator \
-    && mkdir /out \
-    && cp target/release/omma target/release/omma-shard target/release/omma-coordinator /out/ \
-    && scripts/sbom > /out/sbom.cdx.json \
+    && install -D -t /out target/release/omma target/release/omma-shard target/release/omma-coordinator
+# This mount must not be locked: Buildah 1.28 does not release all locks of the previous step, and would wait forever.
+RUN --mount=type=cache,id=omma-registry,target=/usr/local/cargo/registry \
+    scripts/sbom > /out/sbom.cdx.json \
     && scripts/sbom --licenses > /out/LICENSE-THIRD-PARTY
 
-# The pinned inference library. The code downloads and checks it.
+# ONNX Runtime for CPUs. `omma runtime-library` downloads the pinned version with pip and verifies its checksum.
 FROM builder AS onnxruntime
 RUN library=$(OMMA_CACHE=/tmp/cache /out/omma runtime-library) \
     && mkdir -p /opt/onnxruntime/lib \
     && cp "$(dirname "$library")"/* /opt/onnxruntime/lib/
 
-# The same for CUDA, with NVIDIA's libraries, pinned by hash. Only the driver comes from the machine.
+# ONNX Runtime for CUDA, and the NVIDIA libraries that it loads, pinned by hash. The host provides only the driver.
 FROM toolchain AS cuda
 COPY deploy/cuda/requirements.txt /tmp/requirements.txt
 COPY deploy/cuda/unpack.py /tmp/unpack.py
@@ -63,7 +58,7 @@ RUN apt-get update \
     && useradd --uid 10001 --gid omma --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin omma \
     && install -d -o omma -g omma -m 0750 /var/lib/omma
 COPY LICENSE /usr/share/doc/omma/
-# Bill of materials of the programs, as CycloneDX, and the licences of their crates and of the built-in model.
+# The software bill of materials (CycloneDX), and the licenses of the dependencies and the built-in model.
 COPY --from=builder /out/sbom.cdx.json /out/LICENSE-THIRD-PARTY /usr/share/doc/omma/
 ARG VERSION=dev
 ARG REVISION=unknown
@@ -72,7 +67,7 @@ LABEL org.opencontainers.image.title="Omma" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
-# Requests take up to a fifth less CPU with this allocator than with glibc's.
+# With jemalloc, requests use up to 20% less CPU time than with glibc's allocator.
 ENV LD_PRELOAD=libjemalloc.so.2
 USER 10001:10001
 WORKDIR /
@@ -87,14 +82,14 @@ ENTRYPOINT ["tini", "--", "omma-coordinator"]
 
 FROM base AS with-libheif
 USER 0:0
-# For HEIC and AVIF: see docs/reference/formats.md about patents and licences.
+# libheif decodes HEIC and AVIF. See docs/reference/formats.md for patent and license considerations.
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install -y --no-install-recommends libheif1 \
     && rm -rf /var/lib/apt/lists/*
 USER 10001:10001
 
-# Common base of both images for shard nodes. The model is part of the program.
+# The common base of shard and shard-cuda. The built-in model is embedded in the program.
 FROM with-libheif AS node
 COPY --from=builder /out/omma-shard /usr/local/bin/
 ENV OMMA_DATA=/var/lib/omma OMMA_LISTEN=0.0.0.0:7701 OMMA_ADMIN_LISTEN=0.0.0.0:7711
@@ -110,15 +105,16 @@ FROM node AS shard-cuda
 LABEL org.opencontainers.image.title="Omma shard node, CUDA"
 COPY --from=cuda /opt/onnxruntime/lib /opt/onnxruntime/lib
 ENV LD_LIBRARY_PATH=/opt/onnxruntime/lib NVIDIA_VISIBLE_DEVICES=all NVIDIA_DRIVER_CAPABILITIES=compute,utility
-# For `omma model test`.
+# Include the CLI, so that operators can run `omma model test` on the GPU.
 COPY --from=builder /out/omma /usr/local/bin/
 ENV OMMA_ONNXRUNTIME=/opt/onnxruntime/lib/libonnxruntime.so
-# For newer cards the driver compiles the kernels, which takes minutes. The rest of the image is read-only.
+# On newer GPUs the driver compiles the kernels, which takes minutes. Cache them on the data volume, which is writable.
 ENV CUDA_CACHE_PATH=/var/lib/omma/cuda-cache CUDA_CACHE_MAXSIZE=2147483648
 
 FROM with-libheif AS cli
 LABEL org.opencontainers.image.title="Omma command line"
-# Programs for the chart's hooks. A volume takes over the rights of the cache folder: `docker run --user` may name anybody.
+# The Helm chart's hooks need curl, jq and openssl. The cache directory is world-writable because a volume inherits its
+# permissions, and `docker run --user` can select any user.
 USER 0:0
 # hadolint ignore=DL3008
 RUN apt-get update \

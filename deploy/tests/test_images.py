@@ -1,15 +1,12 @@
 """Checks the Dockerfile, its dependencies and the Compose file, beyond hadolint's rules."""
 
 import re
-import subprocess
-import tomllib
 
 import yaml
 from conftest import ROOT
 
 DEPLOY = ROOT / "deploy"
 DOCKERFILE = (DEPLOY / "Dockerfile").read_text()
-MEMBERS = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["members"]
 
 
 def stages() -> dict[str, str]:
@@ -35,28 +32,6 @@ def test_both_inference_libraries_have_the_same_version():
     packages = [line for line in requirements.splitlines() if line and not line.startswith("#")]
     assert len(packages) > 5
     assert all(re.fullmatch(r"[\w-]+==[\w.]+ --hash=sha256:[0-9a-f]{64}", line) for line in packages)
-
-
-def test_the_skeleton_has_every_target_and_no_code(tmp_path):
-    to = tmp_path / "skeleton"
-    subprocess.run([DEPLOY / "skeleton", to], cwd=ROOT, check=True)
-    for member in MEMBERS:
-        assert (to / member / "Cargo.toml").read_text() == (ROOT / member / "Cargo.toml").read_text()
-        for name in ("src/lib.rs", "src/main.rs", "build.rs"):
-            assert (to / member / name).exists() == (ROOT / member / name).exists(), f"{member}/{name}"
-        for path in re.findall(r'^path = "(src/[^"]+)"', (ROOT / member / "Cargo.toml").read_text(), re.MULTILINE):
-            assert (to / member / path).exists(), f"{member}/{path}"
-        for name in re.findall(r'^\[\[bench\]\]\nname = "(.+)"', (ROOT / member / "Cargo.toml").read_text(), re.MULTILINE):
-            assert (to / member / "benches" / f"{name}.rs").exists(), f"{member}'s bench {name}"
-    assert (to / "Cargo.lock").exists()
-    assert sum(path.stat().st_size for path in to.rglob("*.rs")) < 1000
-
-
-def test_the_build_context_has_every_crate():
-    ignored = (DEPLOY / "Dockerfile.dockerignore").read_text().splitlines()
-    let_in = {line.removeprefix("!") for line in ignored if line.startswith("!")}
-    assert {member.split("/")[0] for member in MEMBERS} - {"integration-tests"} <= let_in
-    assert not {".git", "target"} & let_in
 
 
 def compose() -> dict:
