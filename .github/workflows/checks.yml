@@ -13,7 +13,8 @@ concurrency:
 jobs:
   tests:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    # Longer than MAX_MINUTES in .ci/run, so that a slow run still prints the duration of each step.
+    timeout-minutes: 100
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with: { persist-credentials: false }
@@ -21,9 +22,12 @@ jobs:
         # The oldest version that the client supports.
         with: { python-version: "3.11" }
       - run: .github/prepare-runner disk rust tests
-      - run: .ci/run
-        # The test pictures are not in the repository, and the runner's user is not root.
-        env: { OMMA_ALLOWED_SKIPS: test-data mounts }
+      # The disk fault and power failure tests need root to mount file systems.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+        # The test images are not in the repository.
+        env: { OMMA_ALLOWED_SKIPS: test-data }
+      - if: failure()
+        run: sudo chown -R "$USER" ~/.cache/omma-ci
       - if: failure()
         uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with: { name: cluster-logs, path: ~/.cache/omma-ci/target/cluster-logs, retention-days: 7 }

@@ -1,0 +1,63 @@
+# Runs every part of .ci/nightly once a day, each on its own runner.
+name: nightly
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+concurrency: nightly-${{ github.ref }}
+jobs:
+  list:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      parts: ${{ steps.list.outputs.parts }}
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: { persist-credentials: false }
+      # The matrix comes from the script, so that a new part is scheduled automatically.
+      - id: list
+        run: |
+          parts=$(.ci/nightly --list | jq --raw-input --null-input --compact-output '[inputs]')
+          echo "parts=$parts" >> "$GITHUB_OUTPUT"
+
+  part:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.list.outputs.parts) }}
+    name: ${{ matrix.part }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: { persist-credentials: false }
+      - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
+        # The oldest supported grpcio has no wheels for recent versions of Python.
+        with: { python-version: "3.11" }
+      - run: .github/prepare-runner disk rust tests
+      # The runner has cgroup v2, which deploy/local-kubernetes does not support, so this part falls back to kind.
+      - if: matrix.part == 'kubernetes'
+        run: .github/prepare-runner kind
+      # Root is required to build images and to mount file systems.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/nightly "$PART"
+        env:
+          PART: ${{ matrix.part }}
+          # The test images are not in the repository.
+          OMMA_ALLOWED_SKIPS: test-data
+          # Every job starts with an empty cache, so the limit includes a full build.
+          OMMA_NIGHTLY_MINUTES: "120"
+      - if: failure()
+        run: sudo chown -R "$USER" ~/.cache/omma-ci .
+      - if: failure()
+        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: logs-${{ matrix.part }}
+          path: |
+            ~/.cache/omma-ci/target/logs
+            ~/.cache/omma-ci/target/cluster-logs
+            target/fuzz/findings
+          include-hidden-files: true
+          retention-days: 7
