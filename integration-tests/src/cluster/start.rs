@@ -20,16 +20,20 @@ use crate::watchdog::Watchdog;
 /// Longest time until a new cluster is ready.
 const READY: Duration = Duration::from_secs(60);
 
-/// Waits until fewer tests use clusters than the machine has cores; more would cause timeouts. The test keeps its turn until it
-/// ends, for all of its clusters.
-async fn wait_for_turn() -> Result<()> {
-    static TURNS: LazyLock<Semaphore> =
-        LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(2, usize::from)));
-    // Each test has a thread of its own.
-    thread_local!(static TURN: RefCell<Option<SemaphorePermit<'static>>> = const { RefCell::new(None) });
+/// The number of CPU cores.
+fn core_count() -> u32 {
+    std::thread::available_parallelism().map_or(2, |count| count.get() as u32)
+}
 
-    if TURN.with_borrow(Option::is_none) {
-        TURN.set(Some(TURNS.acquire().await?));
+/// Waits until `count` CPU cores are not reserved by other tests; overcommitting them would cause timeouts. A test reserves cores
+/// only once, for all of its clusters, and keeps them until it ends.
+async fn reserve_cores(count: u32) -> Result<()> {
+    static CORES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(core_count() as usize));
+    // Each test has its own thread.
+    thread_local!(static RESERVED: RefCell<Option<SemaphorePermit<'static>>> = const { RefCell::new(None) });
+
+    if RESERVED.with_borrow(Option::is_none) {
+        RESERVED.set(Some(CORES.acquire_many(count.min(core_count())).await?));
     }
     Ok(())
 }
@@ -41,10 +45,19 @@ impl Cluster {
     /// If a binary or the runtime library is missing, or the cluster is not ready within a minute. The error includes the
     /// ends of the logs.
     pub async fn start(options: ClusterOptions) -> Result<Self> {
-        wait_for_turn().await?;
+        reserve_cores(1).await?;
         let cluster = Self::spawn(options, &onnxruntime().await?)?;
         cluster.wait_ready(READY).await?;
         Ok(cluster)
+    }
+
+    /// Starts a cluster that will grow or be loaded so much that it needs two CPU cores instead of one.
+    ///
+    /// # Errors
+    /// Fails like [`Cluster::start`].
+    pub async fn start_large(options: ClusterOptions) -> Result<Self> {
+        reserve_cores(2).await?;
+        Self::start(options).await
     }
 
     /// The cluster that all tests without faults share: three nodes, three groups, replication three. Each test uses its own
@@ -58,7 +71,7 @@ impl Cluster {
         // Each test has a thread of its own.
         thread_local!(static OF_THIS_TEST: Cell<Option<Arc<Cluster>>> = const { Cell::new(None) });
 
-        wait_for_turn().await?;
+        reserve_cores(1).await?;
         let (running, starts) = &mut *SHARED.lock().await;
         let cluster = match running.upgrade() {
             Some(cluster) => cluster,

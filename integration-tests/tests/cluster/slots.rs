@@ -280,7 +280,7 @@ async fn start(name: &str) -> Result<(Cluster, Vec<Client>, u64)> {
         ..ClusterOptions::named(name)
     };
     // The log is short, so that replicas need snapshots after an absence.
-    let cluster = Cluster::start(options.shard_flags(&[
+    let cluster = Cluster::start_large(options.shard_flags(&[
         "--snapshot-every",
         "300",
         "--keep-logs",
@@ -417,7 +417,7 @@ async fn groups_and_nodes_come_and_go_under_load() -> Result<()> {
         &LoadOptions {
             collection: COLLECTION.to_owned(),
             seed,
-            clients: 4,
+            clients: 2,
             pictures: None,
         },
     );
@@ -446,7 +446,7 @@ async fn groups_and_nodes_come_while_the_driver_dies() -> Result<()> {
         &LoadOptions {
             collection: COLLECTION.to_owned(),
             seed,
-            clients: 4,
+            clients: 2,
             pictures: None,
         },
     );
