@@ -266,7 +266,7 @@ mod tests {
         }
     }
 
-    /// Every limit has a unit, is on by default, and is listed in SECURITY.md.
+    /// Every limit has a unit, is on by default, and is listed in docs/reference/limits.md.
     #[test]
     fn every_limit_has_a_unit_a_default_and_a_row() {
         const SIZES: [&str; 4] = ["BYTES", "MIB", "SECONDS", "HITS"];
@@ -284,7 +284,8 @@ mod tests {
             "PROJECTIONS",
             "SUBSCRIPTIONS",
         ];
-        let (table, mut limits) = (include_str!("../../SECURITY.md"), 0);
+        let table = include_str!("../../docs/reference/limits.md");
+        let mut limits = 0;
         for flag in <Cli as clap::CommandFactory>::command().get_arguments() {
             let long = flag.get_long().unwrap_or_default();
             if !["max-", "ingest-", "idle-", "handshake-", "request-"]
@@ -302,7 +303,7 @@ mod tests {
                 "--{long} has the unit {unit:?}"
             );
             assert!(!flag.get_default_values().is_empty(), "--{long} is off");
-            assert!(table.contains(&format!("`--{long}`")), "--{long} is not in SECURITY.md");
+            assert!(table.contains(&format!("`--{long}`")), "--{long} is not in limits.md");
             limits += 1;
         }
         assert!(limits >= 18, "{limits}");

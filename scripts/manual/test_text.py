@@ -3,6 +3,7 @@
 import json
 import re
 
+import limits
 import plots
 import pytest
 import reasons
@@ -57,6 +58,10 @@ def test_the_repository_has_the_files(page):
     folders = r"\.ci|cli|client|common|coordinator|deploy|docs|helm|integration-tests|proto|scripts|shard"
     paths = re.findall(rf"(?<!\S)(?:{folders})/[a-z0-9_./-]+", "\n".join(code_lines(page)))
     assert not [path for path in paths if not (ROOT / path).exists()]
+
+
+def test_the_limits_page_is_current():
+    assert limits.PAGE.read_text() == limits.page(), "run scripts/manual/limits.py"
 
 
 def test_the_table_has_all_reasons():

@@ -333,7 +333,7 @@ mod tests {
         assert!(Cli::try_parse_from(["x", "--data", "d", "--memory-limit-mib", "511"]).is_err());
     }
 
-    /// Every limit has a unit, is on by default, and is listed in SECURITY.md.
+    /// Every limit has a unit, is on by default, and is listed in docs/reference/limits.md.
     #[test]
     fn every_limit_has_a_unit_a_default_and_a_row() {
         const UNITS: [&str; 11] = [
@@ -349,7 +349,8 @@ mod tests {
             "PERCENT",
             "EVENTS",
         ];
-        let (table, mut limits) = (include_str!("../../SECURITY.md"), 0);
+        let table = include_str!("../../docs/reference/limits.md");
+        let mut limits = 0;
         for flag in <Cli as clap::CommandFactory>::command().get_arguments() {
             let long = flag.get_long().unwrap_or_default();
             // `--max-batch` refuses nothing: it is the batch size of an inference.
@@ -368,7 +369,7 @@ mod tests {
             let help = flag.get_help().map(ToString::to_string).unwrap_or_default();
             let on = !flag.get_default_values().is_empty() || help.contains("left out") || long == "memory-limit-mib";
             assert!(on, "--{long} is off");
-            assert!(table.contains(&format!("`--{long}`")), "--{long} is not in SECURITY.md");
+            assert!(table.contains(&format!("`--{long}`")), "--{long} is not in limits.md");
             limits += 1;
         }
         assert!(limits >= 10, "{limits}");
