@@ -1,4 +1,4 @@
-# A tag publishes a release: see "Releasing" in CONTRIBUTING.md. Started by hand, this builds everything and publishes nothing.
+# A tag publishes a release: see docs/internals/releasing.md. Started by hand, this builds everything and publishes nothing.
 # Jobs that compile have no right to publish, and each job that publishes has the right for one destination.
 name: release
 on:

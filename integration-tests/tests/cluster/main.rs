@@ -1,6 +1,6 @@
 //! Tests with clusters of real processes. They are one program, because linking one takes as long as running most tests.
 //!
-//! `.ci/run` also runs the ignored tests, except those whose names start with `nightly_`: see *Test tiers* in CONTRIBUTING.md.
+//! `.ci/run` also runs the ignored tests, except those whose names start with `nightly_`: see *Test tiers* in docs/internals/testing.md.
 
 mod accessibility;
 mod acknowledged_means_found;

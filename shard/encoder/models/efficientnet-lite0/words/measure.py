@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how well words find pictures, with words.bin and brute force over the embeddings of the model beside it.
 
-    python3 measure.py DATA_FOLDER                 # that of the test pictures, see CONTRIBUTING.md
+    python3 measure.py DATA_FOLDER                 # the test images, see docs/internals/testing.md
     python3 measure.py --sheet OUT.png FOLDER ...  # the five nearest of all pictures below the folders, to look at
 
 Needs what make.py needs. Reads a text as shard/encoder/src/text/words.rs does. Prints recall@1, 5 and 10 of descriptions, the mean
