@@ -132,6 +132,15 @@ pub fn mentions_hidden(filter: &Filter) -> bool {
     count_hidden_conditions(filter) > 0
 }
 
+/// Whether a parsed filter has a condition on the hidden mark inside any `not`.
+pub fn negates_hidden(filter: &Filter) -> bool {
+    match &filter.condition {
+        Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().any(negates_hidden),
+        Some(Condition::Not(inner)) => mentions_hidden(inner),
+        _ => false,
+    }
+}
+
 /// Counts the conditions on the hidden mark in a parsed filter.
 pub fn count_hidden_conditions(filter: &Filter) -> usize {
     match &filter.condition {
@@ -225,6 +234,7 @@ mod tests {
         ] {
             let mut parsed = filter(text);
             assert_eq!(count_hidden_conditions(&parsed), 1, "{text}");
+            assert_eq!(negates_hidden(&parsed), text.contains("not"), "{text}");
 
             let found = hidden_conditions(&mut parsed);
             assert_eq!(found.len(), 1, "{text}");

@@ -54,7 +54,7 @@ async fn count_stored(
     period: pb::Period,
     max_values: usize,
 ) -> Result<pb::CountImagesResponse, ApiError> {
-    let filter = hidden::resolve(reader, filter.cloned()).await?;
+    let filter = hidden::resolve(reader, filter.cloned(), &node::GetKeptCopiesRequest::default()).await?;
     let request = node::CountGroupRequest {
         filter,
         attributes: attributes.to_vec(),

@@ -1,66 +1,48 @@
 //! Looks up the kept copies of images that are marked as hidden. See [`omma_common::duplicates::hidden`].
 
-use omma_common::duplicates::hidden::{HiddenCondition, Orphans, hidden_conditions};
+use omma_common::duplicates::hidden::{Orphans, hidden_conditions, mentions_hidden};
 use omma_common::duplicates::state::HIDDEN;
 use omma_common::error::ApiError;
-use omma_common::filter::exists;
-use omma_common::limits::MAX_JOB_FILTER_BYTES;
+use omma_common::filter::{all_of, exists};
 use omma_proto::internal::v1::{GetKeptCopiesRequest, ListGroupRequest};
 use omma_proto::v1::Filter;
-use prost::Message;
 
 use super::list;
 use crate::router::GroupReader;
 
 /// Rewrites the filter of a read, so that its conditions on the hidden mark match only images that have a kept copy.
 ///
-/// # Errors
-/// Fails if a shard group does not respond.
-pub(crate) async fn resolve(reader: GroupReader<'_>, mut filter: Option<Filter>) -> Result<Option<Filter>, ApiError> {
-    if let Some(filter) = &mut filter {
-        restrict(reader, hidden_conditions(filter)).await?;
-    }
-    Ok(filter)
-}
-
-/// Rewrites the filter of an update or a deletion like [`resolve`], but accepts a kept copy anywhere in the collection. So
-/// `not hidden and x` never changes an image that is hidden from an unfiltered list.
+/// `requirements` describes what else limits the read, such as an id prefix or the words of a search. A condition that excludes
+/// hidden images excludes only those whose kept copy meets these requirements.
 ///
 /// # Errors
-/// Fails if a shard group does not respond, or if the result is too large for the cluster metadata, which stores it.
-pub(crate) async fn resolve_for_job(
+/// Fails if a shard group does not respond.
+pub(crate) async fn resolve(
     reader: GroupReader<'_>,
     filter: Option<Filter>,
+    requirements: &GetKeptCopiesRequest,
 ) -> Result<Option<Filter>, ApiError> {
     let Some(mut filter) = filter else {
         return Ok(None);
     };
-    let mut conditions = hidden_conditions(&mut filter);
-    for condition in &mut conditions {
-        condition.scope = None;
+    // The web UI always sends such a condition, and most collections hide nothing.
+    if !mentions_hidden(&filter) || !Box::pin(has_marked_images(reader)).await? {
+        return Ok(Some(filter));
     }
-    restrict(reader, conditions).await?;
 
-    if filter.encoded_len() > 2 * MAX_JOB_FILTER_BYTES {
-        let problem =
-            "refers to hidden images, and too many of them have lost their kept copy: find duplicates again first";
-        return Err(ApiError::field("filter", problem));
+    for found in hidden_conditions(&mut filter) {
+        let mut request = GetKeptCopiesRequest::default();
+        if found.is_negated {
+            request.clone_from(requirements);
+            let conditions: Vec<Filter> = request.filter.take().into_iter().chain(found.scope).collect();
+            request.filter = (!conditions.is_empty()).then(|| all_of(conditions));
+        }
+
+        let orphans = Box::pin(find_orphans(reader, &request)).await?;
+        reader.context.memory.reserve(orphans.filter_bytes())?;
+        orphans.restrict(found.condition);
     }
     Ok(Some(filter))
-}
-
-async fn restrict(reader: GroupReader<'_>, conditions: Vec<HiddenCondition<'_>>) -> Result<(), ApiError> {
-    // The web UI always sends such a condition, and most collections hide nothing.
-    if conditions.is_empty() || !Box::pin(has_marked_images(reader)).await? {
-        return Ok(());
-    }
-
-    for HiddenCondition { condition, scope, .. } in conditions {
-        let orphans = Box::pin(find_orphans(reader, scope)).await?;
-        reader.context.memory.reserve(orphans.filter_bytes())?;
-        orphans.restrict(condition);
-    }
-    Ok(())
 }
 
 async fn has_marked_images(reader: GroupReader<'_>) -> Result<bool, ApiError> {
@@ -73,12 +55,8 @@ async fn has_marked_images(reader: GroupReader<'_>) -> Result<bool, ApiError> {
     Ok(!images.is_empty())
 }
 
-async fn find_orphans(reader: GroupReader<'_>, filter: Option<Filter>) -> Result<Orphans, ApiError> {
-    let request = GetKeptCopiesRequest {
-        filter,
-        ..Default::default()
-    };
-    let responses = reader.all_or_fail(&request).await?;
+async fn find_orphans(reader: GroupReader<'_>, request: &GetKeptCopiesRequest) -> Result<Orphans, ApiError> {
+    let responses = reader.all_or_fail(request).await?;
     reader
         .context
         .compute(move || Orphans::from_responses(&responses))

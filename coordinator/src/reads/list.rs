@@ -6,10 +6,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use omma_common::error::ApiError;
+use omma_common::filter::begins_with;
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::Schema;
 use omma_common::schema::built_in::LAST_RESERVED;
+use omma_common::words;
 use omma_proto::internal::v1::{self as node, GroupImage};
 use omma_proto::v1::{self as pb, Filter};
 use prost::Message;
@@ -96,8 +98,12 @@ pub(crate) async fn page(
             freshness: &freshness,
         },
     );
+    let kept_copy_requirements = node::GetKeptCopiesRequest {
+        filter: (!request.id_prefix.is_empty()).then(|| begins_with(words::ID, &request.id_prefix)),
+        ..Default::default()
+    };
     let wanted = node::ListGroupRequest {
-        filter: hidden::resolve(reader, filter).await?,
+        filter: hidden::resolve(reader, filter, &kept_copy_requirements).await?,
         id_prefix: request.id_prefix.clone(),
         order: request.order.clone(),
         count: count as u32,

@@ -6,11 +6,11 @@ use std::time::Duration;
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
 use omma_proto::internal::v1::retriever::Kind;
-use omma_proto::internal::v1::{GroupHit, GroupQuery, Knn, ScoreScale, Signal};
+use omma_proto::internal::v1::{GetKeptCopiesRequest, GroupHit, GroupQuery, Knn, ScoreScale, Signal};
 use omma_proto::v1::{Filter, Reading, SearchTimings};
 
-use super::Options;
 use super::report::Report;
+use super::{Options, words};
 use crate::router::{GroupReader, ScatterRequest};
 
 /// Everything that is needed to execute one query.
@@ -62,6 +62,15 @@ impl Plan {
     pub(crate) fn compared(&self) -> impl Iterator<Item = (&Signal, &Knn)> {
         let signals = self.query.fusion.iter().flat_map(|fusion| &fusion.signals);
         signals.filter_map(|signal| Some((signal, self.knn(signal.inputs.first()?.retriever)?)))
+    }
+
+    /// Returns what a kept copy needs, apart from passing the filter, so that this plan finds it in place of a hidden image.
+    pub(super) fn kept_copy_requirements(&self) -> GetKeptCopiesRequest {
+        GetKeptCopiesRequest {
+            words: words::of(self).cloned(),
+            field_ids: self.compared().map(|(_, knn)| knn.field_id).collect(),
+            ..Default::default()
+        }
     }
 
     /// Returns the condition that ranks matching images above others, if the plan has one.

@@ -38,10 +38,12 @@ pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query)
         .filter_map(reading::as_written);
     let written = written.map(|date| any_has_words(&words::searched(reader.collection), date));
     let period = period.map(|taken| any_of(written.chain([taken])));
-    Ok(Plan {
-        reading,
-        ..of_terms(reader, path, query, terms, period, text_weight).await?
-    })
+    let mut plan = of_terms(reader, path, query, terms, period, text_weight).await?;
+    plan.reading = reading;
+
+    let requirements = plan.kept_copy_requirements();
+    plan.query.filter = Box::pin(hidden::resolve(reader, plan.query.filter.take(), &requirements)).await?;
+    Ok(plan)
 }
 
 /// As [`plan`], but only what pictures show counts. What a query means must not depend on the images of the moment if it is stored.
@@ -77,7 +79,6 @@ async fn of_terms(
     let diversity = validate::diversity(&at("diversity"), query.diversity)?;
     let collapse = collapse(reader, path, query)?;
     let drop_hidden = DropHidden::new(query.include_hidden, filter.as_ref()).map(boxed);
-    let filter = Box::pin(hidden::resolve(reader, filter)).await?;
     let filter = [filter, period.clone()]
         .into_iter()
         .flatten()

@@ -9,7 +9,7 @@ use omma_common::plan::{self, Collapser};
 use omma_common::schema::FieldView;
 use omma_common::vector::{normalise, to_bytes};
 use omma_learn::{Interest, nearest_neighbor};
-use omma_proto::internal::v1::{Calibration, GroupQuery, ScoreScale};
+use omma_proto::internal::v1::{Calibration, GetKeptCopiesRequest, GroupQuery, ScoreScale};
 use omma_proto::v1 as pb;
 
 use super::page::{Found, PageHit};
@@ -63,7 +63,11 @@ pub(crate) async fn recommend(
     let token = PageToken::first(&request.collection, reader.collection, &same)
         .at(&request.page_token, &reader.context.coordinator.limits)?;
 
-    let filter = hidden::resolve(reader, filter).await?;
+    let kept_copy_requirements = GetKeptCopiesRequest {
+        field_ids: vec![field.id],
+        ..Default::default()
+    };
+    let filter = Box::pin(hidden::resolve(reader, filter, &kept_copy_requirements)).await?;
     let (likes, dislikes, unknown_ids) = read_history(reader, field, request).await?;
     let (likes, calibration) = (Arc::new(likes), reader.context.cluster().calibration(field));
     let clustered = Arc::clone(&likes);

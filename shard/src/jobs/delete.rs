@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::hidden::hidden_conditions;
+use omma_common::duplicates::hidden::{hidden_conditions, mentions_hidden};
 use omma_common::error::ApiError;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::v1::Filter;
@@ -17,7 +17,9 @@ const KEPT_COPIES_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Step<'_> {
     pub(super) async fn delete(&mut self, filter: &Filter) -> Result<(), ApiError> {
-        let (uid, filter, step_begun) = (self.uid, &self.resolved(filter).await?, Instant::now());
+        let uid = self.uid;
+        let filter = &self.with_current_kept_copies(filter).await?;
+        let step_begun = Instant::now();
         while step_begun.elapsed() < STEP_TIME {
             let begun = Instant::now();
             self.begin_read().await?;
@@ -44,16 +46,11 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Narrows `filter` by the kept copies that exist now. An image that is marked as hidden may have become the last copy since the
-    /// job started.
-    ///
-    /// Negated conditions stay as they were when the job started. Otherwise a deletion by `not hidden` would remove the kept
-    /// copies in one step, and their formerly hidden duplicates in the next.
-    pub(super) async fn resolved(&self, filter: &Filter) -> Result<Filter, ApiError> {
+    /// Restricts the conditions on the hidden mark in `filter` to the images whose kept copy exists now. An image that is marked
+    /// as hidden may have become the last copy. The coordinator rejects jobs that negate such a condition.
+    pub(super) async fn with_current_kept_copies(&self, filter: &Filter) -> Result<Filter, ApiError> {
         let mut filter = filter.clone();
-        let mut conditions = hidden_conditions(&mut filter);
-        conditions.retain(|found| !found.is_negated);
-        if conditions.is_empty() {
+        if !mentions_hidden(&filter) {
             return Ok(filter);
         }
 
@@ -62,7 +59,7 @@ impl Step<'_> {
         let orphans = RemoteCollection::new(self.node, header, Purpose::Job, deadline)
             .orphans()
             .await?;
-        for found in conditions {
+        for found in hidden_conditions(&mut filter) {
             orphans.restrict(found.condition);
         }
         Ok(filter)

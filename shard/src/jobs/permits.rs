@@ -63,7 +63,7 @@ impl StepPermits {
         self.filter_steps.acquire(key, 1).await
     }
 
-    /// Repermits a guard that allows a tenant one grouping, or `None` while it still holds an earlier guard.
+    /// Returns a guard that allows a tenant one grouping, or `None` while it still holds an earlier guard.
     pub(super) fn begin_grouping(&self, tenant: u64) -> Option<Arc<()>> {
         let mut tenants = self.grouping_tenants.lock();
         tenants.retain(|_, guard| guard.strong_count() > 0);

@@ -28,7 +28,10 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 impl Step<'_> {
     pub(super) async fn update(&mut self, MatchingUpdate { update, limits }: MatchingUpdate) -> Result<(), ApiError> {
         let (uid, mut update) = (self.uid, update.unwrap_or_default());
-        let filter = Arc::new(self.resolved(&update.condition.take().unwrap_or_default()).await?);
+        let filter = Arc::new(
+            self.with_current_kept_copies(&update.condition.take().unwrap_or_default())
+                .await?,
+        );
         let bytes = update.encoded_len() + self.shard.state.mean_bytes(uid).0;
         let texts = update.set.values().map(|value| match &value.kind {
             Some(Kind::StringListValue(list)) => list.values.len(),

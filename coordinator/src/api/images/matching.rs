@@ -1,8 +1,9 @@
-//! Deletes or updates images by filter: starts the job, and waits a moment, in which most such jobs end.
+//! Deletes or updates images by filter. Each request starts a job and waits briefly, which is long enough for most jobs.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use omma_common::duplicates::hidden::negates_hidden;
 use omma_common::duplicates::state::{HIDDEN, is_finding};
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, exists};
@@ -21,12 +22,12 @@ use crate::api::jobs;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::{count, missing_counts};
-use crate::reads::{hidden, unknown_attributes};
+use crate::reads::unknown_attributes;
 use crate::router::{GroupReader, outcome_unknown};
 use crate::scatter::freshness::Freshness;
 use crate::validate::{filter, mistyped, updates};
 
-/// Longest wait for the job's end.
+/// The longest time that a request waits for its job to finish.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
 pub(crate) async fn delete_matching_images(
@@ -35,8 +36,8 @@ pub(crate) async fn delete_matching_images(
     request: Arc<pb::DeleteMatchingImagesRequest>,
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
     let missing = || ApiError::field("filter", "must be set: to delete all images, delete the collection");
-    let wanted = &filter::read_for_write("filter", request.filter.as_ref())?.ok_or_else(missing)?;
-    check_safe(collection.schema(), wanted)?;
+    let job_filter = &filter::read_for_write("filter", request.filter.as_ref())?.ok_or_else(missing)?;
+    check_safe(collection.schema(), job_filter)?;
     let identity = identity(&context, &*request, &request.request_id)?;
     let freshness = Freshness::linearizable();
     let reader = GroupReader {
@@ -45,25 +46,22 @@ pub(crate) async fn delete_matching_images(
         freshness: &freshness,
     };
     if !request.allow_unknown_attributes {
-        check_negated(reader, wanted, |_| false).await?;
+        check_negated(reader, job_filter, |_| false).await?;
     }
-    let missing_counts = missing_counts(reader, Some(wanted)).await?;
-    let (filter, time) = (
-        hidden::resolve_for_job(reader, Some(wanted.clone())).await?,
-        Some(SystemTime::now().into()),
-    );
+    let missing_counts = missing_counts(reader, Some(job_filter)).await?;
+
     let start = Command::StartDeletion(StartDeletion {
         collection_uid: collection.entry.uid,
-        filter,
-        time,
+        filter: Some(job_filter.clone()),
+        time: Some(SystemTime::now().into()),
     });
     let started = propose(&context, Some(&identity), start)
         .await?
         .map_err(|why| refused(why, &request.collection))?;
-    // The job goes on, so no error may say that nothing has happened.
+    // The job continues after an error here, so the error must not claim that nothing has happened.
     let job = wait_briefly(&context, started.job_id).await.map_err(outcome_unknown)?;
-    let unmet = Some(wanted).filter(|_| job.state() == JobState::Done && job.done_count == 0);
-    let unknown_attributes = unknown_attributes::find(reader, unmet.as_slice()).await;
+    let unmatched_filter = Some(job_filter).filter(|_| job.state() == JobState::Done && job.done_count == 0);
+    let unknown_attributes = unknown_attributes::find(reader, unmatched_filter.as_slice()).await;
     Ok(pb::DeleteMatchingImagesResponse {
         job: Some(job),
         collection_uid: started.collection.uid,
@@ -77,11 +75,9 @@ pub(crate) async fn update_matching_images(
     collection: Arc<Collection>,
     request: Arc<pb::UpdateMatchingImagesRequest>,
 ) -> Result<pb::UpdateMatchingImagesResponse, ApiError> {
-    let (wanted, limits) = (
-        filter::read_for_write("filter", request.filter.as_ref())?,
-        &context.coordinator.limits,
-    );
-    if wanted.is_some() == request.all_images {
+    let job_filter = filter::read_for_write("filter", request.filter.as_ref())?;
+    let limits = &context.coordinator.limits;
+    if job_filter.is_some() == request.all_images {
         return Err(ApiError::field(
             "filter",
             "or else all_images must be set, but only one of them",
@@ -99,32 +95,32 @@ pub(crate) async fn update_matching_images(
         collection: &collection,
         freshness: &Freshness::linearizable(),
     };
-    if let Some(wanted) = &wanted {
-        check_safe(collection.schema(), wanted)?;
+    if let Some(job_filter) = &job_filter {
+        check_safe(collection.schema(), job_filter)?;
         if !request.allow_unknown_attributes {
-            check_negated(reader, wanted, |name| request.set.contains_key(name)).await?;
+            check_negated(reader, job_filter, |name| request.set.contains_key(name)).await?;
         }
     }
-    let missing_counts = missing_counts(reader, wanted.as_ref()).await?;
-    update.condition = hidden::resolve_for_job(reader, wanted.clone()).await?;
+    let missing_counts = missing_counts(reader, job_filter.as_ref()).await?;
+
+    update.condition.clone_from(&job_filter);
     let update = MatchingUpdate {
         update: Some(update),
         limits: Some(updates::limits_of_image(limits)),
     };
-    let (update, time) = (update.encode_to_vec().into(), Some(SystemTime::now().into()));
     let start = Command::StartUpdate(StartUpdate {
         collection_uid: collection.entry.uid,
-        update,
-        time,
+        update: update.encode_to_vec().into(),
+        time: Some(SystemTime::now().into()),
     });
     let started = propose(&context, Some(&identity), start)
         .await?
         .map_err(|why| refused(why, &request.collection))?;
     let job = wait_briefly(&context, started.job_id).await.map_err(outcome_unknown)?;
-    let unmet = wanted
+    let unmatched_filter = job_filter
         .as_ref()
         .filter(|_| job.state() == JobState::Done && job.done_count == 0);
-    let unknown_attributes = unknown_attributes::find(reader, unmet.as_slice()).await;
+    let unknown_attributes = unknown_attributes::find(reader, unmatched_filter.as_slice()).await;
     Ok(pb::UpdateMatchingImagesResponse {
         job: Some(job),
         collection_uid: started.collection.uid,
@@ -145,9 +141,17 @@ async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiErro
     }
 }
 
-/// Refuses a filter that may hold for other images than its words say.
-fn check_safe(schema: Schema, wanted: &pb::Filter) -> Result<(), ApiError> {
-    if let Some(name) = filter::find_attribute(wanted, is_finding) {
+/// Rejects a filter that may match other images than its author expects.
+fn check_safe(schema: Schema, job_filter: &pb::Filter) -> Result<(), ApiError> {
+    // Deleting or changing a kept copy makes its duplicates visible, so such a job would change its own matches.
+    if negates_hidden(job_filter) {
+        let problem = format!(
+            "has {HIDDEN} inside a negation, and the job itself could change which images are hidden: leave the condition \
+             out, or list the images and name their ids"
+        );
+        return Err(ApiError::field("filter", problem));
+    }
+    if let Some(name) = filter::find_attribute(job_filter, is_finding) {
         let problem = "which holds even for the last image of a group: hide the copies, and filter by";
         return Err(ApiError::field(
             "filter",
@@ -155,10 +159,10 @@ fn check_safe(schema: Schema, wanted: &pb::Filter) -> Result<(), ApiError> {
         ));
     }
     // Omma may not have computed the value yet, and the field may be dropped while the job runs.
-    let is_unsure = |name: &String| schema.with_attribute(name).is_some() && !demands(wanted, name);
-    filter::attributes(wanted, true)
+    let may_lack_value = |name: &String| schema.with_attribute(name).is_some() && !requires_attribute(job_filter, name);
+    filter::attributes(job_filter, true)
         .into_iter()
-        .find(is_unsure)
+        .find(may_lack_value)
         .map_or(Ok(()), |name| {
             let problem = "so that it holds for images that lack a value: add";
             Err(ApiError::field(
@@ -168,23 +172,24 @@ fn check_safe(schema: Schema, wanted: &pb::Filter) -> Result<(), ApiError> {
         })
 }
 
-/// Whether a filter says that the attribute must exist.
-fn demands(wanted: &pb::Filter, name: &str) -> bool {
-    match &wanted.condition {
-        Some(Condition::AllOf(all)) => all.filters.iter().any(|part| demands(part, name)),
-        _ => *wanted == exists(name),
+/// Whether the filter is, or has at its top level, the condition `exists(name)`.
+fn requires_attribute(job_filter: &pb::Filter, name: &str) -> bool {
+    match &job_filter.condition {
+        Some(Condition::AllOf(all)) => all.filters.iter().any(|part| requires_attribute(part, name)),
+        _ => *job_filter == exists(name),
     }
 }
 
-/// Refuses a filter that holds because an attribute is probably misspelt, or its value mistyped. No image need have one that
-/// the job `is_setting`.
+/// Rejects a negated condition that matches only because an attribute name is probably misspelled, or a value has the wrong
+/// type. An attribute that the job `is_setting` need not exist yet.
 async fn check_negated(
     reader: GroupReader<'_>,
-    wanted: &pb::Filter,
+    job_filter: &pb::Filter,
     is_setting: impl Fn(&str) -> bool,
 ) -> Result<(), ApiError> {
-    let count = async |wanted: &pb::Filter| Ok::<_, ApiError>(count(reader, Some(wanted), &[], 0).await?.image_count);
-    if filter::leaves(wanted)
+    let count =
+        async |job_filter: &pb::Filter| Ok::<_, ApiError>(count(reader, Some(job_filter), &[], 0).await?.image_count);
+    if filter::leaves(job_filter)
         .iter()
         .any(|leaf| matches!(leaf, (Condition::Ids(_), true)))
         && !is_setting("id")
@@ -194,8 +199,8 @@ async fn check_negated(
                        for the attribute, or set allow_unknown_attributes";
         return Err(ApiError::field("filter", problem));
     }
-    for (attribute, incomparable) in mistyped::under_negations(wanted) {
-        if count(&all_of([wanted.clone(), incomparable])).await? > 0 {
+    for (attribute, incomparable) in mistyped::under_negations(job_filter) {
+        if count(&all_of([job_filter.clone(), incomparable])).await? > 0 {
             let problem = format!(
                 "negates a condition on {attribute:?}, which holds for all images whose value has another type: add or remove the \
                  quotes, or list a value of each type"
@@ -203,8 +208,8 @@ async fn check_negated(
             return Err(ApiError::field("filter", problem).with("attribute", attribute));
         }
     }
-    for attribute in &filter::attributes(wanted, true) {
-        if is_setting(attribute) || count(&exists(attribute)).await? > 0 || count(wanted).await? == 0 {
+    for attribute in &filter::attributes(job_filter, true) {
+        if is_setting(attribute) || count(&exists(attribute)).await? > 0 || count(job_filter).await? == 0 {
             continue;
         }
         let problem = format!(

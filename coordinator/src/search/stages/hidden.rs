@@ -22,7 +22,6 @@ use omma_proto::internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesR
 use omma_proto::v1::{Decision, Filter};
 
 use crate::search::plan::{Ranking, Retrieval, Stage, StageContext, StageOutcome};
-use crate::search::words;
 
 /// The retrieval in which the shard groups exclude all hidden images themselves.
 const EXACT_ATTEMPT: usize = 3;
@@ -36,7 +35,8 @@ const MIN_EXTRA_HITS: usize = 8;
 pub(in crate::search) struct DropHidden;
 
 impl DropHidden {
-    /// Returns `None` if the query includes hidden images, or if its filter already says which ones it wants.
+    /// Returns `None` if the query includes hidden images, or if its filter mentions them: see
+    /// [`crate::reads::hidden::resolve`].
     pub(in crate::search) fn new(include_hidden: bool, filter: Option<&Filter>) -> Option<Self> {
         (!include_hidden && !filter.is_some_and(mentions_hidden)).then_some(Self)
     }
@@ -111,9 +111,7 @@ async fn find_orphans(context: &mut StageContext<'_>, keys: Option<BTreeSet<i64>
     }
     let request = GetKeptCopiesRequest {
         filter: (!conditions.is_empty()).then(|| all_of(conditions)),
-        words: words::of(plan).cloned(),
-        field_ids: plan.compared().map(|(_, knn)| knn.field_id).collect(),
-        ..Default::default()
+        ..plan.kept_copy_requirements()
     };
     let mut responses = context.fan_out(&request).await?;
 

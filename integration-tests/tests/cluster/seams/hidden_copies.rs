@@ -209,6 +209,17 @@ async fn a_kept_copy_without_its_file_or_the_compared_embedding_hides_nothing() 
     let finds_copy = async |query: Query| anyhow::Ok(found_ids(&omma, "photos", query).await?.contains("copy.jpg"));
     ensure!(!finds_copy(query::stored("2.jpg", 100)).await?);
 
+    // The same rule applies if a filter excludes hidden images.
+    let not_hidden = filter::not(filter::exists(HIDDEN));
+    ensure!(!finds_copy(query::filtered(query::stored("2.jpg", 100), not_hidden.clone())).await?);
+    ensure!(finds_copy(query::filtered(query::text("copy", 100), not_hidden.clone())).await?);
+    let by_prefix = ListOptions {
+        filter: Some(not_hidden),
+        id_prefix: "copy".into(),
+        ..Default::default()
+    };
+    ensure!(omma.list_images("photos", &by_prefix, "").await?.images.len() == 1);
+
     let field = Field {
         name: "custom".into(),
         source: "supplied".into(),

@@ -137,6 +137,11 @@ async fn no_read_or_deletion_takes_the_last_image_of_a_group_for_a_copy() -> Res
         refused.is_err_and(|error| error.to_string().contains(HIDDEN)),
         "it would delete 0-copy"
     );
+    let not_hidden = filter::not(filter::exists(HIDDEN));
+    for negating in [not_hidden.clone(), filter::not(not_hidden)] {
+        let rejected = omma.start_deletion(NAME, negating).await;
+        ensure!(rejected.is_err_and(|error| error.to_string().contains("inside a negation")));
+    }
     omma.delete_matching(NAME, filter::exists(HIDDEN), |_| {}).await?;
     let left = found_ids(&omma, NAME, query::embedding(vec![1.0; 64], 100)).await?;
     ensure!(left.len() == PAIRS && left.contains("0-copy"), "{left:?}");
