@@ -3,9 +3,9 @@
 Usage: redundant.py OMMA DATA_FOLDER [--originals N] [--seed N]. It starts its own server, and needs Pillow.
 
 Each original gets a JPEG quality from 13 to 98, and every second one is compressed twice. Each has an identical copy, a downscaled
-one, an upscaled one, and three of its own size: at a higher quality, at a lower quality, and as PNG or WebP. File names are shuffled
-numbers. The script prints a Markdown table. It fails if any file other than an identical or downscaled copy is moved, or if less
-than 0.9 of those are.
+one, an upscaled one, an upscaled and sharpened one, and three of its own size: at a higher quality, at a lower quality, and as PNG
+or WebP. File names are shuffled numbers. The script prints a Markdown table. It fails if any file other than an identical or
+downscaled copy is moved, or if less than 0.9 of those are.
 """
 
 import argparse
@@ -24,7 +24,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from PIL import Image
+from PIL import Image, ImageFilter
 
 MIN_FREED_FRACTION = 0.9
 STARTUP_TIMEOUT_SECONDS = 300
@@ -34,6 +34,13 @@ DOWNSCALE_FACTORS = (0.25, 0.33, 0.5, 0.6, 0.67, 0.75, 0.8)
 UPSCALE_FACTORS = (1.05, 1.1, 1.25, 1.5, 2)
 RESIZED_QUALITIES = (50, 60, 75, 80, 85, 90, 95)
 SMOOTH_FILTERS = (Image.Resampling.BILINEAR, Image.Resampling.BICUBIC, Image.Resampling.LANCZOS)
+SHARPENED_FACTORS = (1.2, 1.3, 1.5, 2)
+SHARPENERS = {
+    "a mild unsharp mask": ImageFilter.UnsharpMask(radius=1, percent=50, threshold=0),
+    "a strong unsharp mask": ImageFilter.UnsharpMask(radius=1, percent=200, threshold=0),
+    "an unsharp mask with a threshold": ImageFilter.UnsharpMask(radius=2, percent=150, threshold=3),
+    "a 3 x 3 kernel": ImageFilter.SHARPEN,
+}
 REDUNDANT_KINDS = ("identical", "downscaled")
 
 
@@ -80,10 +87,13 @@ def make_family(photo: Path, is_compressed_twice: bool, rng: random.Random) -> l
         description = f"{file_format} {new_quality} of {origin}"
         return TestFile(kind, description, file_format.lower(), encode(pixels, file_format, new_quality))
 
-    def resize(kind: str, factor: float, resampling: Image.Resampling) -> TestFile:
+    def resize(kind: str, factor: float, resampling: Image.Resampling, sharpener: str | None = None) -> TestFile:
         new_quality = rng.choice(RESIZED_QUALITIES)
         resized = pixels.resize((round(factor * pixels.width), round(factor * pixels.height)), resampling)
         description = f"{factor} x, {resampling.name}, quality {new_quality}, of {origin}"
+        if sharpener:
+            resized = resized.filter(SHARPENERS[sharpener])
+            description += f", sharpened with {sharpener}"
         return TestFile(kind, description, "jpeg", encode(resized, "JPEG", new_quality))
 
     return [
@@ -91,6 +101,7 @@ def make_family(photo: Path, is_compressed_twice: bool, rng: random.Random) -> l
         TestFile("identical", origin, "jpeg", original),
         resize("downscaled", rng.choice(DOWNSCALE_FACTORS), rng.choice(SMOOTH_FILTERS)),
         resize("upscaled", rng.choice(UPSCALE_FACTORS), rng.choice((*SMOOTH_FILTERS, Image.Resampling.NEAREST))),
+        resize("upscaled and sharpened", rng.choice(SHARPENED_FACTORS), rng.choice(SMOOTH_FILTERS), rng.choice(list(SHARPENERS))),
         resave("re-saved at a higher quality", "JPEG", rng.randint(quality + 1, 100)),
         resave("re-saved at a lower quality", "JPEG", rng.randint(quality // 2, quality - 1)),
         resave("converted to PNG or WebP", rng.choice(("PNG", "WEBP")), rng.randint(60, 95)),

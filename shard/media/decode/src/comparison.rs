@@ -36,9 +36,12 @@ pub(crate) fn compare([mut copy, mut kept]: [Picture; 2]) -> Result<Comparison, 
     }
 
     let tolerance = Tolerance::for_quality(lossy_quality(&copy.facts));
-    let mut by_size = [view(&copy.pixels), view(&kept.pixels)];
-    by_size.sort_by_key(|image| area((image.width, image.height)));
-    let [small, large] = by_size;
+    let mut by_size = [&copy, &kept];
+    by_size.sort_by_key(|image| area(image.pixels.dimensions()));
+    let [small, large] = by_size.map(|image| view(&image.pixels));
+    let small_quality = jpeg_quality(&by_size[0].facts);
+    // The noise of another lossy format must not be mistaken for detail.
+    let large_quality = lossy_quality(&by_size[1].facts);
 
     let is_resized = copy.pixels.dimensions() != kept.pixels.dimensions();
     let difference = if is_resized {
@@ -47,13 +50,21 @@ pub(crate) fn compare([mut copy, mut kept]: [Picture; 2]) -> Result<Comparison, 
     } else {
         first_difference(large, small, tolerance)
     };
-    let may_be_upscaled = is_resized && may_be_upscaled(large, small)?;
+    let may_be_upscaled = is_resized && may_be_upscaled(large, small, large_quality, small_quality)?;
 
     Ok(Comparison {
         difference,
         may_be_upscaled,
         facts: [copy.facts, kept.facts],
     })
+}
+
+/// Returns the quality of a JPEG file, or `None` for any other format.
+fn jpeg_quality(facts: &Facts) -> Option<u8> {
+    if facts.get("format")? != "JPEG" {
+        return None;
+    }
+    facts.get("quality")?.as_u64()?.try_into().ok()
 }
 
 /// Returns the JPEG quality whose noise is tolerated in a file, or `None` if the file is lossless.

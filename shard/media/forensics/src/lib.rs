@@ -7,6 +7,7 @@
 
 mod color;
 mod difference;
+mod prediction;
 mod resampling;
 mod spectrum;
 #[cfg(test)]

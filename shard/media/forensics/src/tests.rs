@@ -3,6 +3,7 @@ use omma_resize::{Algorithm, CropBox, FilterType, Resizer, decode_jpeg_scaled, e
 use super::*;
 
 const SIDE: u32 = 256;
+const BILINEAR: Algorithm = Algorithm::Convolution(FilterType::Bilinear);
 const LANCZOS: Algorithm = Algorithm::Convolution(FilterType::Lanczos3);
 
 /// Views RGB bytes as a square image.
@@ -86,16 +87,37 @@ fn upscaled_copies_are_recognized_whatever_their_filter_and_quality() {
     for original_quality in [15, 95] {
         let original = compress(&photo(1), original_quality);
 
-        for algorithm in [
-            Algorithm::Nearest,
-            Algorithm::Convolution(FilterType::Bilinear),
-            LANCZOS,
-        ] {
+        for algorithm in [Algorithm::Nearest, BILINEAR, LANCZOS] {
             for side in [320, 384, 512] {
                 let lossless = resize(&original, side, algorithm);
-                for upscaled in [compress(&lossless, 75), lossless] {
-                    let result = may_be_upscaled(square(&upscaled), square(&original));
+                for (upscaled, quality) in [(compress(&lossless, 75), Some(75)), (lossless, None)] {
+                    let result = may_be_upscaled(square(&upscaled), square(&original), quality, Some(original_quality));
                     assert_eq!(result, Ok(true), "{original_quality}, {algorithm:?}, {side}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn sharpening_does_not_disguise_an_upscaled_copy() {
+    for original_quality in [40, 90] {
+        let original = compress(&photo(1), original_quality);
+
+        for side in [333, 512] {
+            let upscaled = resize(&original, side, LANCZOS);
+            let blurred = resize(&resize(&upscaled, side / 2, BILINEAR), side, BILINEAR);
+
+            for amount in [0.5, 2.0] {
+                let sharpen = |(&level, &mean): (&u8, &u8)| {
+                    let detail = f32::from(level) - f32::from(mean);
+                    (f32::from(level) + amount * detail).round() as u8
+                };
+                let lossless: Vec<u8> = upscaled.iter().zip(&blurred).map(sharpen).collect();
+
+                for (copy, quality) in [(compress(&lossless, 80), Some(80)), (lossless, None)] {
+                    let result = may_be_upscaled(square(&copy), square(&original), quality, Some(original_quality));
+                    assert_eq!(result, Ok(true), "{original_quality}, {side}, {amount}, {quality:?}");
                 }
             }
         }
@@ -117,7 +139,7 @@ fn repeated_pixels_are_recognized_however_ties_were_rounded() {
         }
         let upscaled = compress(&upscaled, 90);
         assert_eq!(
-            may_be_upscaled(square(&upscaled), square(&original)),
+            may_be_upscaled(square(&upscaled), square(&original), Some(90), Some(30)),
             Ok(true),
             "{round_down}"
         );
@@ -131,7 +153,7 @@ fn an_original_is_not_mistaken_for_an_upscaled_copy() {
     for side in [64, 128, 192] {
         let downscaled = compress(&resize(&original, side, LANCZOS), 90);
         assert_eq!(
-            may_be_upscaled(square(&original), square(&downscaled)),
+            may_be_upscaled(square(&original), square(&downscaled), Some(90), Some(90)),
             Ok(false),
             "{side}"
         );
@@ -178,6 +200,9 @@ fn tiny_images_can_be_measured() {
             first_difference(square(&tiny), square(&tiny), Tolerance::for_quality(None)),
             None
         );
-        assert!(may_be_upscaled(square(&original), square(&tiny)).is_ok(), "{side}");
+        assert!(
+            may_be_upscaled(square(&original), square(&tiny), None, Some(90)).is_ok(),
+            "{side}"
+        );
     }
 }

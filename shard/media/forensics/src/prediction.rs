@@ -1,0 +1,260 @@
+//! Predicts one image from another one of a different size, with the linear filter that fits best.
+//!
+//! The filter is fitted by least squares, so it reproduces any combination of resampling, sharpening and blurring. If the target
+//! was made from the source in that way, only the noise of the target's own compression remains.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, decode_jpeg_scaled, encode_jpeg};
+
+use crate::{luma, rgb};
+
+/// The side of a JPEG block, in pixels.
+const BLOCK_SIDE: usize = 8;
+/// The largest side of the central region that is predicted. This bounds the time and the memory.
+const MAX_REGION_SIDE: usize = 28 * BLOCK_SIDE;
+/// The radius of the filter, in pixels of the target.
+const RADIUS: usize = 6;
+/// With fewer usable pixels, the errors are too uncertain.
+const MIN_SAMPLES: usize = 500;
+/// Levels outside this range may have been clipped, which is not linear.
+const UNCLIPPED_LEVELS: RangeInclusive<u8> = 6..=249;
+
+/// The resampling algorithms whose results the filter combines, each with the radius in which it does so.
+const BASES: [(Algorithm, usize); 4] = [
+    (Algorithm::Convolution(FilterType::Lanczos3), RADIUS),
+    (Algorithm::Convolution(FilterType::Bilinear), 1),
+    (Algorithm::Convolution(FilterType::CatmullRom), 1),
+    (Algorithm::Nearest, 1),
+];
+
+/// How well an image is predicted. All values are mean absolute differences of luma, in levels from 0 to 255.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Errors {
+    /// The difference between the prediction and the target.
+    pub(crate) residual: f32,
+    /// The difference that remains after compressing the prediction like the target, on the same grid of blocks.
+    pub(crate) compressed_residual: f32,
+    /// The noise that the target's JPEG quality adds to such an image. It is 0 for a target without a quality.
+    pub(crate) expected_noise: f32,
+}
+
+/// Predicts the center of `target` from `source`. `quality` is the JPEG quality of the target.
+///
+/// Returns `None` if the target is tiny, or if almost all of its center is clipped.
+///
+/// # Errors
+/// Fails if `source` has fewer bytes than its size requires.
+pub(crate) fn predict(source: Pixels<'_>, target: Pixels<'_>, quality: Option<u8>) -> Result<Option<Errors>, String> {
+    let region = Region::center_of(target);
+    let pixels: Vec<[u8; 3]> = region
+        .positions()
+        .map(|(x, y)| rgb(target, region.left + x, region.top + y))
+        .collect();
+    let samples: Vec<usize> = (0..pixels.len())
+        .filter(|index| pixels[*index].iter().all(|level| UNCLIPPED_LEVELS.contains(level)))
+        .collect();
+    if samples.len() < MIN_SAMPLES {
+        return Ok(None);
+    }
+
+    let mut features = Vec::new();
+    for (algorithm, radius) in BASES {
+        let resized = region.resize_with_margin(source, target, algorithm)?;
+        features.extend(rings(radius).iter().map(|ring| region.ring_means(&resized, ring)));
+    }
+    let actual: Vec<f32> = pixels.into_iter().map(luma).collect();
+    let predicted = fit(&features, &actual, &samples);
+
+    let distance = |left: &[f32], right: &[f32]| {
+        let total: f32 = samples.iter().map(|&index| (left[index] - right[index]).abs()).sum();
+        total / samples.len() as f32
+    };
+    let residual = distance(&predicted, &actual);
+    let Some(quality) = quality else {
+        return Ok(Some(Errors {
+            residual,
+            compressed_residual: residual,
+            expected_noise: 0.0,
+        }));
+    };
+
+    // The prediction may inherit the target's blocks, and would then lose too little on the same grid.
+    let on_shifted_grid = region.compress(&predicted, quality, BLOCK_SIDE / 2)?;
+    let on_same_grid = region.compress(&predicted, quality, 0)?;
+    Ok(Some(Errors {
+        residual,
+        compressed_residual: distance(&on_same_grid, &actual),
+        expected_noise: distance(&on_shifted_grid, &predicted),
+    }))
+}
+
+/// A part of the target that begins at a JPEG block, and is at least [`RADIUS`] pixels away from all edges.
+struct Region {
+    left: usize,
+    top: usize,
+    width: usize,
+    height: usize,
+}
+
+impl Region {
+    fn center_of(image: Pixels<'_>) -> Self {
+        let span = |side: usize| {
+            let start = (side.saturating_sub(MAX_REGION_SIDE) / 2 / BLOCK_SIDE).max(1) * BLOCK_SIDE;
+            (start, side.saturating_sub(start + RADIUS).min(MAX_REGION_SIDE))
+        };
+        let (left, width) = span(image.width as usize);
+        let (top, height) = span(image.height as usize);
+        Self {
+            left,
+            top,
+            width,
+            height,
+        }
+    }
+
+    /// Returns the positions `(x, y)` relative to the region, row by row.
+    fn positions(&self) -> impl Iterator<Item = (usize, usize)> {
+        (0..self.height).flat_map(|y| (0..self.width).map(move |x| (x, y)))
+    }
+
+    /// Returns the luma of `source` at the scale of `target`, in the region and [`RADIUS`] pixels around it.
+    fn resize_with_margin(
+        &self,
+        source: Pixels<'_>,
+        target: Pixels<'_>,
+        algorithm: Algorithm,
+    ) -> Result<Vec<f32>, String> {
+        let source_x = |x: usize| x as f64 * f64::from(source.width) / f64::from(target.width);
+        let source_y = |y: usize| y as f64 * f64::from(source.height) / f64::from(target.height);
+        let left = source_x(self.left - RADIUS);
+        let top = source_y(self.top - RADIUS);
+        // Rounding must not push the box over the edge of the source.
+        let crop = CropBox {
+            left,
+            top,
+            width: source_x(self.left + self.width + RADIUS) - left - 1e-9,
+            height: source_y(self.top + self.height + RADIUS) - top - 1e-9,
+        };
+
+        let size = ((self.width + 2 * RADIUS) as u32, (self.height + 2 * RADIUS) as u32);
+        let bytes = Resizer::new().resize(source, crop, size, algorithm)?;
+        Ok(bytes.as_chunks::<3>().0.iter().copied().map(luma).collect())
+    }
+
+    /// Returns the mean of `with_margin` over `ring` around each pixel of the region.
+    fn ring_means(&self, with_margin: &[f32], ring: &[(usize, usize)]) -> Vec<f32> {
+        let stride = self.width + 2 * RADIUS;
+        let weight = 1.0 / ring.len() as f32;
+
+        let mut means = vec![0.0; self.width * self.height];
+        for (y, row) in means.chunks_exact_mut(self.width).enumerate() {
+            for (offset_x, offset_y) in ring {
+                let neighbors = &with_margin[(y + offset_y) * stride + offset_x..];
+                for (mean, level) in row.iter_mut().zip(neighbors) {
+                    *mean += weight * level;
+                }
+            }
+        }
+        means
+    }
+
+    /// Returns the region's `levels` after JPEG compression, on a grid of blocks that is shifted by `shift` pixels.
+    fn compress(&self, levels: &[f32], quality: u8, shift: usize) -> Result<Vec<f32>, String> {
+        let mut bytes = Vec::new();
+        for y in 0..self.height + shift {
+            for x in 0..self.width + shift {
+                let level = levels[y.saturating_sub(shift) * self.width + x.saturating_sub(shift)];
+                bytes.extend([level.round() as u8; 3]);
+            }
+        }
+        let padded = Pixels {
+            width: (self.width + shift) as u32,
+            height: (self.height + shift) as u32,
+            bytes: &bytes,
+        };
+
+        let jpeg = encode_jpeg(padded, quality)?;
+        let decoded = decode_jpeg_scaled(&jpeg, 1).ok_or("the compressed prediction cannot be decoded")?;
+        let decoded = Pixels {
+            bytes: &decoded.rgb,
+            ..padded
+        };
+        let level_at = |(x, y): (usize, usize)| luma(rgb(decoded, x + shift, y + shift));
+        Ok(self.positions().map(level_at).collect())
+    }
+}
+
+/// Groups the pixels within `radius` into rings that share one weight of a symmetric filter. The first ring is the center.
+///
+/// The offsets are relative to the top left corner of a window with the radius [`RADIUS`].
+fn rings(radius: usize) -> Vec<Vec<(usize, usize)>> {
+    /// Weights change slowly beyond this distance, so each square around the center is one ring.
+    const DETAILED_RADIUS: usize = 3;
+
+    let mut rings = BTreeMap::<_, Vec<_>>::new();
+    for y in RADIUS - radius..=RADIUS + radius {
+        for x in RADIUS - radius..=RADIUS + radius {
+            let far = x.abs_diff(RADIUS).max(y.abs_diff(RADIUS));
+            let near = x.abs_diff(RADIUS).min(y.abs_diff(RADIUS));
+            let key = (far, if far <= DETAILED_RADIUS { near } else { 0 });
+            rings.entry(key).or_default().push((x, y));
+        }
+    }
+    rings.into_values().collect()
+}
+
+/// Returns the weighted sum of `features` that is closest to `actual` at the `samples`. The weights add up to 1.
+fn fit(features: &[Vec<f32>], actual: &[f32], samples: &[usize]) -> Vec<f32> {
+    let baseline = &features[0];
+    let corrections = &features[1..];
+    let count = corrections.len();
+
+    // Each normal equation ends with its right side. Starting from the identity matrix keeps them solvable for a flat image.
+    let mut equations = vec![vec![0.0; count + 1]; count];
+    for (index, equation) in equations.iter_mut().enumerate() {
+        equation[index] = 1.0;
+    }
+    let mut values = Vec::new();
+    for &sample in samples {
+        let levels = corrections
+            .iter()
+            .map(|feature| feature[sample])
+            .chain([actual[sample]]);
+        values.clear();
+        values.extend(levels.map(|level| f64::from(level - baseline[sample])));
+        for (equation, factor) in equations.iter_mut().zip(&values) {
+            add_multiple(equation, &values, *factor);
+        }
+    }
+
+    let mut predicted = baseline.clone();
+    for (feature, weight) in corrections.iter().zip(solve(equations)) {
+        for (index, level) in predicted.iter_mut().enumerate() {
+            *level += weight as f32 * (feature[index] - baseline[index]);
+        }
+    }
+    predicted
+}
+
+/// Solves linear equations by Gauss-Jordan elimination. Their matrix must be positive definite, so that no pivot is 0.
+fn solve(mut equations: Vec<Vec<f64>>) -> Vec<f64> {
+    let count = equations.len();
+    for pivot in 0..count {
+        let divisor = equations[pivot][pivot];
+        let normalized: Vec<f64> = equations[pivot].iter().map(|value| value / divisor).collect();
+        for equation in &mut equations {
+            let factor = -equation[pivot];
+            add_multiple(equation, &normalized, factor);
+        }
+        equations[pivot] = normalized;
+    }
+    equations.iter().map(|equation| equation[count]).collect()
+}
+
+fn add_multiple(totals: &mut [f64], values: &[f64], factor: f64) {
+    for (total, value) in totals.iter_mut().zip(values) {
+        *total += factor * value;
+    }
+}
