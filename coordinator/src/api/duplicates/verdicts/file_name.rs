@@ -17,6 +17,10 @@ const COPY_WORDS: &str = "again backup copia copie copy dup duplicate kopia kopi
 /// The words that only name a version of a file, and the prepositions of "Copy of".
 const VERSION_WORDS: &str = "de di downscaled half identical jpeg jpg large medium of orig original png preview px quarter \
     resized scaled small smaller thumb thumbnail von webp";
+/// The [`VERSION_WORDS`] that are also the sizes of products.
+const SIZE_WORDS: &str = "large medium small";
+/// The fewest digits of a name that is taken for an article number.
+const MIN_ARTICLE_DIGITS: usize = 4;
 /// The marks of a copy in scripts that are written without spaces.
 const UNSPACED_COPY_MARKS: [&str; 7] = ["のコピー", "コピー", "副本", "拷贝", "拷貝", "복사본", "사본"];
 /// The words in the names of folders where files stay only for a while, or that hold copies.
@@ -28,6 +32,8 @@ const TEMPORARY_FOLDER_WORDS: &str =
 pub(super) struct FileName {
     /// The words that a person chose, and the numbers beside them. Empty for a name such as `IMG_0001 (2).jpg`.
     terms: BTreeSet<String>,
+    /// What may tell two items of a series apart: the last word of `Boot A` or `Shirt small`, or the whole name `4711`.
+    labels: BTreeSet<String>,
     /// The name contains a mark such as "copy" or "(1)".
     pub(super) is_marked_as_copy: bool,
     /// The path contains a folder such as `Downloads` or `Trash`.
@@ -59,11 +65,14 @@ impl FileName {
 
         let mut terms: BTreeSet<String> = text.chars().filter(|c| is_emoji(*c)).map(String::from).collect();
         let mut numbers = Vec::new();
+        let mut labels = BTreeSet::new();
         for word in words::asked(&without_machine_tokens(&text)) {
             if contains(COPY_WORDS, &word) {
                 is_marked_as_copy = true;
-            } else if word.len() == 1 || contains(GENERATED_WORDS, &word) || contains(VERSION_WORDS, &word) {
-                // A single Latin letter or digit only counts files.
+            } else if word.len() == 1 || contains(SIZE_WORDS, &word) {
+                labels.insert(word);
+            } else if contains(GENERATED_WORDS, &word) || contains(VERSION_WORDS, &word) {
+                // Programs add these words.
             } else if word.chars().all(char::is_numeric) {
                 numbers.push(word);
             } else {
@@ -72,11 +81,20 @@ impl FileName {
         }
 
         // A number is information in "Invoice 4711", but not in "IMG_4711".
-        if !terms.is_empty() {
+        if terms.is_empty() {
+            labels.clear();
+        } else {
             terms.extend(numbers);
         }
+        if is_marked_as_copy {
+            labels.clear();
+        } else if is_article_number(stem) {
+            labels.insert(stem.to_owned());
+        }
+
         Self {
             terms,
+            labels,
             is_marked_as_copy,
             is_in_temporary_folder: false,
         }
@@ -90,6 +108,16 @@ impl FileName {
     pub(super) fn says_more_than(&self, other: &Self) -> bool {
         !self.terms.is_subset(&other.terms)
     }
+
+    /// Whether the names seem to denote different items, as `Boot A` and `Boot B` do, but `Boot` and `Boot 2` do not.
+    pub(super) fn names_other_item_than(&self, other: &Self) -> bool {
+        self.terms == other.terms && !self.labels.is_subset(&other.labels) && !other.labels.is_subset(&self.labels)
+    }
+}
+
+/// Whether `stem` is a number such as `4711`. Short numbers and those with leading zeros only count files.
+fn is_article_number(stem: &str) -> bool {
+    stem.len() >= MIN_ARTICLE_DIGITS && !stem.starts_with('0') && stem.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 fn contains(word_list: &str, word: &str) -> bool {

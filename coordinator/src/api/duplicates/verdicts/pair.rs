@@ -1,7 +1,7 @@
 //! Decides whether anything is lost with a copy that differs from a kept image only in size and compression.
 
 use omma_common::duplicates::{File, description_count, extras};
-use omma_common::file_attributes::{FILE_DIGEST, LINK, MISSING};
+use omma_common::file_attributes::{BOXES, FILE_DIGEST, LINK, MISSING};
 use omma_proto::v1::{Decision, Doubt, DuplicateImage, KeepReason, Verdict};
 
 use super::Candidate;
@@ -103,7 +103,12 @@ fn preference_among_equals(copy: &Candidate<'_>, kept: &Candidate<'_>) -> KeepRe
 fn losses(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identical: bool) -> Vec<String> {
     let mut losses = extras(copy.file(), kept.file(), is_identical);
 
+    // Resizing tools add such labels as `_s` and `_l`, so they only count between identical files.
+    let names_other_item = is_identical && copy.name.names_other_item_than(&kept.name);
+    let boxes = copy.file().texts(BOXES);
+
     let checks = [
+        (BOXES, !boxes.is_empty() && boxes != kept.file().texts(BOXES)),
         // This holds even for a copy that seems to be upscaled: that estimate is not reliable enough to remove a file.
         ("pixels", !is_identical && copy.quality.pixels > kept.quality.pixels),
         ("pages", !is_identical && !copy.quality.is_whole_file),
@@ -114,7 +119,7 @@ fn losses(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identical: bool) -> Vec
         // The name of a missing file is usually the old name of a renamed one.
         (
             "name",
-            !copy.file().flag(MISSING) && copy.name.says_more_than(&kept.name),
+            !copy.file().flag(MISSING) && (names_other_item || copy.name.says_more_than(&kept.name)),
         ),
         ("lifetime", copy.expiry_seconds() > kept.expiry_seconds()),
     ];

@@ -91,6 +91,7 @@ fn a_copy_is_redundant_only_if_nothing_is_lost_with_it() {
             "b: HasMore keywords rating",
         ),
         (2, json!({ "evidence.notes": ["caption=1"] }), "b: HasMore caption"),
+        (1, json!({ "boxes": ["0,0,0.5,0.5"] }), "b: HasMore boxes"),
         (2, json!({ "traits": ["animation"] }), "b: HasMore animation"),
         (2, json!({ "page": 1, "pages": 2 }), "b: HasMore pages"),
         (
@@ -184,6 +185,33 @@ fn a_name_that_the_kept_file_lacks_needs_a_review() {
     ] {
         let expected = [format!("{kept}: Keep"), format!("{copy}: HasMore name")];
         assert_eq!(summary(&pair((kept, 1), (copy, content_id))), expected);
+    }
+}
+
+#[test]
+fn identical_files_that_are_named_after_different_items_need_a_review() {
+    for (kept, copy, is_other_item) in [
+        ("4711.jpg", "4712.jpg", true),
+        ("Boot A.jpg", "Boot B.jpg", true),
+        ("Room 1.jpg", "Room 2.jpg", true),
+        ("Shirt large.jpg", "Shirt small.jpg", true),
+        ("0001.jpg", "0734.jpg", false),
+        ("IMG_4711.jpg", "IMG_4712.jpg", false),
+        ("4711.jpg", "4711 (1).jpg", false),
+        ("Boot.jpg", "Boot 2.jpg", false),
+        ("Boot.jpg", "Boot_small.jpg", false),
+        ("Boot A.jpg", "Boot A 2.jpg", false),
+        ("Room 1.jpg", "Room 1 copy 2.jpg", false),
+    ] {
+        let redundant = format!("{copy}: Spare for {kept}");
+        let review = format!("{copy}: HasMore name");
+
+        let identical = summary(&pair((kept, 1), (copy, 1)));
+        let expected = if is_other_item { &review } else { &redundant };
+        assert!(identical.contains(expected), "{identical:?}");
+
+        let downscaled = summary(&pair((kept, 1), (copy, 2)));
+        assert!(downscaled.contains(&redundant), "{downscaled:?}");
     }
 }
 
