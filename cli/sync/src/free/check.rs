@@ -194,6 +194,7 @@ fn is_archive_member(image: &Image) -> bool {
 fn check_images(pair: &ImagePair) -> Result<(), SkipReason> {
     let lost: Vec<String> = unique_attributes(&pair.redundant, &pair.kept)
         .map(|name| format!("the attribute {name}"))
+        .chain(pair.lost_values.iter().cloned())
         .collect();
     if !lost.is_empty() {
         return Err(SkipReason::HasMore(lost));

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::SkipReason;
 use super::libraries::Libraries;
 use super::listing::{Attachment, Listings, Role};
+use super::names::{is_disposable, is_split, name_key, parent};
 use super::snapshot::Snapshot;
 use super::survey::{Area, Survey};
 use crate::kind::extension;
@@ -78,6 +79,10 @@ impl Guard {
         }
 
         let kept_path = kept.path.canonicalize()?;
+        if let Some(folder) = find_disposable_folder(&kept_path, &image.path) {
+            return Err(SkipReason::KeptIsDisposable(folder.to_owned()));
+        }
+
         let is_duplicate = |path: &Path| path == kept_path || is_duplicate(path);
         let mut clearance = Clearance {
             attachments: self.listings.attachments(&image.path)?,
@@ -114,6 +119,9 @@ impl Guard {
         if !lost.is_empty() {
             return Err(SkipReason::HasMore(lost));
         }
+        if is_in_class_folder(&image.path) && name_key(parent(&image.path)) != name_key(parent(&kept_path)) {
+            return Err(SkipReason::InClassFolder);
+        }
         match self.survey.find_dependent(&image.path, &kept_path, &is_duplicate) {
             Some(reason) => Err(reason),
             None => Ok(clearance),
@@ -142,6 +150,20 @@ impl Guard {
     fn is_linked(&self, file: &Snapshot) -> bool {
         file.stat.hard_links > 1 || file.path.is_symlink() || self.survey.is_link_target(&file.path)
     }
+}
+
+/// Returns a trash, cache or temporary folder that contains `kept`, but not `image`.
+fn find_disposable_folder<'a>(kept: &'a Path, image: &Path) -> Option<&'a Path> {
+    kept.ancestors()
+        .skip(1)
+        .take_while(|folder| !image.starts_with(folder))
+        .find(|folder| is_disposable(folder) || folder.join("CACHEDIR.TAG").exists())
+}
+
+/// Returns true for a path such as `train/dog/a.jpg`, or `test/dog/a.jpg` if there is a folder `train` next to `test`.
+fn is_in_class_folder(image: &Path) -> bool {
+    let split = parent(parent(image));
+    is_split(split) && (name_key(split).starts_with("train") || parent(split).join("train").is_dir())
 }
 
 #[cfg(test)]

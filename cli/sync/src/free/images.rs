@@ -9,11 +9,13 @@ use omma_client::{ListOptions, Omma, ReadOptions};
 use omma_common::limits::MAX_IDS;
 
 use super::journal::Run;
+use super::supplied::Supplied;
 use super::{Pair, SkipReason, Skipped};
 use crate::error::SyncError;
 use crate::ids::{container_of, file_of};
 use crate::kind::may_have_pages;
-use crate::lookup::{LOOKUP_IMAGES, by_id};
+use crate::lookup::LOOKUP_IMAGES;
+use crate::send::carry_over;
 use crate::sources::container::frame_attributes;
 
 /// A [`Pair`] with the current state of its images.
@@ -22,6 +24,8 @@ pub(super) struct ImagePair {
     pub(super) kept: Image,
     /// Nothing in the collection is lost if the two images change roles.
     pub(super) is_interchangeable: bool,
+    /// Describes the supplied values of the redundant image that the kept image lacks.
+    pub(super) lost_values: Vec<String>,
     pub(super) review_reason: Option<String>,
     pub(super) group: Arc<HashSet<String>>,
 }
@@ -42,16 +46,30 @@ pub(super) async fn fetch_pairs(
     let ids: Vec<String> = ids.into_iter().cloned().collect();
     let mut images = HashMap::new();
     for batch in ids.chunks(LOOKUP_IMAGES) {
-        let stored = omma
+        let mut stored = omma
             .batch_get_images(collection, batch.to_vec(), &ReadOptions::default())
             .await?;
-        images.extend(by_id(stored));
+        carry_over::fetch(omma, collection, stored.iter_mut().collect()).await?;
+
+        for mut image in stored {
+            let encoded = std::mem::take(&mut image.carry_over);
+            let supplied = Supplied::from_carry_over(&encoded).ok_or_else(|| {
+                SyncError::Usage(format!(
+                    "cannot read the supplied values of {}: use the same version of omma as the server",
+                    image.id
+                ))
+            })?;
+            images.insert(image.id.clone(), (image, supplied));
+        }
     }
 
     let mut fetched = Vec::new();
     let mut skipped = Vec::new();
     for pair in pairs {
-        let (Some(redundant), Some(kept)) = (images.get(&pair.redundant_id), images.get(&pair.kept_id)) else {
+        let Some((redundant, redundant_values)) = images.get(&pair.redundant_id) else {
+            continue;
+        };
+        let Some((kept, kept_values)) = images.get(&pair.kept_id) else {
             continue;
         };
         if let Some(attribute) = find_attribute_of_part(omma, collection, redundant).await? {
@@ -62,13 +80,17 @@ pub(super) async fn fetch_pairs(
             continue;
         }
 
+        let lost_values = redundant_values.missing_from(kept, kept_values);
         let is_interchangeable = pair.is_interchangeable
+            && lost_values.is_empty()
+            && kept_values.missing_from(redundant, redundant_values).is_empty()
             && kept.attributes == redundant.attributes
             && find_attribute_of_part(omma, collection, kept).await?.is_none();
         fetched.push(ImagePair {
             redundant: redundant.clone(),
             kept: kept.clone(),
             is_interchangeable,
+            lost_values,
             review_reason: pair.review_reason.clone(),
             group: Arc::clone(&pair.group),
         });

@@ -41,8 +41,19 @@ const PACKAGE_EXTENSIONS: [&str; 20] = [
     "xcassets",
 ];
 
+/// Beginnings of the names of managed folders that have no extension.
+const LIBRARY_NAMES: [&str; 7] = [
+    "aperture library",
+    "bower_components",
+    "iphoto library",
+    "node_modules",
+    "photo booth library",
+    "photos library",
+    "site-packages",
+];
+
 /// Names of entries that mark their folder as managed.
-const MARKERS: [&str; 18] = [
+const MARKERS: [&str; 21] = [
     // Version control of code and data.
     ".bzr",
     ".datalad",
@@ -54,15 +65,19 @@ const MARKERS: [&str; 18] = [
     // Packages of macOS.
     "info.plist",
     "pkginfo",
-    // Applications whose database is elsewhere: digiKam, Immich, Nextcloud, Obsidian, PhotoPrism and WordPress.
+    // Applications whose database is elsewhere: digiKam, Immich, Logseq, Mylio, Nextcloud, Obsidian, PhotoPrism,
+    // and PHP applications such as Piwigo and WordPress.
     ".dtrash",
     ".immich",
     "encoded-video",
+    "logseq",
+    ".mylio_root",
     ".ncdata",
     ".ocdata",
     ".obsidian",
     ".photoprism",
     ".ppstorage",
+    "index.php",
     "wp-config.php",
 ];
 
@@ -70,7 +85,7 @@ const MARKERS: [&str; 18] = [
 const DATABASE_FOLDERS: [&str; 4] = ["catalog", "database", "databases", "db"];
 
 /// Extensions of databases and catalogs, in addition to all that end in `db` or begin with `sqlite`.
-const DATABASE_EXTENSIONS: [&str; 6] = ["catalog", "db3", "imd5", "lrcat", "pse", "realm"];
+const DATABASE_EXTENSIONS: [&str; 8] = ["catalog", "db3", "imd5", "iphoto", "lrcat", "mcat", "pse", "realm"];
 
 /// Extensions of sidecars. A folder can have thousands, so they are not opened to look for a database.
 const SIDECAR_EXTENSIONS: [&str; 5] = ["aae", "json", "txt", "xml", "xmp"];
@@ -190,9 +205,19 @@ impl Libraries {
     }
 }
 
+/// Returns true if `folder` is named like a package or a copy of one, such as `A.photoslibrary copy` or `A.app.bak`.
 fn is_package(folder: &Path) -> bool {
-    let extension = extension(folder);
-    PACKAGE_EXTENSIONS.contains(&extension.as_str()) || PACKAGE_ENDINGS.iter().any(|ending| extension.ends_with(ending))
+    let name = name_key(folder);
+    let mut extensions = name
+        .trim_start_matches('.')
+        .split('.')
+        .skip(1)
+        .filter_map(|part| part.split(|c: char| !c.is_alphanumeric()).next());
+    let is_package_extension = |extension: &str| {
+        PACKAGE_EXTENSIONS.contains(&extension) || PACKAGE_ENDINGS.iter().any(|ending| extension.ends_with(ending))
+    };
+
+    LIBRARY_NAMES.iter().any(|library| name.starts_with(library)) || extensions.any(is_package_extension)
 }
 
 fn has_database_extension(path: &Path) -> bool {

@@ -3,7 +3,8 @@
 //! The server proposes pairs of images, but it has only seen thumbnails, and knows nothing about the file system. A
 //! file is therefore moved only if it passes all of these checks, and any doubt leaves it in place:
 //!
-//! - `check`: both files exist in the indexed `folders`, are distinct, and still have the indexed content.
+//! - `check`: both files exist in the indexed `folders`, are distinct, and still have the indexed content. The
+//!   kept image has the attributes and the `supplied` values of the other one.
 //! - `guard`: the file is in none of the `libraries` of other applications; the kept file has its `xattrs` and the
 //!   sidecars in its `listing`; and the `survey` of all folders finds no link, companion or `mentions` of it.
 //! - `loss`: the kept file has its pixels and its embedded metadata.
@@ -27,6 +28,7 @@ mod moves;
 mod names;
 mod skipped;
 mod snapshot;
+mod supplied;
 mod survey;
 mod undo;
 mod xattrs;

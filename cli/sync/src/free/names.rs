@@ -28,6 +28,36 @@ const ANNOTATION_WORDS: [&str; 11] = [
     "ann", "anno", "anns", "boxes", "depth", "gt", "matte", "seg", "segs", "splits", "truth",
 ];
 
+/// The [`ANNOTATION_WORDS`] that also occur in titles, such as `Visit Ann` and `Golf GT`.
+const AMBIGUOUS_WORDS: [&str; 3] = ["ann", "anno", "gt"];
+
+/// The words of the names of trash, cache and temporary folders, without separators.
+const DISPOSABLE_FOLDERS: [&str; 23] = [
+    "caches",
+    "cestino",
+    "corbeille",
+    "deleted",
+    "deleteditems",
+    "dtrash",
+    "filestrashbin",
+    "papelera",
+    "papierkorb",
+    "recentlydeleted",
+    "recycle",
+    "recyclebin",
+    "recycled",
+    "recycler",
+    "stversions",
+    "temp",
+    "temporaryitems",
+    "thumbnails",
+    "tmp",
+    "trash",
+    "trashbin",
+    "trashed",
+    "trashes",
+];
+
 /// Names that datasets give to their folder of images.
 const IMAGE_FOLDERS: [&str; 9] = [
     "frames",
@@ -134,10 +164,27 @@ pub(super) fn is_annotation(path: &Path) -> bool {
     }
 
     let mut words = words(&name);
+    let is_title = name.contains(' ') && name.split(' ').all(is_title_word);
+    if is_title {
+        words.retain(|word| !AMBIGUOUS_WORDS.contains(&word.as_str()));
+    }
+
     words.push(words.concat());
     words.iter().any(|word| {
         ANNOTATION_WORDS.contains(&word.as_str()) || ANNOTATION_PREFIXES.iter().any(|prefix| word.starts_with(prefix))
     })
+}
+
+/// Returns true unless `word` is a number, or names a split or the images of a dataset.
+fn is_title_word(word: &str) -> bool {
+    let path = Path::new(word);
+    word.starts_with(char::is_alphabetic) && !is_split(path) && !is_image_folder(Path::new(&stem_key(path)))
+}
+
+/// Returns true for folders that get emptied, such as `.Trash-1000`, `$RECYCLE.BIN`, `Recently Deleted` and `.cache`.
+pub(super) fn is_disposable(folder: &Path) -> bool {
+    let name = words(&name_key(folder)).concat();
+    DISPOSABLE_FOLDERS.contains(&name.as_str()) || name.ends_with("cache")
 }
 
 /// Returns true for names such as `images`, `JPEGImages` and `train_imgs`.

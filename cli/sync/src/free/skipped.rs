@@ -23,6 +23,8 @@ pub enum SkipReason {
     KeptNotFound,
     #[error("the file that would be kept has changed since it was indexed")]
     KeptChanged,
+    #[error("the file that would be kept is in {}, which may be emptied at any time", .0.display())]
+    KeptIsDisposable(PathBuf),
     #[error("it is the same file as another image's")]
     SameFile,
     #[error("it or one of its sidecars is a link, or the target of one")]
@@ -37,6 +39,8 @@ pub enum SkipReason {
     HasCompanion(PathBuf),
     #[error("its path suggests that it is a mask or label in a dataset")]
     IsAnnotation,
+    #[error("its folder seems to be its class in a dataset, and the kept file is not in that class")]
+    InClassFolder,
     #[error("{} refers to it", .0.display())]
     Referenced(PathBuf),
     #[error("{} may refer to it, and Omma cannot read that", .0.display())]

@@ -168,15 +168,15 @@ impl Survey {
             }
         }
 
-        let counterpart = self.find_counterpart(image, kept, is_duplicate)?;
-        Some(SkipReason::HasCompanion(counterpart.to_owned()))
+        let paired = self.find_paired_media(image, kept, is_duplicate)?;
+        Some(SkipReason::HasCompanion(paired.to_owned()))
     }
 
     /// Returns a media file in another folder that seems to be paired with `image`, such as a mask or a layered source.
     ///
     /// An equal stem alone is common among unrelated photos. It takes two of three further signs: the formats differ,
     /// the stem is not a camera's, and only one of the two files is in the image folder of a dataset.
-    fn find_counterpart(&self, image: &Path, kept: &Path, is_duplicate: &dyn Fn(&Path) -> bool) -> Option<&Path> {
+    fn find_paired_media(&self, image: &Path, kept: &Path, is_duplicate: &dyn Fn(&Path) -> bool) -> Option<&Path> {
         let stem = stem_key(image);
         let namesakes = self.namesakes.get(&stem)?;
         let position = namesakes

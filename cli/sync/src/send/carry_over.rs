@@ -9,7 +9,7 @@ use crate::lookup::by_id;
 const LOOKUP_IMAGES: usize = 32;
 
 /// Gives `images` their `carry_over`.
-pub(super) async fn fetch(omma: &Omma, collection: &str, mut images: Vec<&mut Image>) -> Result<(), ClientError> {
+pub(crate) async fn fetch(omma: &Omma, collection: &str, mut images: Vec<&mut Image>) -> Result<(), ClientError> {
     let options = ReadOptions {
         include_carry_over: true,
         ..ReadOptions::default()

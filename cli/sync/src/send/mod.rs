@@ -1,6 +1,6 @@
 //! Reads files, and sends those that the collection does not have yet.
 
-mod carry_over;
+pub(crate) mod carry_over;
 mod expiry;
 mod feed;
 mod feed_containers;

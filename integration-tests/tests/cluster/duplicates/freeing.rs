@@ -8,6 +8,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 use image::imageops::{FilterType, replace, resize};
 use image::{Rgb, RgbImage};
+use omma_client::attributes::string;
+use omma_client::proto::{Field, NewImage, VectorSpace};
+use omma_client::{embedding_update, image_from_picture};
 use omma_integration_tests::pictures::{jpeg, scene};
 
 use crate::home::Home;
@@ -226,5 +229,50 @@ async fn hiding_overrides_no_check_and_undo_overwrites_no_update() -> Result<()>
     home.says("duplicates free --hidden --even-if-different --to out --yes", "Moved")?;
     ensure!(!path("more/sold.jpg").exists() && !path("more/listed.jpg").exists());
     ensure!(path("more/My.photoslibrary/managed.jpg").exists());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_stays_if_its_image_has_supplied_values_that_the_kept_image_lacks() -> Result<()> {
+    let home = Home::start("freeing-supplied").await?;
+    let path = |id: &str| home.folder.join("photos").join(id);
+    let names = ["plain.jpg", "shared.jpg", "embedded.jpg", "described.jpg"];
+    for (seed, name) in (1..).zip(names) {
+        let content = jpeg(&scene(seed), 90)?;
+        write(&path(name), &content)?;
+        write(&path(&format!("more/{name}")), &content)?;
+    }
+    home.says("index photos", "")?;
+    home.says("duplicates", "4 copies are spare")?;
+    home.says("duplicates hide --all", "")?;
+
+    let omma = home.client().await?;
+    let collection = omma.list_collections().await?.remove(0).name;
+    let field = Field {
+        name: "mine".to_owned(),
+        vector_space: Some(VectorSpace {
+            id: "mine".to_owned(),
+            dimension: 2,
+        }),
+        ..Field::default()
+    };
+    omma.add_field(&collection, field).await?;
+
+    let mut updates: Vec<NewImage> = ["shared.jpg", "more/shared.jpg", "more/embedded.jpg"]
+        .into_iter()
+        .map(|id| embedding_update(id, "mine", vec![0.6, 0.8]))
+        .collect();
+    let mut described = image_from_picture("more/described.jpg", jpeg(&scene(4), 90)?);
+    described
+        .file_attributes
+        .insert("software".to_owned(), string("a detector"));
+    updates.push(described);
+    omma.put_images(&collection, updates).await?;
+
+    let output = home.says("duplicates free --hidden --to out --yes", "Moved 2 files")?;
+    for reason in ["supplied embeddings", "the file attribute software"] {
+        ensure!(output.contains(reason), "{output}");
+    }
+    ensure!(path("more/embedded.jpg").exists() && path("more/described.jpg").exists());
     Ok(())
 }

@@ -249,6 +249,10 @@ fn no_file_leaves_a_package() {
         "fcpbundle",
         "app",
         "key",
+        "photoslibrary copy",
+        "photoslibrary 2",
+        "photoslibrary.bak",
+        "aplibrary-old",
     ] {
         let package = format!("lib/My Things.{extension}");
         let image = format!("{package}/originals/4/a.jpg");
@@ -264,6 +268,9 @@ fn no_file_leaves_a_folder_with_a_database_or_a_marker() {
         "digikam4.db",
         "metadata.db",
         "Catalog.lrcat",
+        "Managed Catalog.mcat",
+        "Library6.iPhoto",
+        ".mylio_root",
         "Shoot.cosessiondb",
         "zotero.sqlite",
         "database/Photos.sqlite",
@@ -307,5 +314,82 @@ fn links_and_their_targets_stay() {
     for image in ["lib/a.jpg", "lib/b.jpg", "lib/d.jpg"] {
         let reason = clear(&fixture, "lib", image, KEPT, Strictness::EvenIfDifferent).err();
         assert_eq!(reason, Some(SkipReason::Linked), "{image}");
+    }
+}
+
+#[test]
+fn no_file_leaves_a_library_without_an_extension() {
+    for library in ["lib/iPhoto Library", "lib/iPhoto Library copy", "lib/app/node_modules"] {
+        let image = format!("{library}/Originals/2009/a.jpg");
+
+        assert_in_library(&Fixture::new(&[KEPT, &image]), &image, library);
+    }
+}
+
+#[test]
+fn a_file_in_a_trash_or_cache_folder_replaces_no_file_outside_of_it() {
+    let image = "lib/album/a.jpg";
+    for name in [
+        "Trash",
+        ".Trash-1000",
+        "$RECYCLE.BIN",
+        "#recycle",
+        "Recently Deleted",
+        ".cache",
+        "ImageCache",
+        "tmp",
+        "build",
+    ] {
+        let folder = format!("lib/{name}");
+        let kept = format!("{folder}/files/a.jpg");
+        let neighbor = format!("{folder}/b.jpg");
+        let fixture = Fixture::new(&[image, &kept, &neighbor, "lib/build/CACHEDIR.TAG"]);
+
+        for strictness in [Strictness::Lossless, Strictness::EvenIfDifferent] {
+            let reason = clear(&fixture, "lib", image, &kept, strictness).err();
+            assert_eq!(reason, Some(SkipReason::KeptIsDisposable(fixture.path(&folder))));
+        }
+        assert!(
+            clear(&fixture, "lib", &kept, image, Strictness::Lossless).is_ok(),
+            "{name}"
+        );
+        assert!(
+            clear(&fixture, "lib", &neighbor, &kept, Strictness::Lossless).is_ok(),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn an_image_does_not_leave_its_class_in_a_dataset() {
+    let kept = "lib/pets/train/cat/a.jpg";
+    for (image, expected) in [
+        ("lib/pets/train/dog/a.jpg", Some(SkipReason::InClassFolder)),
+        ("lib/pets/val/dog/a.jpg", Some(SkipReason::InClassFolder)),
+        ("lib/pets/train/cat/b.jpg", None),
+        ("lib/test/dog/a.jpg", None),
+    ] {
+        let fixture = Fixture::new(&[kept, image]);
+
+        let reason = clear(&fixture, "lib", image, kept, Strictness::Lossless).err();
+
+        assert_eq!(reason, expected, "{image}");
+    }
+}
+
+#[test]
+fn a_title_is_not_taken_for_a_folder_of_annotations() {
+    for (folder, expected) in [
+        ("Visit Ann", None),
+        ("Golf GT", None),
+        ("gt", Some(SkipReason::IsAnnotation)),
+        ("train gt", Some(SkipReason::IsAnnotation)),
+        ("GT images", Some(SkipReason::IsAnnotation)),
+        ("Ground Truth", Some(SkipReason::IsAnnotation)),
+    ] {
+        let image = format!("lib/{folder}/a.jpg");
+        let fixture = Fixture::new(&[KEPT, &image]);
+
+        assert_eq!(skip_reason(&fixture, "lib", &image), expected, "{folder}");
     }
 }
