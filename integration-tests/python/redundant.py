@@ -3,9 +3,9 @@
 Usage: redundant.py OMMA DATA_FOLDER [--originals N] [--seed N]. It starts its own server, and needs Pillow.
 
 Each original gets a JPEG quality from 13 to 98, and every second one is compressed twice. Each has an identical copy, a downscaled
-one, an upscaled one, an upscaled and sharpened one, and three of its own size: at a higher quality, at a lower quality, and as PNG
-or WebP. File names are shuffled numbers. The script prints a Markdown table. It fails if any file other than an identical or
-downscaled copy is moved, or if less than 0.9 of those are.
+one, an upscaled one, and three of its own size: at a higher quality, at a lower quality, and as PNG or WebP. Half as many further
+originals have only one copy, which is upscaled and sharpened. File names are shuffled numbers. The script prints a Markdown table.
+It fails if any file other than an identical or downscaled copy is moved, or if less than 0.9 of those are.
 """
 
 import argparse
@@ -87,13 +87,10 @@ def make_family(photo: Path, is_compressed_twice: bool, rng: random.Random) -> l
         description = f"{file_format} {new_quality} of {origin}"
         return TestFile(kind, description, file_format.lower(), encode(pixels, file_format, new_quality))
 
-    def resize(kind: str, factor: float, resampling: Image.Resampling, sharpener: str | None = None) -> TestFile:
+    def resize(kind: str, factor: float, resampling: Image.Resampling) -> TestFile:
         new_quality = rng.choice(RESIZED_QUALITIES)
         resized = pixels.resize((round(factor * pixels.width), round(factor * pixels.height)), resampling)
         description = f"{factor} x, {resampling.name}, quality {new_quality}, of {origin}"
-        if sharpener:
-            resized = resized.filter(SHARPENERS[sharpener])
-            description += f", sharpened with {sharpener}"
         return TestFile(kind, description, "jpeg", encode(resized, "JPEG", new_quality))
 
     return [
@@ -101,11 +98,28 @@ def make_family(photo: Path, is_compressed_twice: bool, rng: random.Random) -> l
         TestFile("identical", origin, "jpeg", original),
         resize("downscaled", rng.choice(DOWNSCALE_FACTORS), rng.choice(SMOOTH_FILTERS)),
         resize("upscaled", rng.choice(UPSCALE_FACTORS), rng.choice((*SMOOTH_FILTERS, Image.Resampling.NEAREST))),
-        resize("upscaled and sharpened", rng.choice(SHARPENED_FACTORS), rng.choice(SMOOTH_FILTERS), rng.choice(list(SHARPENERS))),
         resave("re-saved at a higher quality", "JPEG", rng.randint(quality + 1, 100)),
         resave("re-saved at a lower quality", "JPEG", rng.randint(quality // 2, quality - 1)),
         resave("converted to PNG or WebP", rng.choice(("PNG", "WEBP")), rng.randint(60, 95)),
     ]
+
+
+def make_sharpened_pair(photo: Path, rng: random.Random) -> list[TestFile]:
+    """Returns an original and an upscaled, sharpened copy.
+
+    The server may take such a copy for the original. No file of its group is moved then, so the pair has no other copies.
+    """
+    original = make_family(photo, rng.choice((False, True)), rng)[0]
+    pixels = decode(original.content)
+    factor = rng.choice(SHARPENED_FACTORS)
+    sharpener = rng.choice(list(SHARPENERS))
+    quality = rng.choice(RESIZED_QUALITIES)
+
+    upscaled = pixels.resize((round(factor * pixels.width), round(factor * pixels.height)), rng.choice(SMOOTH_FILTERS))
+    content = encode(upscaled.filter(SHARPENERS[sharpener]), "JPEG", quality)
+    description = f"{factor} x, {sharpener}, quality {quality}, of {original.description}"
+    original.kind = "original of a sharpened copy"
+    return [original, TestFile("upscaled and sharpened", description, "jpeg", content)]
 
 
 def write_files(files: list[TestFile], folder: Path, rng: random.Random) -> None:
@@ -156,14 +170,13 @@ def free_duplicates(omma: str, photos: Path, scratch: Path) -> dict[str, str]:
         return verdicts
 
 
-def report(families: list[list[TestFile]], verdicts: dict[str, str], remaining: set[str]) -> bool:
+def report(families: list[list[TestFile]], files: list[TestFile], verdicts: dict[str, str], remaining: set[str]) -> bool:
     """Prints the counts, and the files that went the wrong way. Returns whether the goals are met."""
     for original, identical, *_ in families:
         # Either of two files with the same bytes is the original, so the one that was treated better counts as such.
         if identical.name in remaining and (original.name not in remaining or verdicts.get(original.name) == "spare"):
             original.name, identical.name = identical.name, original.name
 
-    files = [file for family in families for file in family]
     called_redundant = Counter(file.kind for file in files if verdicts.get(file.name) == "spare")
     moved = Counter(file.kind for file in files if file.name not in remaining)
 
@@ -195,16 +208,18 @@ def main() -> None:
     print(f"Repeat this run with --seed {arguments.seed}", flush=True)
 
     rng = random.Random(arguments.seed)
-    sources = rng.sample(sorted(arguments.data.glob("photos/*/*/*")), arguments.originals)
-    families = [make_family(photo, index % 2 == 1, rng) for index, photo in enumerate(sources)]
+    sources = rng.sample(sorted(arguments.data.glob("photos/*/*/*")), arguments.originals * 3 // 2)
+    families = [make_family(photo, index % 2 == 1, rng) for index, photo in enumerate(sources[: arguments.originals])]
+    sharpened_pairs = [make_sharpened_pair(photo, rng) for photo in sources[arguments.originals :]]
+    files = [file for group in families + sharpened_pairs for file in group]
 
     with tempfile.TemporaryDirectory() as library, tempfile.TemporaryDirectory() as scratch:
         photos = Path(library, "photos")
-        write_files([file for family in families for file in family], photos, rng)
+        write_files(files, photos, rng)
         verdicts = free_duplicates(arguments.omma, photos, Path(scratch))
         remaining = {path.name for path in photos.iterdir()}
 
-    if not report(families, verdicts, remaining):
+    if not report(families, files, verdicts, remaining):
         sys.exit(f"FAILED: only identical and downscaled copies may be moved, and at least {MIN_FREED_FRACTION} of them must be")
     print("all checks passed")
 

@@ -62,7 +62,9 @@ async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes(
         let top = i64::from(tile / 3 * 300);
         replace(&mut large, &scene(u64::from(10 + tile)), left, top);
     }
-    let small = resize(&large, 800, 600, FilterType::Triangle);
+    let large_file = jpeg(&large, 92)?;
+    let decoded = image::load_from_memory(&large_file)?.to_rgb8();
+    let small = resize(&decoded, 800, 600, FilterType::Triangle);
     // This spot is too small to show in a thumbnail.
     let mut retouched = small.clone();
     let ink = Rgb([if small[(501, 401)][1] < 128 { 220 } else { 30 }; 3]);
@@ -76,7 +78,7 @@ async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes(
         ("old/a,1.jpg.xmp", TAGGED.into()),
         ("old/c.jpg", jpeg(&scene(1), 92)?),
         ("old/c.aae", "what Apple Photos has done to it".into()),
-        ("b.jpg", jpeg(&large, 92)?),
+        ("b.jpg", large_file),
         ("old/a.jpg", jpeg(&small, 85)?),
         ("old/d.jpg", jpeg(&retouched, 85)?),
     ] {

@@ -14,6 +14,8 @@ const MIN_NOISE_RATIO: f32 = 0.9;
 const MAX_NOISE_RATIO: f32 = 1.3;
 /// The levels that rounding and the threshold of an unsharp mask can add to a residual.
 const MAX_FILTER_ERROR: f32 = 1.5;
+/// A smaller residual never counts as detail, even in a lossless image.
+const MIN_DETAIL: f32 = 2.0;
 /// A residual below this multiple of the expected noise shows that the other image contains this one's noise.
 const MAX_INHERITED_NOISE_RATIO: f32 = 0.85;
 /// Compressing the prediction reproduces an image if at most this fraction of the residual remains.
@@ -65,7 +67,10 @@ pub fn may_be_upscaled(
 
 /// Decides from the errors with which two images are predicted from each other whether the small one is derived.
 fn is_clearly_downscaled(large: Errors, small: Errors) -> bool {
-    let exceeds_noise = |errors: Errors| errors.residual > MAX_NOISE_RATIO * errors.expected_noise + MAX_FILTER_ERROR;
+    let exceeds_noise = |errors: Errors| {
+        let explained = MAX_NOISE_RATIO * errors.expected_noise + MAX_FILTER_ERROR;
+        errors.residual > explained.max(MIN_DETAIL)
+    };
     let remaining_fraction = |errors: Errors| errors.compressed_residual / errors.residual.max(f32::EPSILON);
 
     // An upscaled image contains the compression noise of its source, and therefore predicts that too well.
