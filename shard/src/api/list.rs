@@ -56,7 +56,7 @@ impl GroupRead {
     fn get(&self, request: GetImagesRequest) -> BudgetedResult<GetImagesResponse> {
         let (snapshot, expiry) = (
             self.state.snapshot_of(self.header.collection_uid)?,
-            Expiry::of(&self.header),
+            Expiry::from_header(&self.header),
         );
         let (mut images, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));
         for id in &request.ids {
@@ -74,7 +74,9 @@ impl GroupRead {
 
     /// `filter` without the expired images. Usually there are none. Then `filter` stays as it is, because that is faster.
     fn without_expired(&self, filter: Option<Filter>) -> Option<Filter> {
-        match Expiry::of(&self.header).filter(|expiry| self.state.has_expired(self.header.collection_uid, expiry)) {
+        match Expiry::from_header(&self.header)
+            .filter(|expiry| self.state.has_expired(self.header.collection_uid, expiry))
+        {
             Some(expiry) => Some(all_of(filter.into_iter().chain([not(expiry.filter())]))),
             None => filter,
         }

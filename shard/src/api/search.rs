@@ -57,7 +57,7 @@ impl GroupRead {
         let _span = telemetry::child(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
         let (slots, expiry) = (
             Some(slot_set(slots)).filter(|slots| !slots.is_empty()),
-            Expiry::of(&self.header),
+            Expiry::from_header(&self.header),
         );
         let (uid, fields, mut hits) = (self.header.collection_uid, &request.field_ids, Vec::new());
         let missing_counts = self.missing_counts();

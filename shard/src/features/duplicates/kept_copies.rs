@@ -36,7 +36,7 @@ pub(crate) fn find(
     header: &GroupRequestHeader,
     request: &GetKeptCopiesRequest,
 ) -> Result<GetKeptCopiesResponse, StateError> {
-    let expiry = Expiry::of(header);
+    let expiry = Expiry::from_header(header);
     let slots = slot_set(&request.slots);
     let (snapshot, (members, mut selections)) = state.snapshot_with(header.collection_uid, Some(&slots), |now| {
         let members = Members::select(now, request, expiry.as_ref());

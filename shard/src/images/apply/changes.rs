@@ -157,7 +157,7 @@ impl<'a> PendingChanges<'a> {
 
     /// The outcomes of a request after the changes so far.
     pub(super) fn outcomes_of(&self, scope: u64, request_id: &str) -> Result<Vec<StoredOutcome>, StateError> {
-        outcomes::of_request(&self.staged, self.forgotten, scope, request_id)
+        outcomes::find_by_request(&self.staged, self.forgotten, scope, request_id)
     }
 
     /// Whether a collection is dropped after the changes so far; `None` if this group's log has never named it.

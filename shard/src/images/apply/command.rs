@@ -8,7 +8,7 @@ use omma_proto::internal::v1::{
 };
 use prost::Message;
 
-use crate::images::store::etag::{add, add_sent};
+use crate::images::store::etag::{hash_bytes, hash_client_data};
 pub use crate::images::store::keys::RECORDS_PER_COMMAND;
 
 /// Bits of an image's fingerprint within a part. The bits above hold the image's slot.
@@ -41,16 +41,16 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
     let mut hasher = blake3::Hasher::new();
     match command {
         Command::Put(put) => {
-            add(&mut hasher, b"put");
+            hash_bytes(&mut hasher, b"put");
             put.records
                 .iter()
                 .for_each(|record| add_record(&mut hasher, put, record));
         }
         Command::Delete(delete) => {
-            add(&mut hasher, b"delete");
+            hash_bytes(&mut hasher, b"delete");
             delete.ids.iter().for_each(|id| add_deleted(&mut hasher, delete, id));
         }
-        Command::Drop(_) => add(&mut hasher, b"drop"),
+        Command::Drop(_) => hash_bytes(&mut hasher, b"drop"),
         // These carry no request id.
         Command::StepSlots(_) | Command::Import(_) | Command::Purge(_) | Command::Forget(_) => {}
         Command::ForgetEvents(_) | Command::AdoptEvents(_) | Command::SetFields(_) => {}
@@ -59,25 +59,25 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
 }
 
 fn add_deleted(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) {
-    add(hasher, id.as_bytes());
+    hash_bytes(hasher, id.as_bytes());
     if let Some(etag) = delete.expected_etags.get(id) {
-        add(hasher, etag.as_bytes());
+        hash_bytes(hasher, etag.as_bytes());
     }
 }
 
 fn add_record(hasher: &mut blake3::Hasher, put: &PutRecords, record: &PutRecord) {
-    add(hasher, record.id.as_bytes());
+    hash_bytes(hasher, record.id.as_bytes());
     if !record.intent.is_empty() {
-        return add(hasher, &record.intent);
+        return hash_bytes(hasher, &record.intent);
     }
     put.schema
         .iter()
-        .for_each(|schema| add_sent(hasher, schema, &record.content_digest, &record.values));
+        .for_each(|schema| hash_client_data(hasher, schema, &record.content_digest, &record.values));
     if record.mode() == PutMode::Update {
-        add(hasher, b"update");
+        hash_bytes(hasher, b"update");
     }
     if let Some(etag) = &record.expected_etag {
-        add(hasher, etag.as_bytes());
+        hash_bytes(hasher, etag.as_bytes());
     }
 }
 
@@ -104,7 +104,7 @@ pub(in crate::images) fn parts(command: &Command) -> Vec<u64> {
 
 fn part(kind: &[u8], id: &str, add_all: impl Fn(&mut blake3::Hasher)) -> u64 {
     let mut hasher = blake3::Hasher::new();
-    add(&mut hasher, kind);
+    hash_bytes(&mut hasher, kind);
     add_all(&mut hasher);
     let hash = hasher.finalize();
     let hash = hash

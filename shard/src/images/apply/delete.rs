@@ -30,7 +30,7 @@ impl PendingChanges<'_> {
         for (position, id) in delete.ids.iter().enumerate() {
             let schema = schema_of(writer.collection);
             let is_expected = |old: &Document| {
-                let etag = || etag::of(schema, &old.record.content_digest, &old.values);
+                let etag = || etag::compute(schema, &old.record.content_digest, &old.values);
                 delete
                     .versions
                     .get(position)

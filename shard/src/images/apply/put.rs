@@ -120,7 +120,7 @@ fn not_written(problem: RecordProblem) -> Written {
 
 fn has_expected_etag(schema: &StoredSchema, live: Option<&Document>, write: &PutRecord) -> bool {
     let etag = || {
-        live.map(|old| etag::of(schema, &old.record.content_digest, &old.values))
+        live.map(|old| etag::compute(schema, &old.record.content_digest, &old.values))
             .unwrap_or_default()
     };
     write.expected_etag.as_ref().is_none_or(|expected| *expected == etag())

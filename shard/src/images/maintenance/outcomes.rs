@@ -7,7 +7,7 @@ use omma_proto::internal::v1::StoredOutcome;
 use crate::group::state_machine::StateError;
 use crate::images::replica::data::ReplicaData;
 use crate::images::store::keys;
-use crate::images::store::outcomes::{between, of_request, scope_of};
+use crate::images::store::outcomes::{between, find_by_request, scope_of};
 use crate::store::Batch;
 
 /// Most outcomes that are removed at once. Writes wait meanwhile.
@@ -23,7 +23,7 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed: &mut u64) -> Result<
         .collect::<Result<_, _>>()?;
     for outcome @ StoredOutcome { request_id, .. } in &found {
         batch.remove(keys::outcome(outcome.index, outcome.position));
-        if of_request(&*data.table, forgotten, scope_of(outcome), request_id)?.is_empty() {
+        if find_by_request(&*data.table, forgotten, scope_of(outcome), request_id)?.is_empty() {
             batch.remove(keys::request(scope_of(outcome), request_id));
         }
     }

@@ -45,7 +45,7 @@ impl ImageState {
             data.table.view(),
             data.forgotten.load(Ordering::Relaxed),
         );
-        let mut stored = outcomes::of_request(&table, forgotten, scope, request_id)?;
+        let mut stored = outcomes::find_by_request(&table, forgotten, scope, request_id)?;
         // The first answer must not tell of images that are gone with their collection.
         let is_dropped = |uid| {
             data.collections

@@ -69,7 +69,7 @@ impl Snapshot {
             .with_values(doc, StoredRecord::default(), sent.chain(fields.iter().copied()))?
             .values;
         let (etag, needs_picture) = (
-            etag::of(schema, &record.content_digest, &values),
+            etag::compute(schema, &record.content_digest, &values),
             self.needs_picture(doc, &values)?,
         );
         values.retain(|field, _| fields.contains(field));

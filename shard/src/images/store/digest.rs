@@ -1,8 +1,8 @@
-//! The digest of a set of records: independent of their order, and cheap to update.
+//! An order-independent, incremental digest of a set of records. Replicas compare digests to detect divergence.
 //!
-//! Each record and each value hashes to 128 bits (BLAKE3, truncated). The digest of a set is their sum modulo 2^128, so adding or removing
-//! a record is one addition (the additive multiset hash "MSet-Add-Hash" of Clarke, Devadas, van Dijk, Gassend and Suh,
-//! 2003). It detects damage and divergence, but not forgery.
+//! Each record and each value is hashed to 128 bits with truncated BLAKE3. The digest of a set is the sum of these hashes
+//! modulo 2^128, so adding or removing an element takes one addition. This is the additive multiset hash "MSet-Add-Hash"
+//! of Clarke, Devadas, van Dijk, Gassend and Suh (2003). As used here it detects corruption, but not forgery.
 
 use std::num::Wrapping;
 
@@ -16,37 +16,41 @@ use super::keys::DocId;
 /// The hash of one record or of a set of records.
 pub(in crate::images) type Digest = Wrapping<u128>;
 
-/// The digest of one record and of its place.
-pub(in crate::images) fn of_record(uid: u64, doc: DocId, record: &StoredRecord) -> Digest {
-    of(&[uid, doc], &record.encode_to_vec())
+/// Hashes a record together with its key.
+pub(in crate::images) fn hash_record(uid: u64, doc: DocId, record: &StoredRecord) -> Digest {
+    hash(&[uid, doc], &record.encode_to_vec())
 }
 
-/// The digest of one value and of its place.
-pub(in crate::images) fn of_value(uid: u64, field: FieldId, doc: DocId, value: &StoredValue) -> Digest {
-    of(&[uid, doc, field.into(), value.version], &value.bytes)
+/// Hashes a field value together with its key and version.
+pub(in crate::images) fn hash_value(uid: u64, field: FieldId, doc: DocId, value: &StoredValue) -> Digest {
+    hash(&[uid, doc, field.into(), value.version], &value.bytes)
 }
 
-/// The digest of one event, or of the head of a log.
-pub(in crate::images) fn of_event(uid: u64, event: &StoredEvent) -> Digest {
-    of(&[uid], &event.encode_to_vec())
+/// Hashes a subscription event, or the head of an event log.
+pub(in crate::images) fn hash_event(uid: u64, event: &StoredEvent) -> Digest {
+    hash(&[uid], &event.encode_to_vec())
 }
 
-fn of(place: &[u64], bytes: &[u8]) -> Digest {
+fn hash(key_parts: &[u64], bytes: &[u8]) -> Digest {
     let mut hasher = blake3::Hasher::new();
-    place.iter().for_each(|number| _ = hasher.update(&number.to_le_bytes()));
-    from_bytes(&hasher.update(bytes).finalize().as_bytes()[..16])
+    for part in key_parts {
+        hasher.update(&part.to_le_bytes());
+    }
+    hasher.update(bytes);
+    from_bytes(&hasher.finalize().as_bytes()[..size_of::<Digest>()])
 }
 
-/// Adds to a digest that is stored as bytes.
+/// Adds `change` to the encoded digest `sum`. Pass a negated hash to remove an element.
 pub(in crate::images) fn add(sum: &mut Bytes, change: Digest) {
     *sum = to_bytes(from_bytes(sum) + change);
 }
 
-/// The inverse of [`to_bytes`]; zero for bytes of another length.
+/// Decodes a digest. Input of any length other than 16 bytes, such as an unset protobuf field, decodes to zero.
 pub(in crate::images) fn from_bytes(bytes: &[u8]) -> Digest {
     Wrapping(bytes.try_into().map_or(0, u128::from_le_bytes))
 }
 
+/// Encodes a digest as 16 little-endian bytes.
 pub(in crate::images) fn to_bytes(digest: Digest) -> Bytes {
     Bytes::copy_from_slice(&digest.0.to_le_bytes())
 }
@@ -58,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_part_of_a_value_and_of_its_place_counts() {
+    fn the_hash_depends_on_every_part_of_the_key_and_the_value() {
         let value = |version, bytes| StoredValue {
             version,
             bytes: Bytes::from_static(bytes),
@@ -69,25 +73,30 @@ mod tests {
             ..Default::default()
         };
         let all = [
-            of_value(1, 1, 1, &value(1, b"a")),
-            of_value(2, 1, 1, &value(1, b"a")),
-            of_value(1, 2, 1, &value(1, b"a")),
-            of_value(1, 1, 2, &value(1, b"a")),
-            of_value(1, 1, 1, &value(2, b"a")),
-            of_value(1, 1, 1, &value(1, b"b")),
-            of_record(1, 1, &record("a", 1)),
-            of_record(2, 1, &record("a", 1)),
-            of_record(1, 2, &record("a", 1)),
-            of_record(1, 1, &record("b", 1)),
-            of_record(1, 1, &record("a", 2)),
+            hash_value(1, 1, 1, &value(1, b"a")),
+            hash_value(2, 1, 1, &value(1, b"a")),
+            hash_value(1, 2, 1, &value(1, b"a")),
+            hash_value(1, 1, 2, &value(1, b"a")),
+            hash_value(1, 1, 1, &value(2, b"a")),
+            hash_value(1, 1, 1, &value(1, b"b")),
+            hash_record(1, 1, &record("a", 1)),
+            hash_record(2, 1, &record("a", 1)),
+            hash_record(1, 2, &record("a", 1)),
+            hash_record(1, 1, &record("b", 1)),
+            hash_record(1, 1, &record("a", 2)),
         ];
         assert_eq!(HashSet::from(all).len(), all.len());
     }
 
     #[test]
-    fn a_sum_forgets_what_was_taken_out() {
-        let (mut sum, [a, b]) = (Bytes::new(), [u128::MAX, 7].map(Wrapping));
-        [a, b, -a].into_iter().for_each(|change| add(&mut sum, change));
-        assert_eq!(from_bytes(&sum), b);
+    fn adding_a_negated_hash_removes_the_element() {
+        let removed = Wrapping(u128::MAX);
+        let kept = Wrapping(7);
+
+        let mut sum = Bytes::new();
+        for change in [removed, kept, -removed] {
+            add(&mut sum, change);
+        }
+        assert_eq!(from_bytes(&sum), kept);
     }
 }

@@ -1,4 +1,7 @@
-//! Reads documents: records, and the values of their fields.
+//! Reads documents from the replica's table.
+//!
+//! A document is a stored image. It consists of a *record* (image id, content digest and creation time) and one *value*
+//! for each field. Values are stored column by column, so a read pays only for the fields that it requests.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +26,7 @@ pub(crate) struct Document {
     pub(crate) doc: DocId,
     pub(crate) record: StoredRecord,
     pub(crate) values: Values,
-    /// Of each of the values.
+    /// The version at which each entry of `values` was written. Has the same keys as `values`.
     pub(crate) versions: BTreeMap<FieldId, Version>,
 }
 
@@ -33,6 +36,7 @@ impl Document {
         self.values.insert(field, value.bytes);
     }
 
+    /// Borrows the document as the existing state that a write replaces or updates.
     pub(crate) fn as_predecessor(&self) -> Predecessor<'_> {
         Predecessor {
             record: &self.record,
@@ -40,44 +44,40 @@ impl Document {
         }
     }
 
-    /// Its values with their versions.
+    /// Iterates over the loaded values with their versions.
     pub(in crate::images) fn stored_values(&self) -> impl Iterator<Item = (FieldId, StoredValue)> {
-        let versions = self.versions.values().zip(&self.values);
-        versions.map(|(&version, (field, bytes))| {
-            (
-                *field,
-                StoredValue {
-                    version,
-                    bytes: bytes.clone(),
-                },
-            )
-        })
+        self.versions
+            .values()
+            .zip(&self.values)
+            .map(|(&version, (&field, bytes))| {
+                let bytes = bytes.clone();
+                (field, StoredValue { version, bytes })
+            })
     }
 
-    /// Changes with the document id, and with each value that filters see. It must have all of these.
+    /// A hash that changes when the document is replaced or any filterable value is rewritten.
+    ///
+    /// A delete by filter uses it to skip images that changed after they matched. All filterable values must be loaded.
     pub(in crate::images) fn versions_digest(&self, schema: &StoredSchema) -> u64 {
         let versions = stored::filterable(schema).filter_map(|field| Some([field.into(), *self.versions.get(&field)?]));
-        let numbers: Vec<u8> = versions
+        let bytes: Vec<u8> = versions
             .flatten()
             .chain([self.doc])
             .flat_map(u64::to_le_bytes)
             .collect();
-        xxhash_rust::xxh3::xxh3_64(&numbers)
+        xxhash_rust::xxh3::xxh3_64(&bytes)
     }
 
-    /// The put that stores it again, if it has all its values.
+    /// Converts the document to a write that restores it. All of its values must be loaded.
     pub(in crate::images) fn into_put(self) -> PutRecord {
-        let (
-            StoredRecord {
-                id,
-                content_digest,
-                create_micros,
-            },
-            mode,
-        ) = (self.record, PutMode::Restore.into());
+        let StoredRecord {
+            id,
+            content_digest,
+            create_micros,
+        } = self.record;
         PutRecord {
             id,
-            mode,
+            mode: PutMode::Restore.into(),
             values: self.values,
             content_digest,
             create_micros,
@@ -86,25 +86,25 @@ impl Document {
     }
 }
 
-/// The fields of a collection; none if it is dropped.
+/// The schema of a collection. A dropped collection has an empty schema.
 pub(crate) fn schema_of(collection: &StoredCollection) -> &StoredSchema {
-    static NONE: StoredSchema = StoredSchema {
+    static EMPTY: StoredSchema = StoredSchema {
         last_id: 0,
         fields: BTreeMap::new(),
         quantization: 0,
     };
-    collection.schema.as_ref().unwrap_or(&NONE)
+    collection.schema.as_ref().unwrap_or(&EMPTY)
 }
 
-/// Number of images that have a value of a field.
+/// Number of images that have a value for `field`.
 pub(crate) fn image_count_of(collection: &StoredCollection, field: FieldId) -> u64 {
     collection.totals.get(&field).map_or(0, |totals| totals.image_count)
 }
 
-/// The images of one collection in a `table`, which may be a snapshot or have changes staged.
+/// A reader for the images of one collection. `table` may be a snapshot, or a table with staged changes.
 pub(in crate::images) struct Images<'a, T> {
     pub(in crate::images) table: &'a T,
-    /// From the same moment, so that its fields and counts are those of the table.
+    /// Must be from the same point in time as `table`, so that the schema and counts describe its contents.
     pub(in crate::images) collection: &'a StoredCollection,
 }
 
@@ -113,13 +113,14 @@ impl<'a, T: Lookup> Images<'a, T> {
         schema_of(self.collection)
     }
 
+    /// The fields for which at least one image has a value.
     pub(in crate::images) fn all_fields(&self) -> impl Iterator<Item = FieldId> + use<'a, T> {
         self.collection.totals.keys().copied()
     }
 
-    /// The document of an image id.
+    /// Looks up the document id of an image id.
     pub(in crate::images) fn doc_of(&self, id: &str) -> Result<Option<DocId>, StateError> {
-        // The records of a dropped collection vanish one by one, at other times on each replica.
+        // Each replica removes the records of a dropped collection at its own pace, so they must not affect any result.
         if self.collection.dropped {
             return Ok(None);
         }
@@ -129,6 +130,7 @@ impl<'a, T: Lookup> Images<'a, T> {
             .transpose()
     }
 
+    /// Reads the record of a document, or returns `None` if the document does not exist.
     pub(in crate::images) fn record(&self, doc: DocId) -> Result<Option<StoredRecord>, StateError> {
         self.table
             .look_up(&keys::record(self.collection.uid, doc))?
@@ -136,12 +138,16 @@ impl<'a, T: Lookup> Images<'a, T> {
             .transpose()
     }
 
-    /// The record of a document that an id or an index of the same moment names.
+    /// Reads a record that must exist, because an id entry or an index from the same snapshot refers to it.
+    ///
+    /// # Errors
+    /// A missing record is reported as corruption.
     pub(in crate::images) fn known_record(&self, doc: DocId) -> Result<StoredRecord, StateError> {
         self.record(doc)?
             .ok_or_else(|| damaged("record", "an id or an index names one that does not exist"))
     }
 
+    /// Reads a document's value for `field`, if it has one.
     pub(in crate::images) fn value(&self, field: FieldId, doc: DocId) -> Result<Option<StoredValue>, StateError> {
         if !self.collection.totals.contains_key(&field) {
             return Ok(None);
@@ -152,7 +158,7 @@ impl<'a, T: Lookup> Images<'a, T> {
             .transpose()
     }
 
-    /// The document with this record, and its values of some fields.
+    /// Builds a document from its record, and loads its values for `fields`.
     pub(in crate::images) fn with_values(
         &self,
         doc: DocId,
@@ -174,7 +180,7 @@ impl<'a, T: Lookup> Images<'a, T> {
         Ok(document)
     }
 
-    /// The image with this id, and its values of some fields.
+    /// Looks up an image by id, and loads its values for `fields`.
     pub(in crate::images) fn find(
         &self,
         id: &str,
@@ -185,7 +191,7 @@ impl<'a, T: Lookup> Images<'a, T> {
             .transpose()
     }
 
-    /// What filters see of a document.
+    /// Reads the filterable attributes of a document.
     pub(in crate::images) fn attributes(&self, doc: DocId) -> Result<Attributes, StateError> {
         let document = self.with_values(doc, StoredRecord::default(), stored::filterable(self.schema()))?;
         Ok(values::filterable(self.schema(), &document.values))
@@ -193,35 +199,42 @@ impl<'a, T: Lookup> Images<'a, T> {
 }
 
 impl Images<'_, TableView> {
-    /// The documents from `first` on, in order, with their values of some `fields`. It reads the values in order, too.
+    /// Iterates over the documents from `first` on, in ascending order, with their values for `fields`.
+    ///
+    /// This is a merge join of one range scan per field, so it needs no point lookups.
     pub(in crate::images) fn scan(&self, first: DocId, fields: &[FieldId]) -> Documents {
-        let (table, uid) = (self.table, self.collection.uid);
-        let fields = fields.iter().filter(|field| self.collection.totals.contains_key(field));
+        let table = self.table;
+        let uid = self.collection.uid;
         let mut columns: Vec<_> = fields
+            .iter()
+            .filter(|field| self.collection.totals.contains_key(field))
             .map(|&field| (field, values_from(table, uid, field, first).peekable()))
             .collect();
-        Box::new(
-            table
-                .range(keys::record(uid, first)..=keys::record(uid, DocId::MAX))
-                .map(move |entry| {
-                    let (key, record) = entry?;
-                    let (doc, record) = (keys::trailing_key(&key)?, open_message("record", &record)?);
-                    let mut document = Document {
-                        doc,
-                        record,
-                        ..Document::default()
-                    };
-                    for (field, column) in &mut columns {
-                        if let Some(own) = column.next_if(|next| next.as_ref().map_or(true, |(of, _)| *of == doc)) {
-                            document.add(*field, own?.1);
-                        }
-                    }
-                    Ok(document)
-                }),
-        )
+
+        let records = table.range(keys::record(uid, first)..=keys::record(uid, DocId::MAX));
+        Box::new(records.map(move |entry| {
+            let (key, record) = entry?;
+            let doc = keys::trailing_key(&key)?;
+            let record = open_message("record", &record)?;
+            let mut document = Document {
+                doc,
+                record,
+                ..Document::default()
+            };
+
+            for (field, column) in &mut columns {
+                // Take the column's next entry if it belongs to this document, or if it is an error to report.
+                let next = column.next_if(|next| next.as_ref().map_or(true, |(value_doc, _)| *value_doc == doc));
+                if let Some(next) = next {
+                    let (_, value) = next?;
+                    document.add(*field, value);
+                }
+            }
+            Ok(document)
+        }))
     }
 
-    /// The documents before `end`, the newest first, without values.
+    /// Iterates over the documents before `end`, newest first, without loading their values.
     pub(in crate::images) fn scan_back(&self, end: DocId) -> Documents {
         let range = keys::record(self.collection.uid, 0)..keys::record(self.collection.uid, end);
         Box::new(self.table.range_descending(range).map(|entry| {
@@ -235,10 +248,10 @@ impl Images<'_, TableView> {
     }
 }
 
-/// See [`Images::scan`].
+/// The iterator returned by [`Images::scan`] and [`Images::scan_back`].
 pub(in crate::images) type Documents = Box<dyn Iterator<Item = Result<Document, StateError>> + Send>;
 
-/// The values of a field with their documents, from document `first` on.
+/// Iterates over the values of one field with their document ids, from document `first` on.
 pub(in crate::images) fn values_from(
     table: &TableView,
     uid: u64,
@@ -254,24 +267,22 @@ pub(in crate::images) fn values_from(
         })
 }
 
-/// A value is stored after the distance of its version from its document.
+/// Verifies and decodes a stored value: a varint with the offset of its version from `doc`, followed by its bytes.
 pub(in crate::images) fn open_value(doc: DocId, stored: &[u8]) -> Result<StoredValue, StateError> {
     let mut rest = open("value", stored)?;
-    let version = decode_varint(&mut rest)
-        .ok()
-        .and_then(|distance| doc.checked_add(distance));
+    let version = decode_varint(&mut rest).ok().and_then(|offset| doc.checked_add(offset));
     Ok(StoredValue {
         version: version.ok_or_else(|| damaged("value", "it has no version"))?,
         bytes: Bytes::copy_from_slice(rest),
     })
 }
 
-/// The embeddings in a stored value.
+/// Decodes the embeddings in a field value.
 pub(in crate::images) fn open_embeddings(value: &Bytes) -> Result<Embeddings, StateError> {
     Embeddings::from_value(value).map_err(|problem| damaged("embedding", problem.to_string()))
 }
 
-/// The payload of the value at a table key. Errors name it as `what`.
+/// Reads the entry at `key`, verifies its checksum and returns its payload. `what` names the entry in error messages.
 pub(in crate::images) fn payload(table: &TableView, key: &[u8], what: &str) -> Result<Option<Bytes>, StateError> {
     table
         .get(key)?

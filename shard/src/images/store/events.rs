@@ -1,6 +1,8 @@
-//! Reads the events of subscriptions from the state's table, and writes them.
+//! Reads and writes subscription events in the replica's table.
 //!
-//! The events of one subscription from one origin form a *log*. Its *head* has the key 0, and is there once events were removed.
+//! The events that one group (the *origin*) produced for one subscription form an *event log*. An [`EventPlace`] is a
+//! position in such a log. Key 0 is reserved for the log's *head*, which records the last event that was removed. The
+//! head exists only after events have been removed.
 
 use omma_proto::internal::v1::{EventPlace, StoredCollection, StoredEvent};
 use prost::Message;
@@ -10,38 +12,44 @@ use crate::format::{message_with_checksum, open_message};
 use crate::group::state_machine::StateError;
 use crate::store::{Batch, Lookup, TableView};
 
-/// The last of all places.
+/// The greatest possible event position, for use as an upper bound.
 pub(in crate::images) const END: EventPlace = EventPlace {
     subscription_id: u64::MAX,
     origin: u32::MAX,
     key: u64::MAX,
 };
 
+/// The position of an event in its log.
 pub(in crate::images) fn place_of(event: &StoredEvent) -> EventPlace {
     event.place.unwrap_or_default()
 }
 
-fn bytes_of(event: &StoredEvent) -> u64 {
+/// Approximate size in bytes of a stored event, including its key.
+fn stored_size(event: &StoredEvent) -> u64 {
     (size_of::<(u64, EventPlace)>() + event.encoded_len()) as u64
 }
 
-/// Adds an event or a head to `batch`, and to the digest of its `collection`. Its place must be free.
+/// Adds an event or a log head to `batch`, and updates the size and digest of `collection`. The position must be unused.
 pub(in crate::images) fn write_event(batch: &mut Batch, collection: &mut StoredCollection, event: &StoredEvent) {
     batch.insert(
         keys::event(collection.uid, place_of(event)),
         message_with_checksum(event),
     );
-    collection.event_bytes += bytes_of(event);
-    digest::add(&mut collection.events_digest, digest::of_event(collection.uid, event));
+    collection.event_bytes += stored_size(event);
+    digest::add(&mut collection.events_digest, digest::hash_event(collection.uid, event));
 }
 
-/// The inverse of [`write_event`].
+/// Removes an event or a log head in `batch`, and updates the size and digest of `collection`.
 pub(in crate::images) fn remove_event(batch: &mut Batch, collection: &mut StoredCollection, event: &StoredEvent) {
     batch.remove(keys::event(collection.uid, place_of(event)));
-    collection.event_bytes = collection.event_bytes.saturating_sub(bytes_of(event));
-    digest::add(&mut collection.events_digest, -digest::of_event(collection.uid, event));
+    collection.event_bytes = collection.event_bytes.saturating_sub(stored_size(event));
+    digest::add(
+        &mut collection.events_digest,
+        -digest::hash_event(collection.uid, event),
+    );
 }
 
+/// Reads the event or log head at `place`.
 pub(in crate::images) fn event(
     table: &impl Lookup,
     uid: u64,
@@ -53,7 +61,7 @@ pub(in crate::images) fn event(
         .transpose()
 }
 
-/// The events and heads from place `first` to place `last`, in order.
+/// Iterates over the events and log heads from `first` to `last` inclusive, in key order.
 pub(in crate::images) fn events_between(
     table: &TableView,
     uid: u64,

@@ -1,5 +1,7 @@
-//! Expired images. Reads omit them by the caller's clock. The leader deletes them soon (`node/expiry.rs`), so applying a
-//! command needs no clock.
+//! Image expiry (time to live).
+//!
+//! Reads hide expired images, using the time in the request. The leader later proposes ordinary deletes for them, so
+//! applying a command never depends on a replica's clock.
 
 use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::schema::values::{self, Values};
@@ -11,18 +13,18 @@ use omma_proto::v1::range_condition::Upper;
 use omma_proto::v1::{AttributeValue, Filter, RangeCondition};
 use prost_types::Timestamp;
 
-/// Which images of a collection have expired.
+/// The rule that decides which images of a collection have expired.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Expiry {
-    /// The attribute that contains an image's expiry time. Empty: no image expires.
+    /// The attribute that holds an image's expiry time. If empty, no image expires.
     pub attribute: String,
-    /// Images have expired if their time is not after this one.
+    /// An image has expired if its expiry time is at or before this time.
     pub until: Timestamp,
 }
 
 impl Expiry {
-    /// The images that a read must omit; `None` if images of the collection do not expire.
-    pub fn of(header: &GroupRequestHeader) -> Option<Self> {
+    /// The expiry rule of a read request, or `None` if images in the collection do not expire.
+    pub fn from_header(header: &GroupRequestHeader) -> Option<Self> {
         let until = header.now.filter(|_| !header.expiry_attribute.is_empty())?;
         Some(Self {
             attribute: header.expiry_attribute.clone(),
@@ -30,7 +32,7 @@ impl Expiry {
         })
     }
 
-    /// A filter that expired images satisfy.
+    /// A filter that matches the expired images.
     pub fn filter(&self) -> Filter {
         let until = AttributeValue {
             kind: Some(Kind::TimestampValue(self.until)),
@@ -43,13 +45,14 @@ impl Expiry {
         Filter::from(Condition::Range(range))
     }
 
-    /// Whether an image has expired. `values` must have its attributes.
+    /// Whether the image with these `values` has expired. `values` must include its attributes.
     pub fn includes(&self, values: &Values) -> bool {
-        !self.attribute.is_empty()
-            && matches(
-                &self.filter(),
-                "",
-                &values::attributes_value(values, ATTRIBUTES).attributes,
-            )
+        if self.attribute.is_empty() {
+            return false;
+        }
+
+        let attributes = values::attributes_value(values, ATTRIBUTES).attributes;
+        // The filter does not test the image id, so an empty one will do.
+        matches(&self.filter(), "", &attributes)
     }
 }

@@ -1,21 +1,23 @@
-//! Keys of the state's table. Numbers are big endian, so the order of the bytes is the order of the numbers.
+//! The key space of a replica's table. Integers are big-endian, so keys sort in numeric order.
+//!
+//! In the table below, `uid` is the unique id of a collection.
 //!
 //! | prefix | key | value |
 //! |---|---|---|
-//! | `m` | name | Raft's state, the applied index, the slots, and more: see the constants |
+//! | `m` | name | replica metadata, such as the Raft state and the applied index: see the constants |
 //! | `c` | uid | collection |
-//! | `e` | uid | nothing: the collection is dropped, and its records are removed |
+//! | `e` | uid | empty; marks a dropped collection whose records have all been removed |
 //! | `i` | uid, image id | document id |
 //! | `r` | uid, document id | record |
 //! | `v` | uid, field id, document id | version and value |
-//! | `l` | uid, field id, version | document id of embeddings that were set later than their document |
-//! | `t` | uid, field id, version | tombstone: removed embeddings that a graph may still hold |
-//! | `x` | uid, field id | nothing: the field is dropped, and its values are not all removed yet |
-//! | `n` | uid, log index | documents whose attributes the newest checkpoint may not have as they are now |
-//! | `s` | uid, subscription id, origin, version | event, or the head of a log of events |
-//! | `q` | log index, and a position if it came with a move of slots | outcome of a request that had a request id |
+//! | `l` | uid, field id, version | document id, for embeddings that were written after their document was created |
+//! | `t` | uid, field id, version | empty; a tombstone for removed embeddings that an HNSW graph may still hold |
+//! | `x` | uid, field id | empty; marks a dropped field whose values have not all been removed yet |
+//! | `n` | uid, log index | documents whose attributes may be out of date in the latest checkpoint |
+//! | `s` | uid, subscription id, origin group, version | event, or the head of an event log |
+//! | `q` | log index, plus a position if imported by a slot move | outcome of a request that had a request id |
 //! | `u` | uid, request id | log indexes and positions of the request's outcomes |
-//! | `d` | move id, uid, version | id of an image that was changed or removed while its slot moved away |
+//! | `d` | move id, uid, version | id of an image that was changed or removed while its slot was being exported |
 
 use omma_common::ids::FieldId;
 use omma_proto::internal::v1::EventPlace;
@@ -23,15 +25,21 @@ use omma_proto::internal::v1::EventPlace;
 use crate::format::{damaged, open_u64};
 use crate::group::state_machine::StateError;
 
-/// The place of a write in the log: log index × 4096 + position in the command. So "all since log index n" is one range, and
-/// applying a command twice gives the same versions.
+/// The position of a write in the Raft log: log index × 4096 + position within the command.
+///
+/// All writes since a given log index therefore form one key range, and replaying a command yields the same versions.
 pub(crate) type Version = u64;
-/// The version of the write that has created a document. An image keeps it while its picture stays, and its slot.
+/// Identifies a document by the version of the write that created it.
+///
+/// An image keeps its document id until its content is replaced or its slot moves to another group.
 pub(crate) type DocId = Version;
 
-/// Most records of one command.
+/// Maximum number of records in one command.
 pub const RECORDS_PER_COMMAND: usize = 1 << POSITION_BITS;
+/// Number of low bits of a [`Version`] that hold the position within the command.
 const POSITION_BITS: u32 = 12;
+/// Length in bytes of the one-byte prefix and the 64-bit number with which most keys start.
+const HEADER_BYTES: usize = 1 + size_of::<u64>();
 
 /// The version of the record at `position` of the command at log `index`.
 pub(in crate::images) fn version(index: u64, position: usize) -> Version {
@@ -48,13 +56,13 @@ pub(in crate::images) fn index_of(version: Version) -> u64 {
 pub(in crate::images) const RAFT: &[u8] = b"mraft";
 /// Key of the newest applied log index.
 pub(in crate::images) const APPLIED: &[u8] = b"mapplied";
-/// Key of the slots' states, stored once a slot has moved.
+/// Key of the slot states. Absent until a slot moves for the first time.
 pub(in crate::images) const SLOTS: &[u8] = b"mslots";
 /// Key of the approximate number of bytes that were removed since the last compaction.
 pub(in crate::images) const REMOVED: &[u8] = b"mremoved";
-/// Key of the log index up to which outcomes are forgotten.
+/// Key of the log index up to which request outcomes have been forgotten.
 pub(in crate::images) const FORGOTTEN: &[u8] = b"mforgotten";
-/// Prefix of all recorded changes in moving slots.
+/// Prefix of all [`moving_change`] keys.
 pub(in crate::images) const MOVING_CHANGES: &[u8] = b"d";
 /// Prefix of all collections.
 pub(in crate::images) const COLLECTIONS: &[u8] = b"c";
@@ -63,64 +71,84 @@ pub(in crate::images) const CLEARED: &[u8] = b"e";
 /// Prefix of all entries under [`dropped_field`].
 pub(in crate::images) const DROPPED_FIELDS: &[u8] = b"x";
 
-fn join(prefix: u8, uid: u64, rest: &[u8]) -> Vec<u8> {
-    let mut key = Vec::with_capacity(9 + rest.len());
+/// Builds a key from a prefix, a number (usually a collection uid) and a suffix.
+fn join(prefix: u8, number: u64, suffix: &[u8]) -> Vec<u8> {
+    let mut key = Vec::with_capacity(HEADER_BYTES + suffix.len());
     key.push(prefix);
-    key.extend(uid.to_be_bytes());
-    key.extend(rest);
+    key.extend(number.to_be_bytes());
+    key.extend(suffix);
     key
 }
 
+/// Key of a collection's schema, counts and digests.
 pub(in crate::images) fn collection(uid: u64) -> Vec<u8> {
     join(b'c', uid, &[])
 }
+
+/// Key that marks a dropped collection whose records have all been removed.
 pub(in crate::images) fn cleared(uid: u64) -> Vec<u8> {
     join(b'e', uid, &[])
 }
-/// `id` may end within a character.
+
+/// Key that maps an image id to its document id. `id` is taken as bytes, because a range bound need not be valid UTF-8.
 pub(in crate::images) fn id(uid: u64, id: impl AsRef<[u8]>) -> Vec<u8> {
     join(b'i', uid, id.as_ref())
 }
-/// Decodes an entry under [`id`]: the image's id and its document id.
+
+/// Decodes an entry stored under an [`id`] key into the image id and its document id.
 pub(in crate::images) fn open_id(table_key: &[u8], value: &[u8]) -> Result<(String, DocId), StateError> {
-    let id = table_key.get(9..).and_then(|id| std::str::from_utf8(id).ok());
-    Ok((
-        id.ok_or_else(|| damaged("id entry", "its key is not an id"))?
-            .to_owned(),
-        open_u64("id entry", value)?,
-    ))
+    let image_id = table_key
+        .get(HEADER_BYTES..)
+        .and_then(|bytes| std::str::from_utf8(bytes).ok())
+        .ok_or_else(|| damaged("id entry", "its key is not an id"))?;
+    let doc = open_u64("id entry", value)?;
+    Ok((image_id.to_owned(), doc))
 }
+
+/// Key of a document's record: its image id, content digest and creation time.
 pub(in crate::images) fn record(uid: u64, doc: DocId) -> Vec<u8> {
     join(b'r', uid, &doc.to_be_bytes())
 }
-fn of_field(prefix: u8, uid: u64, field: FieldId, key: &[u8]) -> Vec<u8> {
-    [&[prefix][..], &uid.to_be_bytes(), &field.to_be_bytes(), key].concat()
+
+/// Builds a key that belongs to one field of a collection.
+fn field_key(prefix: u8, uid: u64, field: FieldId, suffix: &[u8]) -> Vec<u8> {
+    [&[prefix][..], &uid.to_be_bytes(), &field.to_be_bytes(), suffix].concat()
 }
+
+/// Key of a document's value for one field.
 pub(in crate::images) fn value(uid: u64, field: FieldId, doc: DocId) -> Vec<u8> {
-    of_field(b'v', uid, field, &doc.to_be_bytes())
+    field_key(b'v', uid, field, &doc.to_be_bytes())
 }
 
+/// Key that maps the version of embeddings to their document, if they were written after the document was created.
 pub(in crate::images) fn later_version(uid: u64, field: FieldId, version: Version) -> Vec<u8> {
-    of_field(b'l', uid, field, &version.to_be_bytes())
+    field_key(b'l', uid, field, &version.to_be_bytes())
 }
 
+/// Key of the tombstone for the removed embeddings with this version.
 pub(in crate::images) fn tombstone(uid: u64, field: FieldId, version: Version) -> Vec<u8> {
-    of_field(b't', uid, field, &version.to_be_bytes())
+    field_key(b't', uid, field, &version.to_be_bytes())
 }
 
+/// Key of the list of documents that were updated or removed by the batch that ends at log `index`.
 pub(in crate::images) fn changed_documents(uid: u64, index: u64) -> Vec<u8> {
     join(b'n', uid, &index.to_be_bytes())
 }
+
+/// Key that marks a dropped field whose values have not all been removed yet.
 pub(in crate::images) fn dropped_field(uid: u64, field: FieldId) -> Vec<u8> {
-    of_field(b'x', uid, field, &[])
+    field_key(b'x', uid, field, &[])
 }
-/// The inverse of [`dropped_field`].
+
+/// Decodes a [`dropped_field`] key into the collection uid and the field id.
 pub(in crate::images) fn open_dropped_field(table_key: &[u8]) -> Result<(u64, FieldId), StateError> {
     let (rest, field) = table_key
         .split_last_chunk()
         .ok_or_else(|| damaged("table", "a key is truncated"))?;
     Ok((trailing_key(rest)?, FieldId::from_be_bytes(*field)))
 }
+
+/// Key of a request outcome. `position` is 0 unless the outcome was imported by a slot move.
 pub(in crate::images) fn outcome(index: u64, position: u32) -> Vec<u8> {
     if position == 0 {
         join(b'q', index, &[])
@@ -128,29 +156,25 @@ pub(in crate::images) fn outcome(index: u64, position: u32) -> Vec<u8> {
         join(b'q', index, &position.to_be_bytes())
     }
 }
+
+/// Key that maps a request id to the locations of its outcomes.
 pub(in crate::images) fn request(uid: u64, request_id: &str) -> Vec<u8> {
     join(b'u', uid, request_id.as_bytes())
 }
-pub(in crate::images) fn moving_change(move_id: u64, uid: u64, key: Version) -> Vec<u8> {
-    join(b'd', move_id, &[uid.to_be_bytes(), key.to_be_bytes()].concat())
+
+/// Key of a change to an image whose slot is being exported.
+pub(in crate::images) fn moving_change(move_id: u64, uid: u64, version: Version) -> Vec<u8> {
+    join(b'd', move_id, &[uid.to_be_bytes(), version.to_be_bytes()].concat())
 }
 
+/// Key of a subscription event, or of the head of an event log.
 pub(in crate::images) fn event(uid: u64, place: EventPlace) -> Vec<u8> {
-    let EventPlace {
-        subscription_id,
-        origin,
-        key,
-    } = place;
-    join(
-        b's',
-        uid,
-        &[
-            &subscription_id.to_be_bytes()[..],
-            &origin.to_be_bytes(),
-            &key.to_be_bytes(),
-        ]
-        .concat(),
-    )
+    let suffix = [
+        &place.subscription_id.to_be_bytes()[..],
+        &place.origin.to_be_bytes(),
+        &place.key.to_be_bytes(),
+    ];
+    join(b's', uid, &suffix.concat())
 }
 
 /// Prefix of all changes during one slot move.
@@ -162,9 +186,10 @@ pub(in crate::images) fn moving_changes(move_id: u64) -> Vec<u8> {
 pub(in crate::images) fn contents(uid: u64) -> [Vec<u8>; 7] {
     [b'i', b'r', b'v', b'l', b't', b'n', b's'].map(|prefix| join(prefix, uid, &[]))
 }
+
 /// Prefixes of everything that belongs to a field.
 pub(in crate::images) fn field_contents(uid: u64, field: FieldId) -> [Vec<u8>; 3] {
-    [b'v', b'l', b't'].map(|prefix| of_field(prefix, uid, field, &[]))
+    [b'v', b'l', b't'].map(|prefix| field_key(prefix, uid, field, &[]))
 }
 
 /// The document id, version or log index at the end of a table key.
@@ -180,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_read_as_they_were_written() {
+    fn id_entries_round_trip_and_invalid_utf8_is_rejected() {
         assert_eq!(
             open_id(&id(7, "ä/b"), &crate::format::with_checksum(&3u64.to_be_bytes())).unwrap(),
             ("ä/b".to_owned(), 3)
@@ -189,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_grow_with_the_log() {
+    fn versions_and_record_keys_sort_in_log_order() {
         assert!(version(7, 4095) < version(8, 0));
         assert_eq!(index_of(version(8, 4095)), 8);
         assert!(record(1, version(1, 0)) < record(1, version(256, 0)));

@@ -1,5 +1,8 @@
-//! What a replica keeps in its table, under which [`keys`]: [`documents`] with their values, [`events`], the [`outcomes`] of
-//! requests, and the states of its [`slots`].
+//! The storage layout of a replica: what it keeps in its key-value table, and how that is encoded.
+//!
+//! [`keys`] defines the key space. The table holds [`documents`] (images with their field values), subscription
+//! [`events`], the [`outcomes`] of requests that may be retried, and the ownership state of the group's [`slots`].
+//! Every write also updates a [`digest`], which replicas compare to detect divergence.
 
 pub(super) mod digest;
 pub(super) mod documents;

@@ -1,8 +1,9 @@
-//! Stored outcomes of requests that had a request id. A retry has no second effect and gets the first outcome.
+//! Stores the outcomes of requests that had a request id, which makes retries idempotent: a retry has no second effect
+//! and receives the original outcome.
 //!
-//! An outcome is stored under its log index, and found through an entry under its request id. Once outcomes are old enough,
-//! the leader proposes to forget them (`node/retry_window.rs`). So all replicas forget them at the same log index, whenever
-//! each removes them from its table.
+//! An outcome is stored under its log index. A second entry, keyed by request id, points to it. When outcomes are older
+//! than the retry window, the leader proposes a command to forget them. All replicas therefore stop using an outcome at
+//! the same log index, even though each one deletes it from its table at a different time.
 
 use omma_proto::internal::v1::StoredOutcome;
 
@@ -12,7 +13,7 @@ use crate::format::{damaged, message_with_checksum, open, open_message, open_u64
 use crate::group::state_machine::StateError;
 use crate::store::{Batch, Lookup, Table, TableView};
 
-/// That within which a request id is unique: the command's `request_scope`, or else its collection.
+/// The namespace in which a request id is unique: the command's `request_scope` if set, otherwise its collection.
 pub(in crate::images) fn scope(request_scope: u64, collection_uid: u64) -> u64 {
     if request_scope == 0 {
         collection_uid
@@ -26,53 +27,61 @@ pub(in crate::images) fn scope_of(outcome: &StoredOutcome) -> u64 {
     scope(outcome.request_scope, outcome.collection_uid)
 }
 
-/// The outcomes after log index `forgotten` of one request. It has several if its parts went to several groups whose slots
-/// are now in this one.
-pub(in crate::images) fn of_request(
+/// Reads the outcomes of one request, ignoring those at or before log index `forgotten`.
+///
+/// A request has several outcomes if it was split across groups whose slots have since moved to this group.
+pub(in crate::images) fn find_by_request(
     table: &impl Lookup,
     forgotten: u64,
     scope: u64,
     request_id: &str,
 ) -> Result<Vec<StoredOutcome>, StateError> {
-    let value = table
+    let entry = table
         .look_up(&keys::request(scope, request_id))?
         .filter(|_| !broken::forgets_answer(request_id));
-    let Some(value) = value else { return Ok(Vec::new()) };
-    let numbers = open("request", &value)?
-        .as_chunks()
-        .0
-        .iter()
-        .map(|bytes| u128::from_be_bytes(*bytes));
-    let remembered = numbers
-        .map(|n| ((n >> 64) as u64, n as u32))
-        .filter(|(index, _)| *index > forgotten);
-    let read = |(index, position)| match table.look_up(&keys::outcome(index, position))? {
-        Some(value) => open_message("outcome", &value),
-        None => Err(damaged("request", "its outcome is missing")),
-    };
-    remembered.map(read).collect()
+    let Some(entry) = entry else { return Ok(Vec::new()) };
+
+    let mut outcomes = Vec::new();
+    let (locations, _) = open("request", &entry)?.as_chunks();
+    for location in locations {
+        // See `add` for the layout.
+        let location = u128::from_be_bytes(*location);
+        let index = (location >> 64) as u64;
+        let position = location as u32;
+        if index <= forgotten {
+            continue;
+        }
+
+        let Some(value) = table.look_up(&keys::outcome(index, position))? else {
+            return Err(damaged("request", "its outcome is missing"));
+        };
+        outcomes.push(open_message("outcome", &value)?);
+    }
+    Ok(outcomes)
 }
 
-/// Adds `outcome` to `batch`, beside `known`: the other outcomes of its request.
+/// Adds `outcome` to `batch`. `known` must hold the other outcomes of the same request, because the entry for the
+/// request id is rewritten.
 pub(in crate::images) fn add(batch: &mut Batch, mut known: Vec<StoredOutcome>, outcome: StoredOutcome) {
-    let request = keys::request(scope_of(&outcome), &outcome.request_id);
+    let request_key = keys::request(scope_of(&outcome), &outcome.request_id);
     batch.insert(
         keys::outcome(outcome.index, outcome.position),
         message_with_checksum(&outcome),
     );
+
     known.retain(|other| (other.index, other.position) != (outcome.index, outcome.position));
     known.push(outcome);
-    // For each outcome its log index and position, 8 bytes each.
-    let numbers = known
+
+    // The entry lists the log index and the position of each outcome, as big-endian 64-bit integers.
+    let locations: Vec<u8> = known
         .iter()
-        .flat_map(|outcome| [outcome.index, outcome.position.into()]);
-    batch.insert(
-        request,
-        with_checksum(&numbers.flat_map(u64::to_be_bytes).collect::<Vec<_>>()),
-    );
+        .flat_map(|outcome| [outcome.index, outcome.position.into()])
+        .flat_map(u64::to_be_bytes)
+        .collect();
+    batch.insert(request_key, with_checksum(&locations));
 }
 
-/// The outcomes after log index `after`, up to `until`, oldest first.
+/// Iterates over the outcomes with a log index in `(after, until]`, oldest first.
 pub(in crate::images) fn between(
     table: &TableView,
     after: u64,
@@ -82,21 +91,23 @@ pub(in crate::images) fn between(
     table.range(first..end).map(|entry| open_message("outcome", &entry?.1))
 }
 
-/// The log index up to which outcomes are forgotten. A table without one comes from a snapshot: its
-/// outcomes get their entries under request ids now.
+/// Prepares the outcomes in `table` for use, and returns the log index up to which they have been forgotten.
+///
+/// A table without that index is new or was installed from a snapshot. Snapshots omit the entries keyed by request id,
+/// so these are rebuilt here.
 pub(in crate::images) fn open_table(table: &Table) -> Result<u64, StateError> {
     if let Some(value) = table.get(keys::FORGOTTEN)? {
         return open_u64("index", &value);
     }
+
     for outcome in between(&table.view(), 0, u64::MAX) {
-        let (outcome, mut batch) = (outcome?, Batch::default());
-        add(
-            &mut batch,
-            of_request(&**table, 0, scope_of(&outcome), &outcome.request_id)?,
-            outcome,
-        );
+        let outcome = outcome?;
+        let known = find_by_request(&**table, 0, scope_of(&outcome), &outcome.request_id)?;
+        let mut batch = Batch::default();
+        add(&mut batch, known, outcome);
         table.apply(batch)?;
     }
+
     table.insert(keys::FORGOTTEN, with_checksum(&0u64.to_be_bytes()))?;
     Ok(0)
 }

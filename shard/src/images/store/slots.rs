@@ -1,9 +1,17 @@
-//! Which slots a group serves (pure). Only the group's own log decides this, so that neither an old cluster map nor a
-//! clock can let two groups write the same slot.
+//! Tracks which hash slots a group serves. This module does no I/O.
 //!
-//! A slot that has never moved is served whenever the cluster map sends requests for it. A slot that moves goes through
-//! the states of [`SlotState`]. Each replicated step enters the next one; steps that are late, repeated or too early
-//! are refused.
+//! Only the group's own Raft log decides ownership, so neither a stale cluster map nor clock skew can make two groups
+//! accept writes for the same slot.
+//!
+//! A slot that has never moved is served whenever the cluster map routes requests for it to this group. A slot that
+//! moves passes through these [`SlotState`]s, one replicated [`SlotAction`] at a time:
+//!
+//! | group | action and resulting state |
+//! |---|---|
+//! | source | `Leave`: `Leaving`, `Freeze`: `Frozen`, `Release`: `Gone`, `Forget`: the move ends |
+//! | target | `Arrive`: `Arriving`, `Accept`: `Accepted`, `Open`: `Owned`, and the move ends |
+//!
+//! Steps that are repeated or out of order are rejected.
 
 use omma_common::slot::{SLOTS, SlotSet};
 use omma_proto::internal::v1::{
@@ -15,23 +23,25 @@ use omma_proto::internal::v1::{
 pub(in crate::images) struct Slots {
     /// The state of each slot; `None` until a slot moves for the first time.
     states: Option<Box<[SlotState]>>,
+    /// The move in progress, if any.
     pub(in crate::images) current_move: Option<StoredSlotMove>,
+    /// Id of the most recent move that this group started. Move ids must increase.
     pub(in crate::images) last_move_id: u64,
     /// Slots that have moved and may still have records here.
     held_slots: SlotSet,
 }
 
-/// The slots of `ranges`.
+/// Converts inclusive slot ranges to a set.
 pub fn slot_set(ranges: &[SlotRange]) -> SlotSet {
+    let saturate = |slot: u32| u16::try_from(slot).unwrap_or(u16::MAX);
     let mut set = SlotSet::default();
-    let within = |slot: u32| u16::try_from(slot).unwrap_or(u16::MAX);
-    ranges
-        .iter()
-        .for_each(|range| set.insert_all(within(range.first)..=within(range.last)));
+    for range in ranges {
+        set.insert_all(saturate(range.first)..=saturate(range.last));
+    }
     set
 }
 
-/// The slots as the fewest possible ranges.
+/// Converts a set of slots to the fewest possible inclusive ranges.
 pub(crate) fn slot_ranges(set: &SlotSet) -> Vec<SlotRange> {
     set.ranges()
         .into_iter()
@@ -55,15 +65,16 @@ impl Slots {
         slots
     }
 
+    /// Encodes the states as runs of consecutive slots. Slots that have never moved are omitted.
     pub(in crate::images) fn to_stored(&self) -> StoredSlots {
         let mut holds: Vec<SlotHold> = Vec::new();
-        for (slot, state) in (0u32..).zip(self.states.iter().flat_map(|s| s.iter().copied())) {
+        for (slot, state) in (0u32..).zip(self.states.iter().flat_map(|states| states.iter().copied())) {
             let state = state as i32;
             match holds.last_mut() {
                 Some(SlotHold {
                     slots: Some(range),
-                    state: last,
-                }) if *last == state => range.last = slot,
+                    state: last_state,
+                }) if *last_state == state => range.last = slot,
                 _ => holds.push(SlotHold {
                     slots: Some(SlotRange {
                         first: slot,
@@ -81,10 +92,11 @@ impl Slots {
         }
     }
 
+    /// The state of `slot`, which is `Unspecified` if the slot has never moved.
     pub(in crate::images) fn state(&self, slot: u16) -> SlotState {
-        let states = self.states.as_ref();
-        states
-            .and_then(|s| s.get(usize::from(slot)).copied())
+        self.states
+            .as_ref()
+            .and_then(|states| states.get(usize::from(slot)).copied())
             .unwrap_or(SlotState::Unspecified)
     }
 
@@ -101,9 +113,9 @@ impl Slots {
         self.is_writable(slot) || matches!(self.state(slot), SlotState::Accepted | SlotState::Frozen)
     }
 
-    /// Whether all slots of `asked` may be read.
-    pub(in crate::images) fn are_readable(&self, asked: &SlotSet) -> bool {
-        self.states.is_none() || asked.iter().all(|slot| self.is_readable(slot))
+    /// Whether all `requested` slots may be read.
+    pub(in crate::images) fn are_readable(&self, requested: &SlotSet) -> bool {
+        self.states.is_none() || requested.iter().all(|slot| self.is_readable(slot))
     }
 
     /// All slots that may be read.
@@ -111,96 +123,112 @@ impl Slots {
         (0..SLOTS).filter(|slot| self.is_readable(*slot)).collect()
     }
 
-    /// Whether the group may hold records of slots outside `asked`.
-    pub(in crate::images) fn holds_records_outside(&self, asked: &SlotSet) -> bool {
-        !self.held_slots.is_subset(asked)
+    /// Whether the group may hold records of slots outside `requested`.
+    pub(in crate::images) fn holds_records_outside(&self, requested: &SlotSet) -> bool {
+        !self.held_slots.is_subset(requested)
     }
 
-    /// Whether an image can be new although other images of its request are known. Either its slot came from another
-    /// group, which may have got that part of the request first; or the slot is not writable here, and the write is
-    /// refused later.
+    /// Whether a retried request may contain a new image in `slot`, even though its other images already have an outcome.
+    ///
+    /// This holds in two cases. The slot came from another group, to which that part of the request may have been sent
+    /// first. Or the slot is not writable here, in which case a later check rejects the write.
     pub(in crate::images) fn may_be_new(&self, slot: u16) -> bool {
         self.state(slot) == SlotState::Owned || !self.is_writable(slot)
     }
 
-    /// Applies a step from log `index`. `None`: it is not the next one, and has no effect.
+    /// Applies the step at log `index`. Returns `None`, and changes nothing, if the step is out of order.
     pub(in crate::images) fn step(&mut self, index: u64, step: &StepSlots) -> Option<()> {
-        let (next, before) = match step.action() {
+        let (required_state, next_state) = match step.action() {
             SlotAction::Leave | SlotAction::Arrive => return self.begin_move(index, step),
-            SlotAction::Freeze => (SlotState::Frozen, SlotState::Leaving),
-            SlotAction::Release => (SlotState::Gone, SlotState::Frozen),
-            SlotAction::Accept => (SlotState::Accepted, SlotState::Arriving),
-            SlotAction::Open => (SlotState::Owned, SlotState::Accepted),
+            SlotAction::Freeze => (SlotState::Leaving, SlotState::Frozen),
+            SlotAction::Release => (SlotState::Frozen, SlotState::Gone),
+            SlotAction::Accept => (SlotState::Arriving, SlotState::Accepted),
+            SlotAction::Open => (SlotState::Accepted, SlotState::Owned),
             SlotAction::Forget => (SlotState::Gone, SlotState::Gone),
             SlotAction::Unspecified => return None,
         };
-        let current_move = self
-            .current_move
-            .as_mut()
-            .filter(|m| m.move_id == step.move_id && m.state() == before)?;
+
+        let current_move = self.current_move.as_mut()?;
+        if current_move.move_id != step.move_id || current_move.state() != required_state {
+            return None;
+        }
         if step.action() == SlotAction::Accept {
             let cursor = current_move.cursor.unwrap_or_default();
-            if cursor.until != 0 || cursor.index < step.imported_index {
+            let is_import_complete = cursor.until == 0 && cursor.index >= step.imported_index;
+            if !is_import_complete {
                 return None;
             }
         }
-        current_move.set_state(next);
+
+        current_move.set_state(next_state);
         current_move.step_index = index;
         let slots = slot_set(&current_move.slots);
         if matches!(step.action(), SlotAction::Open | SlotAction::Forget) {
             self.current_move = None;
         }
-        self.set(&slots, next);
+        self.set(&slots, next_state);
         Some(())
     }
 
+    /// Starts a move as its source (`Leave`) or target (`Arrive`). Returns `None` if the move cannot start.
     fn begin_move(&mut self, index: u64, step: &StepSlots) -> Option<()> {
         let slots = slot_set(&step.slots);
-        let (leaves, state) = match step.action() {
-            SlotAction::Leave => (true, SlotState::Leaving),
-            _ => (false, SlotState::Arriving),
+        let is_source = step.action() == SlotAction::Leave;
+        let state = if is_source {
+            SlotState::Leaving
+        } else {
+            SlotState::Arriving
         };
+
         // The source must own the slots, and the target must not.
-        let fits = |slot| match self.state(slot) {
+        let can_move = |slot| match self.state(slot) {
             SlotState::Unspecified => true,
-            SlotState::Owned => leaves,
-            SlotState::Gone => !leaves,
+            SlotState::Owned => is_source,
+            SlotState::Gone => !is_source,
             _ => false,
         };
-        let next = self.current_move.is_none() && step.move_id > self.last_move_id;
-        if !next || slots.is_empty() || !slots.iter().all(fits) {
+        let is_next_move = self.current_move.is_none() && step.move_id > self.last_move_id;
+        if !is_next_move || slots.is_empty() || !slots.iter().all(can_move) {
             return None;
         }
+
         self.last_move_id = step.move_id;
         self.current_move = Some(StoredSlotMove {
             move_id: step.move_id,
             slots: step.slots.clone(),
             state: state.into(),
             step_index: index,
-            cursor: (!leaves).then(SlotCursor::default),
+            cursor: (!is_source).then(SlotCursor::default),
             copied: 0,
         });
         self.set(&slots, state);
         Some(())
     }
 
-    /// Accepts a batch of `records` that covers `from` to `to`, if it is the next one. Returns the arriving slots.
+    /// Advances the import cursor from `from` to `to` for a batch of `record_count` records, and returns the arriving slots.
+    ///
+    /// Returns `None`, and changes nothing, unless this is the next batch of the current move.
     pub(in crate::images) fn import(
         &mut self,
         move_id: u64,
         from: SlotCursor,
         to: SlotCursor,
-        records: usize,
+        record_count: usize,
     ) -> Option<SlotSet> {
-        let is_it = |m: &&mut StoredSlotMove| {
-            m.move_id == move_id && m.state() == SlotState::Arriving && m.cursor.unwrap_or_default() == from
-        };
-        let current_move = self.current_move.as_mut().filter(is_it)?;
+        let current_move = self.current_move.as_mut()?;
+        let is_next_batch = current_move.move_id == move_id
+            && current_move.state() == SlotState::Arriving
+            && current_move.cursor.unwrap_or_default() == from;
+        if !is_next_batch {
+            return None;
+        }
+
         current_move.cursor = Some(to);
-        current_move.copied += records as u64;
+        current_move.copied += record_count as u64;
         Some(slot_set(&current_move.slots))
     }
 
+    /// Sets the state of `slots`, and recomputes `held_slots`.
     fn set(&mut self, slots: &SlotSet, state: SlotState) {
         let states = self
             .states
@@ -208,18 +236,19 @@ impl Slots {
         for slot in slots.iter() {
             states[usize::from(slot)] = state;
         }
-        // Released slots count until their records are purged.
-        let leaving = self
+
+        // Released slots still hold records until the move ends, because they are purged before that.
+        let moving = self
             .current_move
             .as_ref()
-            .map(|m| slot_set(&m.slots))
+            .map(|current_move| slot_set(&current_move.slots))
             .unwrap_or_default();
-        let holds = |slot: &u16| match self.state(*slot) {
+        let may_have_records = |slot: &u16| match self.state(*slot) {
             SlotState::Unspecified => false,
-            SlotState::Gone => leaving.contains(*slot),
+            SlotState::Gone => moving.contains(*slot),
             _ => true,
         };
-        self.held_slots = (0..SLOTS).filter(holds).collect();
+        self.held_slots = (0..SLOTS).filter(may_have_records).collect();
     }
 }
 
@@ -229,6 +258,7 @@ mod tests {
 
     use super::*;
 
+    /// Applies a step to slots 10 to 19, and returns whether it was accepted.
     fn step(slots: &mut Slots, move_id: u64, action: SlotAction) -> bool {
         let ranges = vec![SlotRange { first: 10, last: 19 }];
         slots
@@ -244,7 +274,7 @@ mod tests {
             .is_some()
     }
 
-    fn at(index: u64, until: u64) -> SlotCursor {
+    fn cursor(index: u64, until: u64) -> SlotCursor {
         SlotCursor {
             index,
             until,
@@ -253,45 +283,72 @@ mod tests {
     }
 
     #[test]
-    fn the_source_gives_up_writes_before_reads() {
-        let mut s = Slots::default();
-        assert!(!step(&mut s, 1, Freeze) && step(&mut s, 1, Leave) && !step(&mut s, 1, Leave));
-        assert!(s.is_readable(10) && s.is_writable(19) && s.is_writable(20) && !step(&mut s, 2, Arrive));
-        assert!(!step(&mut s, 1, Release) && !step(&mut s, 2, Freeze) && step(&mut s, 1, Freeze));
-        assert!(s.is_readable(10) && !s.is_writable(10) && s.is_writable(20));
-        assert!(step(&mut s, 1, Release) && !s.is_readable(10) && s.holds_records_outside(&SlotSet::default()));
-        assert!(step(&mut s, 1, Forget) && !s.is_readable(10) && !s.holds_records_outside(&SlotSet::default()));
-        assert!(!step(&mut s, 1, Leave), "a move is not begun again");
-        assert!(!step(&mut s, 2, Leave), "what is not here cannot leave");
-        assert_eq!(Slots::from_stored(s.to_stored()), s);
+    fn the_source_stops_writes_before_it_stops_reads() {
+        let mut slots = Slots::default();
+        assert!(!step(&mut slots, 1, Freeze) && step(&mut slots, 1, Leave) && !step(&mut slots, 1, Leave));
+        assert!(
+            slots.is_readable(10) && slots.is_writable(19) && slots.is_writable(20) && !step(&mut slots, 2, Arrive)
+        );
+        assert!(!step(&mut slots, 1, Release) && !step(&mut slots, 2, Freeze) && step(&mut slots, 1, Freeze));
+        assert!(slots.is_readable(10) && !slots.is_writable(10) && slots.is_writable(20));
+        assert!(
+            step(&mut slots, 1, Release) && !slots.is_readable(10) && slots.holds_records_outside(&SlotSet::default())
+        );
+        assert!(
+            step(&mut slots, 1, Forget) && !slots.is_readable(10) && !slots.holds_records_outside(&SlotSet::default())
+        );
+        assert!(!step(&mut slots, 1, Leave), "a finished move cannot restart");
+        assert!(
+            !step(&mut slots, 2, Leave),
+            "a group cannot export slots that it does not own"
+        );
+        assert_eq!(Slots::from_stored(slots.to_stored()), slots);
     }
 
     #[test]
     fn the_target_serves_once_the_import_is_complete() {
-        let mut s = Slots::default();
-        assert!(step(&mut s, 3, Arrive) && !s.is_readable(10) && !s.is_writable(10));
-        assert!(!step(&mut s, 3, Accept), "nothing was imported");
-        assert!(s.import(3, at(0, 0), at(0, 5), 2).is_some() && !step(&mut s, 3, Accept));
-        assert_eq!(s.import(3, at(0, 0), at(0, 5), 2), None, "twice");
-        assert!(s.import(3, at(0, 5), at(5, 0), 2).is_some() && !step(&mut s, 3, Open) && step(&mut s, 3, Accept));
-        assert!(s.is_readable(10) && !s.is_writable(10) && s.import(3, at(5, 0), at(6, 0), 1).is_none());
-        assert_eq!(Slots::from_stored(s.to_stored()), s);
-        assert!(step(&mut s, 3, Open) && s.is_writable(10) && s.may_be_new(10) && !s.may_be_new(9));
-        // And back again.
-        assert!(
-            step(&mut s, 4, Leave) && step(&mut s, 4, Freeze) && step(&mut s, 4, Release) && step(&mut s, 4, Forget)
+        let mut slots = Slots::default();
+        assert!(step(&mut slots, 3, Arrive) && !slots.is_readable(10) && !slots.is_writable(10));
+        assert!(!step(&mut slots, 3, Accept), "nothing was imported");
+        assert!(slots.import(3, cursor(0, 0), cursor(0, 5), 2).is_some() && !step(&mut slots, 3, Accept));
+        assert_eq!(
+            slots.import(3, cursor(0, 0), cursor(0, 5), 2),
+            None,
+            "a repeated batch is rejected"
         );
-        assert!(step(&mut s, 5, Arrive) && s.current_move.as_ref().unwrap().copied == 0);
+        assert!(
+            slots.import(3, cursor(0, 5), cursor(5, 0), 2).is_some()
+                && !step(&mut slots, 3, Open)
+                && step(&mut slots, 3, Accept)
+        );
+        assert!(
+            slots.is_readable(10) && !slots.is_writable(10) && slots.import(3, cursor(5, 0), cursor(6, 0), 1).is_none()
+        );
+        assert_eq!(Slots::from_stored(slots.to_stored()), slots);
+        assert!(step(&mut slots, 3, Open) && slots.is_writable(10) && slots.may_be_new(10) && !slots.may_be_new(9));
+
+        // Move the slots away, and then start to move them back.
+        assert!(
+            step(&mut slots, 4, Leave)
+                && step(&mut slots, 4, Freeze)
+                && step(&mut slots, 4, Release)
+                && step(&mut slots, 4, Forget)
+        );
+        assert!(step(&mut slots, 5, Arrive) && slots.current_move.as_ref().unwrap().copied == 0);
     }
 
     #[test]
     fn requested_slots_must_be_readable() {
-        let mut s = Slots::default();
+        let mut slots = Slots::default();
         let all: SlotSet = (0..SLOTS).collect();
-        assert!(s.are_readable(&all) && s.readable_slots() == all && !s.holds_records_outside(&SlotSet::default()));
-        step(&mut s, 1, Arrive);
-        assert!(!s.are_readable(&all) && s.are_readable(&(20..30).collect()));
-        assert!(s.holds_records_outside(&(20..30).collect()) && !s.holds_records_outside(&(5..30).collect()));
-        assert_eq!(s.readable_slots().len(), usize::from(SLOTS) - 10);
+        assert!(
+            slots.are_readable(&all)
+                && slots.readable_slots() == all
+                && !slots.holds_records_outside(&SlotSet::default())
+        );
+        step(&mut slots, 1, Arrive);
+        assert!(!slots.are_readable(&all) && slots.are_readable(&(20..30).collect()));
+        assert!(slots.holds_records_outside(&(20..30).collect()) && !slots.holds_records_outside(&(5..30).collect()));
+        assert_eq!(slots.readable_slots().len(), usize::from(SLOTS) - 10);
     }
 }

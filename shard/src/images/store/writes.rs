@@ -1,4 +1,4 @@
-//! Writes records and values, and keeps the counts and digests of their collection.
+//! Writes records and field values, and keeps the counts and digests of their collection up to date.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::stored;
@@ -11,7 +11,10 @@ use super::keys::{self, DocId};
 use crate::format::{message_with_checksum, with_checksum};
 use crate::store::Batch;
 
-/// Adds a record to `batch`.
+/// Maximum length of a protobuf varint.
+const MAX_VARINT_BYTES: usize = 10;
+
+/// Adds a record to `batch`, with the entry that maps its image id to `doc`.
 pub(in crate::images) fn write_record(
     batch: &mut Batch,
     collection: &mut StoredCollection,
@@ -21,10 +24,10 @@ pub(in crate::images) fn write_record(
     batch.insert(keys::id(collection.uid, &record.id), with_checksum(&doc.to_be_bytes()));
     batch.insert(keys::record(collection.uid, doc), message_with_checksum(record));
     collection.image_count += 1;
-    digest::add(&mut collection.digest, digest::of_record(collection.uid, doc, record));
+    digest::add(&mut collection.digest, digest::hash_record(collection.uid, doc, record));
 }
 
-/// The inverse of [`write_record`].
+/// Removes a record and its image id entry in `batch`. The document's values must be removed separately.
 pub(in crate::images) fn remove_record(
     batch: &mut Batch,
     collection: &mut StoredCollection,
@@ -34,10 +37,13 @@ pub(in crate::images) fn remove_record(
     batch.remove(keys::id(collection.uid, &record.id));
     batch.remove(keys::record(collection.uid, doc));
     collection.image_count = collection.image_count.saturating_sub(1);
-    digest::add(&mut collection.digest, -digest::of_record(collection.uid, doc, record));
+    digest::add(
+        &mut collection.digest,
+        -digest::hash_record(collection.uid, doc, record),
+    );
 }
 
-/// Adds a value to `batch`. Its document must have none of this field.
+/// Adds a field value to `batch`. The document must not already have a value for this field.
 pub(in crate::images) fn write_value(
     batch: &mut Batch,
     collection: &mut StoredCollection,
@@ -45,17 +51,22 @@ pub(in crate::images) fn write_value(
     doc: DocId,
     value: &StoredValue,
 ) {
-    let (uid, mut stored) = (collection.uid, Vec::with_capacity(value.bytes.len() + 10));
-    encode_varint(value.version.saturating_sub(doc), &mut stored);
-    stored.extend_from_slice(&value.bytes);
-    batch.insert(keys::value(uid, field, doc), with_checksum(&stored));
-    // A vector index takes its rows in the order of their versions, also after a restart.
+    let uid = collection.uid;
+
+    // The version is stored as an offset from the document id, which is usually 0 and takes one byte.
+    let mut encoded = Vec::with_capacity(value.bytes.len() + MAX_VARINT_BYTES);
+    encode_varint(value.version.saturating_sub(doc), &mut encoded);
+    encoded.extend_from_slice(&value.bytes);
+    batch.insert(keys::value(uid, field, doc), with_checksum(&encoded));
+
+    // A vector index requires its rows in version order. This entry lets a restart replay them in that order.
     if value.version != doc && has_vector_index(collection, field) {
         batch.insert(
             keys::later_version(uid, field, value.version),
             with_checksum(&doc.to_be_bytes()),
         );
     }
+
     if schema_of(collection)
         .fields
         .get(&field)
@@ -65,10 +76,11 @@ pub(in crate::images) fn write_value(
             .largest_attribute_bytes
             .max(stored::cost(&value.bytes) as u64);
     }
-    count(collection, field, doc, value, 1);
+
+    update_totals(collection, field, doc, value, ValueChange::Added);
 }
 
-/// The inverse of [`write_value`].
+/// Removes a field value in `batch`. Removed embeddings leave a tombstone, because a checkpoint may still contain them.
 pub(in crate::images) fn remove_value(
     batch: &mut Batch,
     collection: &mut StoredCollection,
@@ -83,9 +95,11 @@ pub(in crate::images) fn remove_value(
             batch.remove(keys::later_version(collection.uid, field, value.version));
         }
     }
-    count(collection, field, doc, value, -1);
+
+    update_totals(collection, field, doc, value, ValueChange::Removed);
 }
 
+/// Whether `field` exists and holds embeddings.
 pub(in crate::images) fn has_vector_index(collection: &StoredCollection, field: FieldId) -> bool {
     schema_of(collection)
         .fields
@@ -93,27 +107,44 @@ pub(in crate::images) fn has_vector_index(collection: &StoredCollection, field: 
         .is_some_and(stored::has_embeddings)
 }
 
-fn count(collection: &mut StoredCollection, field: FieldId, doc: DocId, value: &StoredValue, images: i64) {
-    let own = digest::of_value(collection.uid, field, doc, value);
-    let (change, totals) = (
-        if images > 0 { own } else { -own },
-        collection.totals.entry(field).or_default(),
-    );
-    totals.image_count = totals.image_count.saturating_add_signed(images);
-    totals.bytes = totals.bytes.saturating_add_signed(images * value.bytes.len() as i64);
-    digest::add(&mut totals.digest, change);
-    digest::add(&mut collection.digest, change);
+/// Whether a value enters or leaves a collection.
+#[derive(Clone, Copy)]
+enum ValueChange {
+    Added,
+    Removed,
+}
+
+/// Updates the image count, size and digest of a field, and the digest of its collection.
+fn update_totals(
+    collection: &mut StoredCollection,
+    field: FieldId,
+    doc: DocId,
+    value: &StoredValue,
+    change: ValueChange,
+) {
+    let hash = digest::hash_value(collection.uid, field, doc, value);
+    let (sign, digest_change) = match change {
+        ValueChange::Added => (1, hash),
+        ValueChange::Removed => (-1, -hash),
+    };
+
+    let totals = collection.totals.entry(field).or_default();
+    totals.image_count = totals.image_count.saturating_add_signed(sign);
+    totals.bytes = totals.bytes.saturating_add_signed(sign * value.bytes.len() as i64);
+    digest::add(&mut totals.digest, digest_change);
+    digest::add(&mut collection.digest, digest_change);
+
     if totals.image_count == 0 {
         collection.totals.remove(&field);
     }
 }
 
-/// Size of a collection's values.
+/// Total size in bytes of a collection's field values.
 pub(in crate::images) fn data_bytes(collection: &StoredCollection) -> u64 {
     collection.totals.values().map(|totals| totals.bytes).sum()
 }
 
-/// What is stored of a dropped collection.
+/// The entry that remains of a collection after it is dropped.
 pub(in crate::images) fn dropped(uid: u64) -> StoredCollection {
     StoredCollection {
         uid,
