@@ -1,4 +1,4 @@
-//! Collects what committed commands change, one after the other.
+//! Computes the effects of a batch of committed commands in memory. Each command sees the effects of the earlier ones.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::ControlFlow;
@@ -12,7 +12,7 @@ use omma_proto::internal::v1::{
 };
 use prost::Message;
 
-use super::command::{fingerprint, parts, refused, slot_of_part};
+use super::command::{fingerprint, parts, rejected, slot_of_part};
 use super::retry;
 use super::writer::Writer;
 use crate::format::with_checksum;
@@ -23,7 +23,7 @@ use crate::images::store::slots::Slots;
 use crate::images::store::{keys, outcomes};
 use crate::store::Staged;
 
-/// The changes of committed commands that are not in the store yet: one batch for several log entries.
+/// The effects of a batch of log entries that have not been written to the store yet.
 pub(super) struct PendingChanges<'a> {
     /// The state before the batch.
     data: &'a ReplicaData,
@@ -31,14 +31,15 @@ pub(super) struct PendingChanges<'a> {
     pub(super) staged: Staged<'a>,
     /// The collections that the batch changes.
     pub(super) collections: HashMap<u64, StoredCollection>,
+    /// The index updates of the batch, in order, by collection uid.
     pub(super) index_changes: BTreeMap<u64, Vec<IndexChange>>,
     /// The subscriptions whose events the batch changes.
     pub(super) subscriptions: HashSet<SubscriptionKey>,
     /// The slots after the batch.
     pub(super) slots: Arc<Slots>,
-    /// After the batch, outcomes are forgotten up to this log index.
+    /// The log index up to which request outcomes are forgotten after the batch.
     pub(super) forgotten: u64,
-    /// Approximate size of what the batch removes.
+    /// Approximate size in bytes of the data that the batch removes.
     pub(super) removed_bytes: u64,
 }
 
@@ -56,84 +57,107 @@ impl<'a> PendingChanges<'a> {
         }
     }
 
-    /// Adds what one command changes; returns its encoded outcome.
+    /// Decodes and executes the command at log `index`, and returns its encoded outcome.
     pub(super) fn add_command(&mut self, index: u64, bytes: &Bytes) -> Result<Bytes, StateError> {
         let Ok(ImageCommand {
-            collection_uid: uid,
+            collection_uid,
             request_id,
             request_scope,
             command: Some(operation),
         }) = ImageCommand::decode(bytes.clone())
         else {
-            return Ok(refused(ImageRefusal::Invalid).encode_to_vec().into());
+            return Ok(rejected(ImageRefusal::Invalid).encode_to_vec().into());
         };
+
         if request_id.is_empty() {
-            return Ok(self.execute(uid, index, operation)?.encode_to_vec().into());
+            return Ok(self.execute(collection_uid, index, operation)?.encode_to_vec().into());
         }
-        let (fingerprint, parts) = (fingerprint(&operation), parts(&operation));
+        self.execute_once(collection_uid, index, request_id, request_scope, operation)
+    }
+
+    /// Executes the part of a request that no earlier attempt has executed, and stores the outcome for later retries.
+    fn execute_once(
+        &mut self,
+        uid: u64,
+        index: u64,
+        request_id: String,
+        request_scope: u64,
+        operation: Command,
+    ) -> Result<Bytes, StateError> {
+        let fingerprint = fingerprint(&operation);
+        let parts = parts(&operation);
         let stored = self.outcomes_of(outcomes::scope(request_scope, uid), &request_id)?;
-        // The first answer would tell of images that are gone, and a second effect could harm the new collection.
-        let is_dropped = |first: u64| first != uid && self.is_dropped(first) == Some(true);
-        if stored.iter().any(|first| is_dropped(first.collection_uid)) {
-            return Ok(refused(ImageRefusal::RequestIdReused).encode_to_vec().into());
+
+        // An earlier attempt may have gone to a collection that has since been dropped and replaced. Its response would
+        // describe images that no longer exist, and executing the request again could damage the new collection.
+        let was_replaced = |earlier_uid: u64| earlier_uid != uid && self.is_dropped(earlier_uid) == Some(true);
+        if stored.iter().any(|earlier| was_replaced(earlier.collection_uid)) {
+            return Ok(rejected(ImageRefusal::RequestIdReused).encode_to_vec().into());
         }
-        let known = match retry::look_up(&stored, &fingerprint, &parts, |p| {
-            self.slots.may_be_new(slot_of_part(p))
-        }) {
+
+        let may_be_new = |part| self.slots.may_be_new(slot_of_part(part));
+        let known_effects = match retry::look_up(&stored, &fingerprint, &parts, may_be_new) {
             ControlFlow::Break(outcome) => return Ok(outcome),
-            ControlFlow::Continue(known) => known,
+            ControlFlow::Continue(known_effects) => known_effects,
         };
+
         let is_partial = matches!(&operation, Command::Put(put) if put.is_partial)
             || matches!(&operation, Command::Delete(delete) if delete.is_partial);
         let is_delete = matches!(operation, Command::Delete(_));
-        let named = retry::ids(&operation, !stored.is_empty());
-        let remaining = retry::remaining(operation, &known);
-        let duplicates = retry::duplicates(&stored, remaining.as_ref());
-        let outcome = match remaining {
-            Some(remaining) => self.execute(uid, index, remaining)?,
-            None => ImageOutcome::default(),
-        };
-        let mut outcome = ImageOutcome {
-            duplicates,
-            ..retry::merge_outcomes(outcome, &known, is_delete)
-        };
-        outcome.remarks.extend(retry::remarks(&stored));
-        if let Some(named) = named {
-            outcome.remarks.retain(|id, _| named.contains(id));
-            outcome.duplicates.retain(|of| named.contains(&of.id));
-        }
+        let mut outcome = self.execute_remaining(uid, index, operation, &stored, &known_effects)?;
         if is_delete && request_scope != 0 {
             outcome.collection_uid = stored.first().map_or(uid, |first| first.collection_uid);
         }
+
         let encoded = Bytes::from(outcome.encode_to_vec());
-        // If slots have moved, the command had no effect here: the images may be in another group now, or come here
-        // later. So the outcome is not stored. Nor is it if the coordinator will try the collection that has the name now,
-        // or the same one with its new schema, or the leader with what it reads anew.
-        let is_redirected = request_scope != 0 && outcome.refusal() == ImageRefusal::CollectionDropped;
-        if !matches!(
-            outcome.refusal(),
-            ImageRefusal::SlotsMoved | ImageRefusal::StaleSchema | ImageRefusal::Raced
-        ) && !is_redirected
-        {
-            let first = StoredOutcome {
+        if is_final(&outcome, request_scope) {
+            let new = StoredOutcome {
                 index,
                 collection_uid: uid,
                 request_id,
                 request_scope,
-                ..Default::default()
-            };
-            let new = StoredOutcome {
                 outcome: encoded.clone(),
                 fingerprint,
                 parts,
                 is_partial,
-                ..first
+                position: 0,
             };
             outcomes::add(&mut self.staged.batch, stored, new);
         }
         Ok(encoded)
     }
 
+    /// Executes `operation` for the images without a known effect, and merges the result with the `stored` outcomes.
+    fn execute_remaining(
+        &mut self,
+        uid: u64,
+        index: u64,
+        operation: Command,
+        stored: &[StoredOutcome],
+        known_effects: &[Option<retry::Effect>],
+    ) -> Result<ImageOutcome, StateError> {
+        let is_delete = matches!(operation, Command::Delete(_));
+        let retried_ids = (!stored.is_empty()).then(|| retry::written_ids(&operation));
+        let remaining = retry::remaining(operation, known_effects);
+        let duplicates = retry::duplicates(stored, remaining.as_ref());
+
+        let executed = match remaining {
+            Some(remaining) => self.execute(uid, index, remaining)?,
+            None => ImageOutcome::default(),
+        };
+
+        let mut outcome = retry::merge_outcomes(executed, known_effects, is_delete);
+        outcome.duplicates = duplicates;
+        outcome.remarks.extend(retry::remarks(stored));
+        // Report only on the images of this attempt. Otherwise each outcome would repeat all earlier ones.
+        if let Some(ids) = retried_ids {
+            outcome.remarks.retain(|id, _| ids.contains(id));
+            outcome.duplicates.retain(|image| ids.contains(&image.id));
+        }
+        Ok(outcome)
+    }
+
+    /// Executes an operation without checking for retries.
     fn execute(&mut self, uid: u64, index: u64, operation: Command) -> Result<ImageOutcome, StateError> {
         match operation {
             Command::Put(put) => self.put(uid, index, put),
@@ -155,35 +179,48 @@ impl<'a> PendingChanges<'a> {
         }
     }
 
-    /// The outcomes of a request after the changes so far.
+    /// Reads the stored outcomes of a request, including those added by this batch.
     pub(super) fn outcomes_of(&self, scope: u64, request_id: &str) -> Result<Vec<StoredOutcome>, StateError> {
         outcomes::find_by_request(&self.staged, self.forgotten, scope, request_id)
     }
 
-    /// Whether a collection is dropped after the changes so far; `None` if this group's log has never named it.
+    /// Whether a collection is dropped, taking this batch into account. `None` if this group has never seen the collection.
     pub(super) fn is_dropped(&self, uid: u64) -> Option<bool> {
         let changed = self.collections.get(&uid).map(|collection| collection.dropped);
         changed.or_else(|| self.data.collections.stored(uid).map(|collection| collection.dropped))
     }
 
-    /// Changes a collection, which is new if this group's log has never named it.
+    /// Returns a writer for a collection. Creates the collection if this group has never seen it.
     pub(super) fn writer(&mut self, uid: u64) -> Writer<'_, 'a> {
-        let stored = || {
-            self.data.collections.stored(uid).map_or(
-                StoredCollection {
-                    uid,
-                    ..Default::default()
-                },
-                Arc::unwrap_or_clone,
-            )
+        let load = || match self.data.collections.stored(uid) {
+            Some(stored) => Arc::unwrap_or_clone(stored),
+            None => StoredCollection {
+                uid,
+                ..Default::default()
+            },
         };
         Writer {
-            collection: self.collections.entry(uid).or_insert_with(stored),
+            collection: self.collections.entry(uid).or_insert_with(load),
             staged: &mut self.staged,
             index_changes: self.index_changes.entry(uid).or_default(),
             subscriptions: &mut self.subscriptions,
             slots: &self.slots,
             removed_bytes: &mut self.removed_bytes,
         }
+    }
+}
+
+/// Whether an outcome is stored for retries. A rejection is not stored if the request will be sent again and may succeed.
+fn is_final(outcome: &ImageOutcome, request_scope: u64) -> bool {
+    match outcome.refusal() {
+        // The images belong to another group now, or will arrive here later.
+        ImageRefusal::SlotsMoved => false,
+        // The coordinator retries with the new schema.
+        ImageRefusal::StaleSchema => false,
+        // The leader reads the images again and retries.
+        ImageRefusal::Raced => false,
+        // If the request has a scope, the coordinator retries with the collection that now has the requested name.
+        ImageRefusal::CollectionDropped => request_scope == 0,
+        _ => true,
     }
 }

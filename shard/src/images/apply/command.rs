@@ -1,4 +1,4 @@
-//! Encodes commands for the Raft log, decodes their outcomes, and fingerprints requests so that retries are recognised.
+//! Encodes commands for the Raft log, decodes their outcomes, and fingerprints requests so that retries are recognized.
 
 use bytes::Bytes;
 use omma_common::slot::slot_of;
@@ -11,10 +11,12 @@ use prost::Message;
 use crate::images::store::etag::{hash_bytes, hash_client_data};
 pub use crate::images::store::keys::RECORDS_PER_COMMAND;
 
-/// Bits of an image's fingerprint within a part. The bits above hold the image's slot.
+/// Number of low bits of a part (see [`parts`]) that hold the image's fingerprint. The high bits hold its slot.
 const PART_BITS: u32 = 52;
+/// Length of a request's [`fingerprint`].
+const FINGERPRINT_BYTES: usize = 16;
 
-/// A command whose request id, if it has one, is unique within its collection.
+/// Builds a command whose request id is scoped to its collection. An empty `request_id` disables retry detection.
 pub(crate) fn new(request_id: &str, collection_uid: u64, command: Command) -> ImageCommand {
     ImageCommand {
         request_id: request_id.to_owned(),
@@ -29,50 +31,57 @@ pub fn encode(request_id: &str, collection_uid: u64, command: Command) -> Bytes 
     new(request_id, collection_uid, command).encode_to_vec().into()
 }
 
-/// Decodes a command's outcome. This process's own state machine encoded it, so invalid bytes are a bug. They are reported
-/// as a refusal.
+/// Decodes the outcome of a command.
+///
+/// The state machine in this process encoded the outcome, so invalid bytes indicate a bug. They are reported as a
+/// rejection with the reason `Invalid`.
 pub fn decode_outcome(outcome: &Bytes) -> ImageOutcome {
-    ImageOutcome::decode(outcome.clone()).unwrap_or_else(|_| refused(ImageRefusal::Invalid))
+    ImageOutcome::decode(outcome.clone()).unwrap_or_else(|_| rejected(ImageRefusal::Invalid))
 }
 
-/// Fingerprint of a request, 16 bytes. It detects a request id that is reused for another request. It covers what
-/// the caller has sent.
+/// A 16-byte hash of what the client sent. It distinguishes a retry from a different request that reuses the request id.
 pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
     let mut hasher = blake3::Hasher::new();
     match command {
         Command::Put(put) => {
             hash_bytes(&mut hasher, b"put");
-            put.records
-                .iter()
-                .for_each(|record| add_record(&mut hasher, put, record));
+            for record in &put.records {
+                hash_write(&mut hasher, put, record);
+            }
         }
         Command::Delete(delete) => {
             hash_bytes(&mut hasher, b"delete");
-            delete.ids.iter().for_each(|id| add_deleted(&mut hasher, delete, id));
+            for id in &delete.ids {
+                hash_deletion(&mut hasher, delete, id);
+            }
         }
         Command::Drop(_) => hash_bytes(&mut hasher, b"drop"),
-        // These carry no request id.
+        // The remaining commands carry no request id.
         Command::StepSlots(_) | Command::Import(_) | Command::Purge(_) | Command::Forget(_) => {}
         Command::ForgetEvents(_) | Command::AdoptEvents(_) | Command::SetFields(_) => {}
     }
-    Bytes::copy_from_slice(&hasher.finalize().as_bytes()[..16])
+    Bytes::copy_from_slice(&hasher.finalize().as_bytes()[..FINGERPRINT_BYTES])
 }
 
-fn add_deleted(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) {
+/// Hashes the deletion of one image, including its precondition.
+fn hash_deletion(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) {
     hash_bytes(hasher, id.as_bytes());
     if let Some(etag) = delete.expected_etags.get(id) {
         hash_bytes(hasher, etag.as_bytes());
     }
 }
 
-fn add_record(hasher: &mut blake3::Hasher, put: &PutRecords, record: &PutRecord) {
+/// Hashes the write of one image. If the record has an `intent`, that replaces the hash of its contents.
+fn hash_write(hasher: &mut blake3::Hasher, put: &PutRecords, record: &PutRecord) {
     hash_bytes(hasher, record.id.as_bytes());
     if !record.intent.is_empty() {
-        return hash_bytes(hasher, &record.intent);
+        hash_bytes(hasher, &record.intent);
+        return;
     }
-    put.schema
-        .iter()
-        .for_each(|schema| hash_client_data(hasher, schema, &record.content_digest, &record.values));
+
+    if let Some(schema) = &put.schema {
+        hash_client_data(hasher, schema, &record.content_digest, &record.values);
+    }
     if record.mode() == PutMode::Update {
         hash_bytes(hasher, b"update");
     }
@@ -81,43 +90,46 @@ fn add_record(hasher: &mut blake3::Hasher, put: &PutRecords, record: &PutRecord)
     }
 }
 
-/// The slot in a part that [`parts`] computed.
+/// Extracts the slot from a value returned by [`parts`].
 pub(in crate::images) fn slot_of_part(part: u64) -> u16 {
     (part >> PART_BITS) as u16
 }
 
-/// One number for each image of a request: its slot, then a fingerprint as in [`fingerprint`]. So a retry is recognised
-/// after its images have moved to different groups.
+/// Computes one *part* for each image of a request: a 64-bit value with the image's slot and a fingerprint of its write.
+///
+/// Parts let a group recognize a retry even if a slot move has changed how the request is split across groups.
 pub(in crate::images) fn parts(command: &Command) -> Vec<u64> {
     match command {
         Command::Put(put) => {
-            let of = |record: &PutRecord| part(b"put", &record.id, |hasher| add_record(hasher, put, record));
-            put.records.iter().map(of).collect()
+            let to_part = |record: &PutRecord| part(b"put", &record.id, |hasher| hash_write(hasher, put, record));
+            put.records.iter().map(to_part).collect()
         }
         Command::Delete(delete) => {
-            let of = |id: &String| part(b"delete", id, |hasher| add_deleted(hasher, delete, id));
-            delete.ids.iter().map(of).collect()
+            let to_part = |id: &String| part(b"delete", id, |hasher| hash_deletion(hasher, delete, id));
+            delete.ids.iter().map(to_part).collect()
         }
         _ => Vec::new(),
     }
 }
 
-fn part(kind: &[u8], id: &str, add_all: impl Fn(&mut blake3::Hasher)) -> u64 {
+/// Computes the part for the image `id`. `hash_operation` hashes what the request does to that image.
+fn part(kind: &[u8], id: &str, hash_operation: impl Fn(&mut blake3::Hasher)) -> u64 {
     let mut hasher = blake3::Hasher::new();
     hash_bytes(&mut hasher, kind);
-    add_all(&mut hasher);
+    hash_operation(&mut hasher);
     let hash = hasher.finalize();
-    let hash = hash
+    let prefix = hash
         .as_bytes()
         .first_chunk::<8>()
         .map_or(0, |bytes| u64::from_le_bytes(*bytes));
-    (u64::from(slot_of(id)) << PART_BITS) | (hash >> (u64::BITS - PART_BITS))
+
+    (u64::from(slot_of(id)) << PART_BITS) | (prefix >> (u64::BITS - PART_BITS))
 }
 
-/// The outcome of a command that was refused and had no effect.
-pub(in crate::images) fn refused(why: ImageRefusal) -> ImageOutcome {
+/// The outcome of a command that was rejected and had no effect.
+pub(in crate::images) fn rejected(reason: ImageRefusal) -> ImageOutcome {
     ImageOutcome {
-        refusal: why as i32,
+        refusal: reason as i32,
         ..ImageOutcome::default()
     }
 }
@@ -129,7 +141,8 @@ mod tests {
     use super::*;
     use crate::images::tests::support::{FIRST, one_vector, put_in};
 
-    fn put(change: impl FnOnce(&mut PutRecord)) -> Bytes {
+    /// The fingerprint of a write after `change` has modified its record.
+    fn fingerprint_with(change: impl FnOnce(&mut PutRecord)) -> Bytes {
         let values = [(FIRST, vec![1, 2, 3, 4].into()), (ATTRIBUTES, vec![5].into())].into();
         let mut record = PutRecord {
             id: "a".into(),
@@ -141,31 +154,41 @@ mod tests {
         fingerprint(&put_in(one_vector(1), vec![record]))
     }
 
-    fn set(record: &mut PutRecord, field: u32) {
+    fn overwrite_value(record: &mut PutRecord, field: u32) {
         record.values.insert(field, vec![9; 4].into());
     }
 
     #[test]
     fn a_fingerprint_covers_exactly_what_the_caller_sent() {
-        let base = put(|_| {});
+        let base = fingerprint_with(|_| {});
         assert_eq!(
-            put(|r| set(r, FIRST)),
+            fingerprint_with(|record| overwrite_value(record, FIRST)),
             base,
-            "a picture embedded elsewhere is the same picture"
+            "computed embeddings are not part of the fingerprint"
         );
-        assert_ne!(put(|r| r.id = "b".into()), base);
-        assert_ne!(put(|r| r.content_digest = vec![8].into()), base);
-        assert_ne!(put(|r| set(r, ATTRIBUTES)), base);
-        assert_ne!(put(|r| r.set_mode(PutMode::Update)), base);
-        assert_ne!(put(|r| r.expected_etag = Some(String::new())), base);
-        assert_eq!(put(|r| set(r, THUMBNAIL)), base, "so is one with another thumbnail");
-        let sent = put(|r| r.content_digest = Bytes::new());
+        assert_ne!(fingerprint_with(|record| record.id = "b".into()), base);
+        assert_ne!(fingerprint_with(|record| record.content_digest = vec![8].into()), base);
+        assert_ne!(fingerprint_with(|record| overwrite_value(record, ATTRIBUTES)), base);
+        assert_ne!(fingerprint_with(|record| record.set_mode(PutMode::Update)), base);
+        assert_ne!(
+            fingerprint_with(|record| record.expected_etag = Some(String::new())),
+            base
+        );
+        assert_eq!(
+            fingerprint_with(|record| overwrite_value(record, THUMBNAIL)),
+            base,
+            "thumbnails are not part of the fingerprint"
+        );
+
+        // Without image content, the embeddings come from the client.
+        let sent = fingerprint_with(|record| record.content_digest = Bytes::new());
         assert_ne!(sent, base);
-        let other = put(|r| {
-            r.content_digest = Bytes::new();
-            set(r, FIRST);
+        let other = fingerprint_with(|record| {
+            record.content_digest = Bytes::new();
+            overwrite_value(record, FIRST);
         });
         assert_ne!(other, sent);
+
         let delete = |ids: &[&str]| {
             fingerprint(&Command::Delete(DeleteRecords {
                 ids: ids.iter().map(|id| (*id).to_owned()).collect(),

@@ -4,7 +4,7 @@ use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRefusal};
 
 use super::changes::PendingChanges;
-use super::command::{RECORDS_PER_COMMAND, refused};
+use super::command::{RECORDS_PER_COMMAND, rejected};
 use super::retry;
 use super::writer::Writer;
 use crate::group::state_machine::StateError;
@@ -13,23 +13,26 @@ use crate::images::store::{etag, keys};
 use crate::images::{Document, schema_of};
 
 impl PendingChanges<'_> {
+    /// Deletes images by id. An image whose expected version or etag does not match is kept, and reported as not found.
     pub(super) fn delete(&mut self, uid: u64, index: u64, delete: DeleteRecords) -> Result<ImageOutcome, StateError> {
         if delete.ids.len() > RECORDS_PER_COMMAND {
-            return Ok(refused(ImageRefusal::Invalid));
+            return Ok(rejected(ImageRefusal::Invalid));
         }
         if !delete.ids.iter().all(|id| self.slots.is_writable(slot_of(id))) {
-            return Ok(refused(ImageRefusal::SlotsMoved));
+            return Ok(rejected(ImageRefusal::SlotsMoved));
         }
         match self.is_dropped(uid) {
             // This group has never stored an image of the collection.
             None => return Ok(retry::delete_outcome(vec![false; delete.ids.len()])),
-            Some(true) => return Ok(refused(ImageRefusal::CollectionDropped)),
+            Some(true) => return Ok(rejected(ImageRefusal::CollectionDropped)),
             Some(false) => {}
         }
-        let (mut writer, mut existed) = (self.writer(uid), Vec::with_capacity(delete.ids.len()));
+
+        let mut writer = self.writer(uid);
+        let mut existed = Vec::with_capacity(delete.ids.len());
         for (position, id) in delete.ids.iter().enumerate() {
             let schema = schema_of(writer.collection);
-            let is_expected = |old: &Document| {
+            let meets_preconditions = |old: &Document| {
                 let etag = || etag::compute(schema, &old.record.content_digest, &old.values);
                 delete
                     .versions
@@ -37,26 +40,31 @@ impl PendingChanges<'_> {
                     .is_none_or(|versions| *versions == old.versions_digest(schema))
                     && delete.expected_etags.get(id).is_none_or(|expected| *expected == etag())
             };
-            let old = writer.find(id)?.filter(is_expected);
+
+            let old = writer.find(id)?.filter(meets_preconditions);
             if let Some(old) = &old {
                 writer.remove(old);
-                writer.note_for_move(keys::version(index, position), id);
+                writer.log_change_for_move(keys::version(index, position), id);
             }
             existed.push(old.is_some());
         }
         Ok(retry::delete_outcome(existed))
     }
 
-    /// Removes an image whose slot is not served here. Returns whether it existed.
+    /// Deletes an image on behalf of a slot move, without checking that its slot is writable. Returns whether it existed.
     pub(super) fn delete_id(&mut self, uid: u64, id: &str) -> Result<bool, StateError> {
         if self.is_dropped(uid) != Some(false) {
             return Ok(false);
         }
         let mut writer = self.writer(uid);
-        Ok(writer.find(id)?.map(|old| writer.remove(&old)).is_some())
+        let Some(old) = writer.find(id)? else {
+            return Ok(false);
+        };
+        writer.remove(&old);
+        Ok(true)
     }
 
-    /// Drops a collection. Its records are removed in the background: there may be millions.
+    /// Drops a collection. Its records are removed in the background, because there may be millions.
     pub(super) fn drop_collection(&mut self, uid: u64) -> ImageOutcome {
         let Writer {
             collection,
@@ -64,7 +72,9 @@ impl PendingChanges<'_> {
             ..
         } = self.writer(uid);
         let deleted_count = u32::try_from(collection.image_count).unwrap_or(u32::MAX);
-        *removed_bytes += data_bytes(&std::mem::replace(collection, dropped(uid)));
+        *removed_bytes += data_bytes(collection);
+        *collection = dropped(uid);
+
         ImageOutcome {
             deleted_count,
             ..ImageOutcome::default()

@@ -1,4 +1,5 @@
-//! Adds events to the changes: new ones, those of a group without slots, and the removal of old ones.
+//! Applies changes to subscription events: stores new events, removes old ones, and takes over the events of a group
+//! that has given up its last slots.
 
 use omma_proto::internal::v1::{
     AdoptEvents, EventPlace, ForgetEvents, ImageOutcome, ImageRefusal, StoredEvent, SubscriptionKey,
@@ -9,28 +10,30 @@ use super::command::RECORDS_PER_COMMAND;
 use super::put::is_malformed;
 use super::writer::Writer;
 use crate::group::state_machine::StateError;
-use crate::images::apply::command::refused;
+use crate::images::apply::command::rejected;
 use crate::images::store::events::{event, place_of, remove_event, write_event};
 
 impl Writer<'_, '_> {
-    /// Stores an event or a head whose place is free.
+    /// Stores an event or a log head. Its position must be unused.
     pub(super) fn add_event(&mut self, new: &StoredEvent) {
-        let (collection_uid, subscription_id) = (self.collection.uid, place_of(new).subscription_id);
         self.subscriptions.insert(SubscriptionKey {
-            collection_uid,
-            subscription_id,
+            collection_uid: self.collection.uid,
+            subscription_id: place_of(new).subscription_id,
         });
         write_event(&mut self.staged.batch, self.collection, new);
     }
 
-    /// Frees a place, and returns what was there.
+    /// Removes and returns the event or log head at `place`.
     fn take_event(&mut self, place: EventPlace) -> Result<Option<StoredEvent>, StateError> {
         let old = event(self.staged, self.collection.uid, place)?;
-        Ok(old.inspect(|old| remove_event(&mut self.staged.batch, self.collection, old)))
+        if let Some(old) = &old {
+            remove_event(&mut self.staged.batch, self.collection, old);
+        }
+        Ok(old)
     }
 
-    /// Notes in the head of its log that the event at `place` is gone, and so are all before it.
-    fn note_forgotten(&mut self, place: EventPlace) -> Result<(), StateError> {
+    /// Records in the log head that the event at `place` and all earlier events have been removed.
+    fn advance_log_head(&mut self, place: EventPlace) -> Result<(), StateError> {
         let head = EventPlace { key: 0, ..place };
         let forgotten_key = self
             .take_event(head)?
@@ -46,20 +49,20 @@ impl Writer<'_, '_> {
 }
 
 impl PendingChanges<'_> {
+    /// Removes expired events, and the events of deleted subscriptions.
     pub(super) fn forget_events(&mut self, uid: u64, forget: ForgetEvents) -> Result<ImageOutcome, StateError> {
-        // What a dropped collection had vanishes at other times on each replica.
-        let is_live = self.is_dropped(uid) == Some(false);
-        if !is_live || forget.expired.len() + forget.orphaned.len() > RECORDS_PER_COMMAND {
-            return Ok(refused(if is_live {
-                ImageRefusal::Invalid
-            } else {
-                ImageRefusal::CollectionDropped
-            }));
+        // Each replica removes the events of a dropped collection at its own pace, so they must not be read here.
+        if self.is_dropped(uid) != Some(false) {
+            return Ok(rejected(ImageRefusal::CollectionDropped));
         }
+        if forget.expired.len() + forget.orphaned.len() > RECORDS_PER_COMMAND {
+            return Ok(rejected(ImageRefusal::Invalid));
+        }
+
         let mut writer = self.writer(uid);
         for place in forget.expired.into_iter().filter(|place| place.key != 0) {
             if writer.take_event(place)?.is_some() {
-                writer.note_forgotten(place)?;
+                writer.advance_log_head(place)?;
             }
         }
         for place in forget.orphaned {
@@ -68,22 +71,24 @@ impl PendingChanges<'_> {
         Ok(ImageOutcome::default())
     }
 
+    /// Stores the events and log heads of a group that has given up its last slots. Events that already exist are skipped.
     pub(super) fn adopt_events(&mut self, uid: u64, adopt: AdoptEvents) -> Result<ImageOutcome, StateError> {
         let schema = adopt.schema.unwrap_or_default();
         if schema.last_id == 0 || is_malformed(&schema, &[]) || adopt.events.len() > RECORDS_PER_COMMAND {
-            return Ok(refused(ImageRefusal::Invalid));
+            return Ok(rejected(ImageRefusal::Invalid));
         }
         match self.set_schema(uid, &schema) {
-            // Its events go with it.
+            // The events of a dropped collection are not needed.
             Err(ImageRefusal::CollectionDropped) => return Ok(ImageOutcome::default()),
-            Err(why) => return Ok(refused(why)),
+            Err(reason) => return Ok(rejected(reason)),
             Ok(()) => {}
         }
+
         let mut writer = self.writer(uid);
         for new in adopt.events {
             let place = place_of(&new);
             if place.key == 0 {
-                writer.note_forgotten(EventPlace {
+                writer.advance_log_head(EventPlace {
                     key: new.forgotten_key,
                     ..place
                 })?;

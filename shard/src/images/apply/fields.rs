@@ -1,16 +1,16 @@
-//! Adds fields to a collection, drops them, and sets the values that jobs have computed.
+//! Applies schema changes, and stores the field values that background jobs have computed.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::stored;
 use omma_common::schema::values::Values;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
-    ComputedValue, ImageOutcome, ImageRefusal, PutMode, PutRecord, SetFields, StoredField, StoredSchema,
+    ComputedValue, ImageOutcome, ImageRefusal, PutMode, PutRecord, SetFields, StoredSchema,
 };
 use omma_proto::v1::PutEffect;
 
 use super::changes::PendingChanges;
-use super::command::refused;
+use super::command::rejected;
 use super::put::is_malformed;
 use super::writer::Writer;
 use crate::broken;
@@ -21,12 +21,16 @@ use crate::images::store::digest;
 use crate::images::store::keys::{self, Version};
 
 impl PendingChanges<'_> {
-    /// Adds the fields of `new` that are new here, and drops those that were dropped before it was made. Their values are
-    /// removed in the background.
+    /// Merges the schema `new` into the collection's schema.
+    ///
+    /// Field ids only grow, so the merge is safe even if `new` is stale. A field above the collection's `last_id` is added.
+    /// A field that `new` lacks is dropped only if its id is at most `new.last_id`. The values of dropped fields are removed
+    /// in the background.
     pub(super) fn set_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRefusal> {
         if self.is_dropped(uid) == Some(true) {
             return Err(ImageRefusal::CollectionDropped);
         }
+
         let Writer {
             collection,
             staged,
@@ -38,40 +42,42 @@ impl PendingChanges<'_> {
             quantization: new.quantization,
             ..Default::default()
         });
-        let differs = |own: &StoredField, new: &StoredField| (own.kind, own.dimension) != (new.kind, new.dimension);
-        if new
-            .fields
-            .iter()
-            .any(|(id, new)| schema.fields.get(id).is_some_and(|own| differs(own, new)))
-        {
-            return Err(ImageRefusal::Dimension);
+        for (id, field) in &new.fields {
+            if let Some(existing) = schema.fields.get(id)
+                && (existing.kind != field.kind || existing.dimension != field.dimension)
+            {
+                return Err(ImageRefusal::Dimension);
+            }
         }
-        for (id, field) in schema
+
+        let dropped_fields = schema
             .fields
-            .extract_if(..=new.last_id, |id, _| !new.fields.contains_key(id))
-        {
+            .extract_if(..=new.last_id, |id, _| !new.fields.contains_key(id));
+        for (id, field) in dropped_fields {
             let totals = collection.totals.remove(&id).unwrap_or_default();
             digest::add(&mut collection.digest, -digest::from_bytes(&totals.digest));
             *removed_bytes += totals.bytes;
             staged.batch.insert(keys::dropped_field(uid, id), []);
-            let names = field
-                .attributes
-                .into_iter()
-                .chain(Some(field.name).filter(|name| !name.is_empty()));
-            index_changes.extend(names.map(IndexChange::DropAttribute));
+
+            index_changes.extend(field.attributes.into_iter().map(IndexChange::DropAttribute));
+            if !field.name.is_empty() {
+                index_changes.push(IndexChange::DropAttribute(field.name));
+            }
         }
-        schema.fields.extend(
-            new.fields
-                .iter()
-                .filter(|(id, _)| **id > schema.last_id)
-                .map(|(id, field)| (*id, field.clone())),
-        );
+
+        for (id, field) in &new.fields {
+            if *id > schema.last_id {
+                schema.fields.insert(*id, field.clone());
+            }
+        }
         schema.last_id = schema.last_id.max(new.last_id);
         Ok(())
     }
 
-    /// The same for a command that computes values. It is refused if it does not know all fields: a job may have passed its
-    /// images, so that nothing would give them the new one.
+    /// Merges the schema like [`Self::set_schema`], but rejects a schema that lacks the newest fields.
+    ///
+    /// Commands that carry computed values need this check. The job that backfills a new field may already have passed
+    /// their images, which would then never get a value for it.
     pub(super) fn set_current_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRefusal> {
         self.set_schema(uid, new)?;
         let is_current = new.last_id >= schema_of(self.writer(uid).collection).last_id;
@@ -82,35 +88,38 @@ impl PendingChanges<'_> {
         }
     }
 
+    /// Stores the values that a job has computed for one field, and returns the effect on each document.
     pub(super) fn set_fields(&mut self, uid: u64, index: u64, set: SetFields) -> Result<ImageOutcome, StateError> {
         let schema = set.schema.unwrap_or_default();
-        let as_record = |ComputedValue {
-                             value,
-                             dependents: mut values,
-                             ..
-                         }| {
-            values.insert(set.field_id, value);
+        let to_record = |computed: &ComputedValue| {
+            let mut values = computed.dependents.clone();
+            values.insert(set.field_id, computed.value.clone());
             PutRecord {
                 values,
                 mode: PutMode::Update.into(),
                 ..PutRecord::default()
             }
         };
-        let records: Vec<_> = set.values.iter().cloned().map(as_record).collect();
+        let records: Vec<_> = set.values.iter().map(to_record).collect();
         if schema.last_id == 0 || is_malformed(&schema, &records) {
-            return Ok(refused(ImageRefusal::Invalid));
+            return Ok(rejected(ImageRefusal::Invalid));
         }
-        if let Err(why) = self.set_current_schema(uid, &schema) {
-            return Ok(refused(why));
+        if let Err(reason) = self.set_current_schema(uid, &schema) {
+            return Ok(rejected(reason));
         }
-        let (mut writer, mut effects) = (self.writer(uid), Vec::new());
-        let mut stale = None;
+
+        let mut writer = self.writer(uid);
+        let mut effects = Vec::new();
+        // Only used by a deliberately injected bug, which gives the values of a deleted document to the next one.
+        let mut stale_values = None;
         for (position, (computed, record)) in set.values.iter().zip(records).enumerate() {
-            let values = stale.take().unwrap_or(record.values);
+            let values = stale_values.take().unwrap_or(record.values);
             if broken::stores_stale_vectors() && writer.images().record(computed.doc)?.is_none() {
-                stale = Some(values.clone());
+                stale_values = Some(values.clone());
             }
-            effects.push(writer.set(keys::version(index, position), set.field_id, computed, values)? as i32);
+
+            let effect = writer.set_computed(keys::version(index, position), set.field_id, computed, values)?;
+            effects.push(effect as i32);
         }
         Ok(ImageOutcome {
             effects,
@@ -120,39 +129,47 @@ impl PendingChanges<'_> {
 }
 
 impl Writer<'_, '_> {
-    /// Gives a document the `new` values, if it still is what they were computed from.
-    fn set(
+    /// Writes the `new` values of `field` and its dependent fields to a document. An empty value removes the old one.
+    ///
+    /// Returns `Unspecified`, and writes nothing, if the field or the document is gone, the slot is not writable, or the
+    /// input of the computation has changed since the job read it.
+    fn set_computed(
         &mut self,
         version: Version,
         field: FieldId,
         computed: &ComputedValue,
         mut new: Values,
     ) -> Result<PutEffect, StateError> {
-        let (images, schema) = (self.images(), schema_of(self.collection));
-        let Some(input) = schema.fields.get(&field).map(|own| own.input_id) else {
+        let images = self.images();
+        let schema = schema_of(self.collection);
+        let Some(input_field) = schema.fields.get(&field).map(|definition| definition.input_id) else {
             return Ok(PutEffect::Unspecified);
         };
-        let doc = computed.doc;
-        let Some(record) = images
-            .record(doc)?
-            .filter(|record| self.slots.is_writable(slot_of(&record.id)))
-        else {
+        let record = images.record(computed.doc)?;
+        let Some(record) = record.filter(|record| self.slots.is_writable(slot_of(&record.id))) else {
             return Ok(PutEffect::Unspecified);
         };
+
         new.retain(|id, value| schema.fields.contains_key(id) && (computed.replaces || !value.is_empty()));
-        let is_filterable = stored::filterable(schema).any(|id| new.contains_key(&id));
-        let needed = stored::filterable(schema)
-            .filter(|_| is_filterable)
-            .chain(new.keys().copied())
-            .chain([input]);
-        let old = images.with_values(doc, record, needed)?;
+
+        // If any filterable value changes, `update` needs all of them.
+        let mut needed_fields = Vec::new();
+        if stored::filterable(schema).any(|id| new.contains_key(&id)) {
+            needed_fields.extend(stored::filterable(schema));
+        }
+        needed_fields.extend(new.keys().copied());
+        needed_fields.push(input_field);
+        let old = images.with_values(computed.doc, record, needed_fields)?;
+
         if old.values.contains_key(&field) && !computed.replaces {
             return Ok(PutEffect::Unchanged);
         }
-        if old.versions.get(&input).copied().unwrap_or(0) != computed.input_version {
+        if old.versions.get(&input_field).copied().unwrap_or(0) != computed.input_version {
             return Ok(PutEffect::Unspecified);
         }
-        let mut values: Values = old.values.clone().into_iter().chain(new).collect();
+
+        let mut values = old.values.clone();
+        values.extend(new);
         values.retain(|_, value| !value.is_empty());
         self.update(&old, version, values);
         Ok(PutEffect::Replaced)

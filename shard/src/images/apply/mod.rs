@@ -1,5 +1,8 @@
-//! Applies committed commands: [`changes`] decides what they change, from nothing but the state and the commands. Then the table
-//! and the indexes get that at once. [`retry`] lets a repeated request take effect once.
+//! Applies committed Raft entries to the replica.
+//!
+//! Applying has two phases. First, [`changes`] computes the effect of each command in memory. It depends only on the
+//! current state and the command, so every replica reaches the same result. Then the whole batch is written to the table
+//! and the indexes, and becomes visible to reads atomically. [`retry`] ensures that a retried request takes effect once.
 
 mod changes;
 pub mod command;
@@ -26,19 +29,25 @@ use super::{DocId, digest_history};
 use crate::format::{message_with_checksum, with_checksum};
 use crate::group::state_machine::{CommittedEntry, StateError};
 
-/// Applies entries, and stores `raft` with them. Returns their encoded outcomes.
+/// Applies `entries` as one batch, and stores the Raft state `raft` in the same write.
+///
+/// Returns the encoded outcome of each entry. Entries without a command have an empty outcome.
 pub(super) fn apply(data: &ReplicaData, entries: &[CommittedEntry], raft: &Bytes) -> Result<Vec<Bytes>, StateError> {
     let Some(applied) = entries.last().map(|entry| entry.index) else {
         return Ok(Vec::new());
     };
     let _apply_lock = data.apply_lock.lock();
+
     let mut changes = PendingChanges::new(data);
-    let (mut outcomes, mut digests) = (Vec::with_capacity(entries.len()), Vec::new());
+    let mut outcomes = Vec::with_capacity(entries.len());
+    let mut digests = Vec::new();
     for entry in entries {
-        outcomes.push(match &entry.command {
+        let outcome = match &entry.command {
             Some(command) => changes.add_command(entry.index, command)?,
             None => Bytes::new(),
-        });
+        };
+        outcomes.push(outcome);
+
         if digest_history::is_digest_index(entry.index) {
             let digest = digest::to_bytes(data.collections.digest(&changes.collections));
             digests.push(DigestMark {
@@ -47,32 +56,43 @@ pub(super) fn apply(data: &ReplicaData, entries: &[CommittedEntry], raft: &Bytes
             });
         }
     }
+
+    commit(data, changes, applied, raft)?;
+    data.digest_history.lock().add(digests);
+    Ok(outcomes)
+}
+
+/// Writes the changes of all entries up to log index `applied`, and makes them visible. The caller holds the apply lock.
+fn commit(data: &ReplicaData, changes: PendingChanges<'_>, applied: u64, raft: &Bytes) -> Result<(), StateError> {
     let PendingChanges {
         staged,
         collections,
         index_changes,
+        subscriptions,
         slots,
         forgotten,
         removed_bytes,
         ..
     } = changes;
+
     let mut batch = staged.batch;
     for (uid, collection) in &collections {
         batch.insert(keys::collection(*uid), message_with_checksum(collection));
     }
     for (uid, changes) in &index_changes {
         let changed = changed_documents(changes);
-        if let (count @ 1.., Some(indexes)) = (
-            changed.updated.len() + changed.removed.len(),
-            data.collections.live(*uid),
-        ) {
+        let changed_count = changed.updated.len() + changed.removed.len();
+        if changed_count > 0
+            && let Some(indexes) = data.collections.live(*uid)
+        {
             batch.insert(keys::changed_documents(*uid, applied), message_with_checksum(&changed));
-            indexes.changed.fetch_add(count as u64, Ordering::Relaxed);
+            indexes.changed.fetch_add(changed_count as u64, Ordering::Relaxed);
         }
     }
     batch.insert(keys::RAFT, with_checksum(raft));
     batch.insert(keys::APPLIED, with_checksum(&applied.to_be_bytes()));
-    data.recent_events.lock().note(applied, changes.subscriptions);
+
+    data.recent_events.lock().note(applied, subscriptions);
     data.publish(NextMoment {
         applied,
         slots,
@@ -82,28 +102,41 @@ pub(super) fn apply(data: &ReplicaData, entries: &[CommittedEntry], raft: &Bytes
         index_changes,
     })?;
     data.forgotten.store(forgotten, Ordering::Relaxed);
-    data.digest_history.lock().add(digests);
-    Ok(outcomes)
+    Ok(())
 }
 
+/// Lists the documents that `changes` update or remove. A restart uses these lists to bring the attribute index of a
+/// checkpoint up to date.
 fn changed_documents(changes: &[IndexChange]) -> ChangedDocuments {
-    let (mut updated, mut removed) = (BTreeSet::new(), BTreeSet::new());
+    let mut updated = BTreeSet::new();
+    let mut removed = BTreeSet::new();
     for change in changes {
         match change {
-            IndexChange::Update { doc, .. } => _ = updated.insert(*doc),
-            IndexChange::Remove(doc) => _ = removed.insert(*doc),
+            IndexChange::Update { doc, .. } => {
+                updated.insert(*doc);
+            }
+            IndexChange::Remove(doc) => {
+                removed.insert(*doc);
+            }
             _ => {}
         }
     }
-    let steps = |docs: BTreeSet<DocId>| {
-        docs.into_iter()
-            .scan(0, |last, doc| Some(doc - std::mem::replace(last, doc)))
-            .collect()
-    };
+
     ChangedDocuments {
-        updated: steps(updated),
-        removed: steps(removed),
+        updated: delta_encode(updated),
+        removed: delta_encode(removed),
     }
+}
+
+/// Encodes each document id as its difference from the previous one, which keeps the varints short.
+fn delta_encode(docs: BTreeSet<DocId>) -> Vec<u64> {
+    let mut deltas = Vec::with_capacity(docs.len());
+    let mut previous = 0;
+    for doc in docs {
+        deltas.push(doc - previous);
+        previous = doc;
+    }
+    deltas
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
-//! Applies puts. What an image becomes, [`successor`] decides, or for a change of attributes [`updated`].
+//! Applies upserts and attribute updates.
+//!
+//! The new state of an image is computed by [`successor`] for an upsert, and by [`updated`] for an attribute update.
 
 use bytes::Bytes;
-use omma_common::ids::FieldId;
+use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::built_in::{ATTRIBUTES, FILE};
 use omma_common::schema::image::timestamp;
 use omma_common::schema::succession::{dropped, successor};
@@ -10,12 +12,12 @@ use omma_common::schema::{stored, values};
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
     AttributeLimits, EventPlace, ImageOutcome, ImageRefusal, PutRecord, PutRecords, RecordProblem, RecordRemark,
-    StoredEvent, StoredField, StoredRecord, StoredSchema, SubscriptionMatch,
+    StoredEvent, StoredField, StoredRecord, StoredSchema,
 };
 use omma_proto::v1::{AttributeUpdate, FieldKind, PutEffect};
 
 use super::changes::PendingChanges;
-use super::command::{RECORDS_PER_COMMAND, refused};
+use super::command::{RECORDS_PER_COMMAND, rejected};
 use super::writer::Writer;
 use crate::group::state_machine::StateError;
 use crate::images::store::etag;
@@ -23,6 +25,7 @@ use crate::images::store::keys::{self, Version};
 use crate::images::{Document, Expiry, schema_of};
 
 impl PendingChanges<'_> {
+    /// Applies a batch of writes. A rejection applies to the whole batch; other preconditions are checked for each image.
     pub(super) fn put(&mut self, uid: u64, index: u64, put: PutRecords) -> Result<ImageOutcome, StateError> {
         let PutRecords {
             schema,
@@ -30,118 +33,120 @@ impl PendingChanges<'_> {
             put_micros,
             expiry_attribute,
             last_subscription_id,
-            group_id: origin,
+            group_id,
             limits,
             ..
         } = put;
         let schema = schema.unwrap_or_default();
         if schema.last_id == 0 || is_malformed(&schema, &records) {
-            return Ok(refused(ImageRefusal::Invalid));
+            return Ok(rejected(ImageRefusal::Invalid));
         }
         if !records.iter().all(|record| self.slots.is_writable(slot_of(&record.id))) {
-            return Ok(refused(ImageRefusal::SlotsMoved));
+            return Ok(rejected(ImageRefusal::SlotsMoved));
         }
-        if let Err(why) = self.set_current_schema(uid, &schema) {
-            return Ok(refused(why));
+        if let Err(reason) = self.set_current_schema(uid, &schema) {
+            return Ok(rejected(reason));
         }
+
         let mut writer = self.writer(uid);
-        if let Some(compared) = last_subscription_id {
-            if compared < writer.collection.last_subscription_id {
-                return Ok(refused(ImageRefusal::StaleSchema));
+        if let Some(last_subscription_id) = last_subscription_id {
+            // The images were not matched against a subscription that an earlier write already knew.
+            if last_subscription_id < writer.collection.last_subscription_id {
+                return Ok(rejected(ImageRefusal::StaleSchema));
             }
-            writer.collection.last_subscription_id = compared;
+            writer.collection.last_subscription_id = last_subscription_id;
         }
         for record in &records {
             if !writer.has_expected_versions(record)? {
-                return Ok(refused(ImageRefusal::Raced));
+                return Ok(rejected(ImageRefusal::Raced));
             }
         }
+
         let mut outcome = ImageOutcome::default();
         let expiry = Expiry {
             attribute: expiry_attribute,
             until: timestamp(put_micros),
         };
         for (position, record) in records.into_iter().enumerate() {
-            // Times a microsecond apart keep the images of a request in order.
-            let (key, put_micros) = (
-                keys::version(index, position),
-                put_micros.saturating_add(position as i64),
-            );
+            let version = keys::version(index, position);
+            // Timestamps one microsecond apart preserve the order of the images in a request.
+            let put_micros = put_micros.saturating_add(position as i64);
             let (effect, remark) = match &record.update {
-                Some(update) => writer.update_attributes(key, &record, update, limits.unwrap_or_default(), &expiry)?,
-                None => writer.put(key, &record, put_micros, &expiry)?,
-            };
-            if matches!(effect, PutEffect::Created | PutEffect::Replaced) {
-                for SubscriptionMatch {
-                    subscription_id,
-                    score,
-                    r#box,
-                } in record.matches
-                {
-                    let (place, image_id) = (
-                        Some(EventPlace {
-                            subscription_id,
-                            origin,
-                            key,
-                        }),
-                        record.id.clone(),
-                    );
-                    writer.add_event(&StoredEvent {
-                        place,
-                        image_id,
-                        score,
-                        r#box,
-                        put_micros,
-                        forgotten_key: 0,
-                    });
+                Some(update) => {
+                    writer.update_attributes(version, &record, update, limits.unwrap_or_default(), &expiry)?
                 }
+                None => writer.put(version, &record, put_micros, &expiry)?,
+            };
+
+            if matches!(effect, PutEffect::Created | PutEffect::Replaced) {
+                writer.add_match_events(&record, group_id, version, put_micros);
             }
             outcome.effects.push(effect as i32);
-            outcome
-                .remarks
-                .extend((remark != RecordRemark::default()).then_some((record.id, remark)));
+            if remark != RecordRemark::default() {
+                outcome.remarks.insert(record.id, remark);
+            }
         }
         Ok(outcome)
     }
 }
 
-/// What a record has done. The effect is `UNSPECIFIED` if it was not written.
+/// The result of writing one record. The effect is `Unspecified` if the record was not written.
 type Written = (PutEffect, RecordRemark);
 
 fn not_written(problem: RecordProblem) -> Written {
-    (
-        PutEffect::Unspecified,
-        RecordRemark {
-            problem: problem.into(),
-            ..RecordRemark::default()
-        },
-    )
+    let remark = RecordRemark {
+        problem: problem.into(),
+        ..RecordRemark::default()
+    };
+    (PutEffect::Unspecified, remark)
 }
 
+/// Whether the etag precondition of `write` holds, if it has one. An image that does not exist has the empty etag.
 fn has_expected_etag(schema: &StoredSchema, live: Option<&Document>, write: &PutRecord) -> bool {
-    let etag = || {
-        live.map(|old| etag::compute(schema, &old.record.content_digest, &old.values))
-            .unwrap_or_default()
+    let Some(expected) = &write.expected_etag else {
+        return true;
     };
-    write.expected_etag.as_ref().is_none_or(|expected| *expected == etag())
+    match live {
+        Some(image) => *expected == etag::compute(schema, &image.record.content_digest, &image.values),
+        None => expected.is_empty(),
+    }
 }
 
 impl Writer<'_, '_> {
+    /// Stores an event for each subscription that `record` matched. `origin` is the id of the group that wrote it.
+    fn add_match_events(&mut self, record: &PutRecord, origin: GroupId, version: Version, put_micros: i64) {
+        for matched in &record.matches {
+            let place = EventPlace {
+                subscription_id: matched.subscription_id,
+                origin,
+                key: version,
+            };
+            self.add_event(&StoredEvent {
+                place: Some(place),
+                image_id: record.id.clone(),
+                score: matched.score,
+                r#box: matched.r#box,
+                put_micros,
+                forgotten_key: 0,
+            });
+        }
+    }
+
+    /// Whether the values that the leader read to prepare `record` are still current. A missing value has version 0.
     fn has_expected_versions(&self, record: &PutRecord) -> Result<bool, StateError> {
         if record.expected_versions.is_empty() {
             return Ok(true);
         }
-        let stored = self
-            .images()
-            .find(&record.id, record.expected_versions.keys().copied())?
-            .unwrap_or_default();
+
+        let fields = record.expected_versions.keys().copied();
+        let stored = self.images().find(&record.id, fields)?.unwrap_or_default();
         Ok(record
             .expected_versions
             .iter()
             .all(|(field, version)| stored.versions.get(field).unwrap_or(&0) == version))
     }
 
-    /// Changes the attributes of an image. Only an etag makes it read embeddings.
+    /// Updates the attributes of an existing image. Embeddings are read only if an etag has to be checked.
     fn update_attributes(
         &mut self,
         version: Version,
@@ -150,23 +155,30 @@ impl Writer<'_, '_> {
         limits: AttributeLimits,
         expiry: &Expiry,
     ) -> Result<Written, StateError> {
-        let (images, schema) = (self.images(), schema_of(self.collection));
+        let images = self.images();
+        let schema = schema_of(self.collection);
         let Some(doc) = images.doc_of(&write.id)? else {
             return Ok(Written::default());
         };
+
         let record = images.known_record(doc)?;
-        let digest = write.expected_etag.as_ref().map(|_| record.content_digest.clone());
-        let tagged = schema
-            .fields
-            .iter()
-            .filter(|(_, field)| digest.as_ref().is_some_and(|own| stored::is_sent(field, own)));
-        let old = images.with_values(doc, record, stored::filterable(schema).chain(tagged.map(|(id, _)| *id)))?;
+        let mut needed_fields: Vec<FieldId> = stored::filterable(schema).collect();
+        if write.expected_etag.is_some() {
+            let etag_fields = schema
+                .fields
+                .iter()
+                .filter(|(_, field)| stored::is_sent(field, &record.content_digest));
+            needed_fields.extend(etag_fields.map(|(id, _)| *id));
+        }
+        let old = images.with_values(doc, record, needed_fields)?;
+
         if expiry.includes(&old.values) || !has_expected_etag(schema, Some(&old), write) {
             return Ok(Written::default());
         }
         if write.fails_condition {
             return Ok(not_written(RecordProblem::ConditionNotMet));
         }
+
         Ok(match updated(old.as_predecessor(), update, limits) {
             Ok(new) if new == old.values => (PutEffect::Unchanged, RecordRemark::default()),
             Ok(new) => {
@@ -177,7 +189,7 @@ impl Writer<'_, '_> {
         })
     }
 
-    /// Writes the values of a record.
+    /// Creates, replaces or updates one image. `now` is the time of the write, in microseconds since the Unix epoch.
     pub(super) fn put(
         &mut self,
         version: Version,
@@ -185,8 +197,10 @@ impl Writer<'_, '_> {
         now: i64,
         expiry: &Expiry,
     ) -> Result<Written, StateError> {
-        let (old, schema) = (self.find(&write.id)?, schema_of(self.collection));
-        // It must not matter whether an image that has expired was deleted yet.
+        let old = self.find(&write.id)?;
+        let schema = schema_of(self.collection);
+
+        // Treat an expired image as absent, so that the result does not depend on whether it has been deleted yet.
         let live = old.as_ref().filter(|old| !expiry.includes(&old.values));
         let next = successor(schema, live.map(Document::as_predecessor), write);
         let Some(next) = next.filter(|_| has_expected_etag(schema, live, write)) else {
@@ -195,6 +209,7 @@ impl Writer<'_, '_> {
         if write.keeps_picture && live.is_some_and(|old| !old.record.content_digest.is_empty()) {
             return Ok(not_written(RecordProblem::HasPicture));
         }
+
         let dropped_field_ids = live
             .map(|old| dropped(schema, &old.values, write, &next.values))
             .unwrap_or_default();
@@ -212,39 +227,42 @@ impl Writer<'_, '_> {
                     content_digest: write.content_digest.clone(),
                     create_micros,
                 };
-                old.iter().for_each(|old| self.remove(old));
+                if let Some(old) = &old {
+                    self.remove(old);
+                }
                 self.insert(version, record, next.values);
             }
         }
-        Ok((
-            next.effect,
-            RecordRemark {
-                dropped_field_ids,
-                ..RecordRemark::default()
-            },
-        ))
+
+        let remark = RecordRemark {
+            dropped_field_ids,
+            ..RecordRemark::default()
+        };
+        Ok((next.effect, remark))
     }
 }
 
-/// Whether there are too many records, or a field or a value does not have the form that it must have.
+/// Whether a command has too many records, an inconsistent schema, or a value that does not match its field.
 pub(super) fn is_malformed(schema: &StoredSchema, records: &[PutRecord]) -> bool {
-    let is_sound = |(id, field): (&FieldId, &StoredField)| {
+    let is_valid_field = |(id, field): (&FieldId, &StoredField)| {
         *id <= schema.last_id && field.input_id < *id && stored::has_embeddings(field) == (field.dimension > 0)
     };
-    let fits = |(id, value): (&FieldId, &Bytes)| {
+    let is_valid_value = |(id, value): (&FieldId, &Bytes)| {
         schema
             .fields
             .get(id)
             .is_some_and(|field| value.is_empty() || values::fits(field, value))
     };
-    let has_attributes = |id| {
+    let holds_attributes = |id| {
         schema
             .fields
             .get(id)
             .is_some_and(|field| field.kind() == FieldKind::Attributes)
     };
+    let updates_attributes = records.iter().any(|record| record.update.is_some());
+
     records.len() > RECORDS_PER_COMMAND
-        || (records.iter().any(|record| record.update.is_some()) && ![ATTRIBUTES, FILE].iter().all(has_attributes))
-        || !schema.fields.iter().all(is_sound)
-        || !records.iter().flat_map(|record| &record.values).all(fits)
+        || (updates_attributes && ![ATTRIBUTES, FILE].iter().all(holds_attributes))
+        || !schema.fields.iter().all(is_valid_field)
+        || !records.iter().flat_map(|record| &record.values).all(is_valid_value)
 }

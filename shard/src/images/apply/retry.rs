@@ -1,7 +1,8 @@
-//! Recognises requests that were executed before. Pure.
+//! Recognizes retries of requests that were already executed. This module does no I/O.
 //!
-//! A retry is usually the same command. After slots have moved, the coordinator may split the request in another way. Then
-//! each image is looked up separately.
+//! A retry is usually an identical command, which its fingerprint identifies. After a slot move, however, the
+//! coordinator may split the request across groups differently. Each image is then looked up separately, by its *part*
+//! (see [`super::command::parts`]).
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::ControlFlow;
@@ -12,21 +13,28 @@ use omma_proto::internal::v1::{ImageOutcome, ImageRefusal, RecordRemark, StoredO
 use omma_proto::v1::DuplicatesOfImage;
 use prost::Message;
 
-use super::command::{RECORDS_PER_COMMAND, decode_outcome, refused};
+use super::command::{RECORDS_PER_COMMAND, decode_outcome, rejected};
 
-/// With so many outcomes, or images in them, a request gets no further images. Some images are in the outcomes of several tries.
+/// Number of stored outcomes at which a request id stops accepting new images.
 const MAX_OUTCOMES: usize = 1024;
+/// Total number of parts in its stored outcomes above which a request id stops accepting new images. It exceeds the size
+/// of a command, because an image can appear in the outcomes of several attempts.
 const MAX_PARTS: usize = 2 * RECORDS_PER_COMMAND;
 
-/// The effect on one image: a put's effect, or whether a delete found it.
+/// The effect of a request on one image: a `PutEffect` for a write; for a delete, 1 if the image existed and 0 otherwise.
 pub(in crate::images) type Effect = i32;
 
-/// Looks up a request among the `stored` outcomes with its id. Returns its outcome if the whole request was executed,
-/// or a refusal if its id belongs to another request. Otherwise returns the known effect on each image; `None`: the
-/// image is new. Without stored outcomes, all are new.
+/// Compares a request with the `stored` outcomes that have the same request id.
 ///
-/// `may_be_new` tells whether an image can be new although others of the request are known. All images can be new if
-/// every outcome is partial or came with slots from other groups: this group may not have got all its part of the request yet.
+/// Returns `Break` with an encoded outcome if nothing is left to execute. This is the original outcome if the request
+/// is an exact retry, or a rejection if the id belongs to a different request.
+///
+/// Otherwise returns `Continue` with the known effect on each image, or `None` for an image that is new. The list is
+/// empty if there are no stored outcomes.
+///
+/// `may_be_new` tells whether the image with a given part can be new although others in the request are known. Any image
+/// can be new if every stored outcome is partial or was imported from another group, because this group may not have
+/// received its whole share of the request yet.
 pub(super) fn look_up(
     stored: &[StoredOutcome],
     fingerprint: &Bytes,
@@ -36,38 +44,44 @@ pub(super) fn look_up(
     if stored.is_empty() {
         return ControlFlow::Continue(Vec::new());
     }
-    if let Some(whole) = stored.iter().find(|outcome| outcome.fingerprint == fingerprint) {
-        return ControlFlow::Break(whole.outcome.clone());
+    if let Some(original) = stored.iter().find(|outcome| outcome.fingerprint == fingerprint) {
+        return ControlFlow::Break(original.outcome.clone());
     }
-    let found = known_effects(stored, parts);
-    // Otherwise a client could go on adding images under one id for ever.
-    let has_room = stored.len() < MAX_OUTCOMES && stored.iter().map(|one| one.parts.len()).sum::<usize>() <= MAX_PARTS;
-    let is_open = has_room && stored.iter().all(|outcome| outcome.position > 0 || outcome.is_partial);
-    let is_explained = |part: &u64, effect: &Option<Effect>| effect.is_some() || is_open || may_be_new(*part);
-    let explained = parts
+
+    // Without these limits, a client could keep adding images under one request id forever.
+    let stored_parts: usize = stored.iter().map(|outcome| outcome.parts.len()).sum();
+    let has_room = stored.len() < MAX_OUTCOMES && stored_parts <= MAX_PARTS;
+    let accepts_new_images = has_room && stored.iter().all(|outcome| outcome.position > 0 || outcome.is_partial);
+
+    let effects = known_effects(stored, parts);
+    let is_same_request = parts
         .iter()
-        .zip(&found)
-        .all(|(part, effect)| is_explained(part, effect));
-    match explained && !parts.is_empty() {
-        true => ControlFlow::Continue(found),
-        false => ControlFlow::Break(refused(ImageRefusal::RequestIdReused).encode_to_vec().into()),
+        .zip(&effects)
+        .all(|(part, effect)| effect.is_some() || accepts_new_images || may_be_new(*part));
+    if is_same_request && !parts.is_empty() {
+        ControlFlow::Continue(effects)
+    } else {
+        ControlFlow::Break(rejected(ImageRefusal::RequestIdReused).encode_to_vec().into())
     }
 }
 
-/// The effect that the `stored` outcomes have for each of the `parts`.
+/// For each of `parts`, the effect that the `stored` outcomes record for it, if any.
 pub(in crate::images) fn known_effects(stored: &[StoredOutcome], parts: &[u64]) -> Vec<Option<Effect>> {
-    let known: Vec<_> = stored.iter().filter_map(effects).collect();
-    let effect = |part: &u64| {
-        known
-            .iter()
-            .find_map(|(parts, effects)| effects.get(parts.iter().position(|p| p == part)?).copied())
+    let attempts: Vec<_> = stored.iter().filter_map(parts_and_effects).collect();
+    let find_effect = |part: &u64| {
+        attempts.iter().find_map(|(known_parts, effects)| {
+            let position = known_parts.iter().position(|known| known == part)?;
+            effects.get(position).copied()
+        })
     };
-    parts.iter().map(effect).collect()
+    parts.iter().map(find_effect).collect()
 }
 
-/// The copies that the `stored` outcomes tell of, and those of the images that are put only `now`.
-pub(in crate::images) fn duplicates(stored: &[StoredOutcome], now: Option<&Command>) -> Vec<DuplicatesOfImage> {
-    let records = if let Some(Command::Put(put)) = now {
+/// Merges the duplicates reported by the `stored` outcomes with those found for the images in the `remaining` command.
+///
+/// The result is sorted by image id. If an image appears in both, the stored report takes precedence.
+pub(in crate::images) fn duplicates(stored: &[StoredOutcome], remaining: Option<&Command>) -> Vec<DuplicatesOfImage> {
+    let records = if let Some(Command::Put(put)) = remaining {
         &put.records[..]
     } else {
         &[]
@@ -80,89 +94,91 @@ pub(in crate::images) fn duplicates(stored: &[StoredOutcome], now: Option<&Comma
             duplicates: record.duplicates.clone(),
             incomplete: record.duplicates_incomplete,
         });
-    let known = stored.iter().flat_map(|one| decode_outcome(&one.outcome).duplicates);
+    let known = stored
+        .iter()
+        .flat_map(|attempt| decode_outcome(&attempt.outcome).duplicates);
 
     let by_id: BTreeMap<_, _> = new.chain(known).map(|found| (found.id.clone(), found)).collect();
     by_id.into_values().collect()
 }
 
-/// The remarks of the `stored` outcomes, by the ids of their images.
+/// The remarks in the `stored` outcomes, by image id.
 pub(in crate::images) fn remarks(stored: &[StoredOutcome]) -> BTreeMap<String, RecordRemark> {
     stored
         .iter()
-        .flat_map(|one| decode_outcome(&one.outcome).remarks)
+        .flat_map(|attempt| decode_outcome(&attempt.outcome).remarks)
         .collect()
 }
 
-/// If the request `is_known`: the images of which the outcome of this command may tell. It must not repeat all earlier ones.
-pub(super) fn ids(command: &Command, is_known: bool) -> Option<HashSet<String>> {
-    let records = if let Command::Put(put) = command {
-        &put.records[..]
-    } else {
-        &[]
-    };
-    is_known.then(|| records.iter().map(|record| record.id.clone()).collect())
+/// The ids of the images that `command` writes. Empty for any command other than a put.
+pub(super) fn written_ids(command: &Command) -> HashSet<String> {
+    match command {
+        Command::Put(put) => put.records.iter().map(|record| record.id.clone()).collect(),
+        _ => HashSet::new(),
+    }
 }
 
-/// The parts of a request, and the effect on each.
-fn effects(stored: &StoredOutcome) -> Option<(&[u64], Vec<Effect>)> {
+/// The parts of a stored outcome and the effect on each, or `None` if the outcome cannot be decoded.
+fn parts_and_effects(stored: &StoredOutcome) -> Option<(&[u64], Vec<Effect>)> {
     let outcome = ImageOutcome::decode(stored.outcome.clone()).ok()?;
-    let existed = outcome.existed.iter().map(|e| Effect::from(*e));
-    Some((
-        stored.parts.as_slice(),
-        outcome.effects.iter().copied().chain(existed).collect(),
-    ))
+    // A put fills only `effects`, and a delete fills only `existed`.
+    let mut effects = outcome.effects;
+    effects.extend(outcome.existed.into_iter().map(Effect::from));
+    Some((stored.parts.as_slice(), effects))
 }
 
-/// The part of a command whose effects are not `known`; `None` if all are.
-pub(super) fn remaining(command: Command, known: &[Option<Effect>]) -> Option<Command> {
+/// Removes the images with a `known` effect from `command`. Returns `None` if no image is left.
+pub(super) fn remaining(mut command: Command, known: &[Option<Effect>]) -> Option<Command> {
     if !known.is_empty() && known.iter().all(Option::is_some) {
         return None;
     }
-    let mut is_new = known.iter().map(Option::is_none);
-    let mut keep = || is_new.next().unwrap_or(true);
-    Some(match command {
-        Command::Put(mut put) => {
-            put.records.retain(|_| keep());
-            Command::Put(put)
+
+    match &mut command {
+        Command::Put(put) => retain_new(&mut put.records, known),
+        Command::Delete(delete) => {
+            retain_new(&mut delete.ids, known);
+            retain_new(&mut delete.versions, known);
         }
-        Command::Delete(mut delete) => {
-            let kept: Vec<bool> = delete.ids.iter().map(|_| keep()).collect();
-            let (mut ids, mut versions) = (kept.iter(), kept.iter());
-            delete.ids.retain(|_| *ids.next().unwrap_or(&true));
-            delete.versions.retain(|_| *versions.next().unwrap_or(&true));
-            Command::Delete(delete)
-        }
-        other => other,
-    })
+        _ => {}
+    }
+    Some(command)
 }
 
-/// Merges the known effects with the outcome of the remaining part.
+/// Keeps the items whose position has no effect in `known`, including any beyond its end.
+fn retain_new<T>(items: &mut Vec<T>, known: &[Option<Effect>]) {
+    let mut effects = known.iter();
+    items.retain(|_| effects.next().is_none_or(Option::is_none));
+}
+
+/// Merges the `known` effects with the `outcome` of the [`remaining`] command, in the order of the original request.
 pub(super) fn merge_outcomes(outcome: ImageOutcome, known: &[Option<Effect>], is_delete: bool) -> ImageOutcome {
     if outcome.refusal() != ImageRefusal::Unspecified || known.iter().all(Option::is_none) {
         return outcome;
     }
-    let mut new = outcome
+
+    let mut new_effects = outcome
         .effects
         .into_iter()
         .chain(outcome.existed.into_iter().map(Effect::from));
-    let all: Vec<Effect> = known
+    let effects: Vec<Effect> = known
         .iter()
-        .map(|k| k.or_else(|| new.next()).unwrap_or_default())
+        .map(|effect| effect.or_else(|| new_effects.next()).unwrap_or_default())
         .collect();
-    match is_delete {
-        true => delete_outcome(all.into_iter().map(|e| e != 0).collect()),
-        false => ImageOutcome {
-            effects: all,
+
+    if is_delete {
+        delete_outcome(effects.into_iter().map(|effect| effect != 0).collect())
+    } else {
+        ImageOutcome {
+            effects,
             remarks: outcome.remarks,
             ..ImageOutcome::default()
-        },
+        }
     }
 }
 
-/// The outcome of a delete.
+/// Builds the outcome of a delete from whether each image existed.
 pub(super) fn delete_outcome(existed: Vec<bool>) -> ImageOutcome {
-    let deleted_count = existed.iter().filter(|e| **e).count() as u32;
+    let deleted_count = existed.iter().filter(|found| **found).count() as u32;
     ImageOutcome {
         deleted_count,
         existed,
@@ -179,96 +195,113 @@ mod tests {
 
     use super::*;
 
-    /// The outcomes of one request. The first is this group's own.
-    fn outcomes(all: &[(u8, &[u64], &[PutEffect])]) -> Vec<StoredOutcome> {
-        let outcome = |(position, (fingerprint, parts, effects)): (u32, &(u8, &[u64], &[PutEffect]))| {
-            let effects = effects.iter().map(|e| *e as i32).collect();
+    /// Builds the stored outcomes of one request from `(fingerprint, parts, effects)`. All but the first are imported.
+    fn outcomes(attempts: &[(u8, &[u64], &[PutEffect])]) -> Vec<StoredOutcome> {
+        let mut stored = Vec::new();
+        for (position, (fingerprint, parts, effects)) in (0..).zip(attempts) {
             let outcome = ImageOutcome {
-                effects,
+                effects: effects.iter().map(|effect| *effect as i32).collect(),
                 ..ImageOutcome::default()
-            }
-            .encode_to_vec()
-            .into();
-            let (fingerprint, parts) = (vec![*fingerprint].into(), parts.to_vec());
-            StoredOutcome {
+            };
+            stored.push(StoredOutcome {
                 position,
-                outcome,
-                fingerprint,
-                parts,
+                outcome: outcome.encode_to_vec().into(),
+                fingerprint: vec![*fingerprint].into(),
+                parts: parts.to_vec(),
                 ..StoredOutcome::default()
-            }
-        };
-        (0..).zip(all).map(outcome).collect()
+            });
+        }
+        stored
     }
 
     type Found = ControlFlow<Bytes, Vec<Option<Effect>>>;
 
-    fn look(stored: &[StoredOutcome], fingerprint: u8, parts: &[u64]) -> Found {
+    /// Looks up a request, treating the parts from 100 on as belonging to slots that moved here.
+    fn look_up_request(stored: &[StoredOutcome], fingerprint: u8, parts: &[u64]) -> Found {
         look_up(stored, &vec![fingerprint].into(), parts, |part| part >= 100)
     }
 
     fn id_reused() -> Found {
-        Break(refused(ImageRefusal::RequestIdReused).encode_to_vec().into())
+        Break(rejected(ImageRefusal::RequestIdReused).encode_to_vec().into())
     }
 
-    fn is_known(found: Found) -> bool {
+    fn is_exact_retry(found: Found) -> bool {
         found.is_break() && found != id_reused()
     }
 
     #[test]
     fn parts_are_known_whichever_group_executed_them() {
         use PutEffect::{Created, Replaced};
-        // One request to two groups, whose slots are now in one.
+        // One request was split across two groups, whose slots have since been merged into one.
         let both = outcomes(&[(1, &[5, 6], &[Created, Replaced]), (2, &[101], &[Replaced])]);
-        assert_eq!(look(&outcomes(&[]), 1, &[5]), Continue(vec![]));
-        assert!(is_known(look(&both, 2, &[101])));
-        let effects = |all: &[PutEffect]| Found::Continue(all.iter().map(|e| Some(*e as i32)).collect());
-        assert_eq!(look(&both, 3, &[6]), effects(&[Replaced]));
-        assert_eq!(look(&both, 3, &[101, 5, 6]), effects(&[Replaced, Created, Replaced]));
+        assert_eq!(look_up_request(&outcomes(&[]), 1, &[5]), Continue(vec![]));
+        assert!(is_exact_retry(look_up_request(&both, 2, &[101])));
+        let effects = |all: &[PutEffect]| Found::Continue(all.iter().map(|effect| Some(*effect as i32)).collect());
+        assert_eq!(look_up_request(&both, 3, &[6]), effects(&[Replaced]));
         assert_eq!(
-            look(&both, 3, &[5, 102]),
-            Continue(vec![Some(Created as i32), None]),
-            "102 came later"
+            look_up_request(&both, 3, &[101, 5, 6]),
+            effects(&[Replaced, Created, Replaced])
         );
-        assert_eq!(look(&both, 3, &[5, 7]), id_reused(), "7 was always here");
-        assert_eq!(look(&both, 3, &[7]), id_reused());
+        assert_eq!(
+            look_up_request(&both, 3, &[5, 102]),
+            Continue(vec![Some(Created as i32), None]),
+            "the slot of 102 moved here, so the image may be new"
+        );
+        assert_eq!(
+            look_up_request(&both, 3, &[5, 7]),
+            id_reused(),
+            "the slot of 7 never moved"
+        );
+        assert_eq!(look_up_request(&both, 3, &[7]), id_reused());
     }
 
     #[test]
-    fn a_partial_request_does_not_grow_for_ever() {
+    fn a_partial_request_does_not_grow_forever() {
         let partial = |parts: Vec<u64>| StoredOutcome {
             is_partial: true,
             parts,
             ..StoredOutcome::default()
         };
-        assert_eq!(look(&[partial(vec![5])], 2, &[7]), Continue(vec![None]));
-        assert_eq!(look(&vec![partial(vec![5]); MAX_OUTCOMES], 2, &[7]), id_reused());
-        assert_eq!(look(&[partial(vec![5; MAX_PARTS + 1])], 2, &[7]), id_reused());
+        assert_eq!(look_up_request(&[partial(vec![5])], 2, &[7]), Continue(vec![None]));
+        assert_eq!(
+            look_up_request(&vec![partial(vec![5]); MAX_OUTCOMES], 2, &[7]),
+            id_reused()
+        );
+        assert_eq!(
+            look_up_request(&[partial(vec![5; MAX_PARTS + 1])], 2, &[7]),
+            id_reused()
+        );
     }
 
     #[test]
     fn imported_outcomes_do_not_block_this_groups_own_part() {
         use PutEffect::{Created, Replaced};
-        // Image 5 came here with its slot, before the part with image 7 was written.
-        let came = outcomes(&[(1, &[5], &[Created])]).remove(0);
+        // Image 5 was imported with its slot before the part with image 7 was written.
+        let original = outcomes(&[(1, &[5], &[Created])]).remove(0);
         let mut imported = vec![StoredOutcome {
             position: 1,
-            ..came.clone()
+            ..original.clone()
         }];
-        assert_eq!(look(&imported, 2, &[7]), Continue(vec![None]));
-        assert_eq!(look(&imported, 2, &[5, 7]), Continue(vec![Some(Created as i32), None]));
+        assert_eq!(look_up_request(&imported, 2, &[7]), Continue(vec![None]));
+        assert_eq!(
+            look_up_request(&imported, 2, &[5, 7]),
+            Continue(vec![Some(Created as i32), None])
+        );
         imported.push(StoredOutcome {
             fingerprint: vec![2].into(),
             parts: vec![7],
-            ..came
+            ..original
         });
-        assert!(is_known(look(&imported, 2, &[7])));
+        assert!(is_exact_retry(look_up_request(&imported, 2, &[7])));
         assert_eq!(
-            look(&imported, 3, &[9]),
+            look_up_request(&imported, 3, &[9]),
             id_reused(),
             "this group has executed its part"
         );
-        assert_eq!(look(&outcomes(&[(1, &[5], &[Replaced])]), 2, &[7]), id_reused());
+        assert_eq!(
+            look_up_request(&outcomes(&[(1, &[5], &[Replaced])]), 2, &[7]),
+            id_reused()
+        );
     }
 
     #[test]
@@ -286,10 +319,10 @@ mod tests {
         assert!(remaining(delete, &[Some(1); 3]).is_none());
         let whole = merge_outcomes(delete_outcome(vec![false, true]), &known, true);
         assert_eq!((whole.deleted_count, whole.existed), (2, vec![false, true, true]));
-        let refused = ImageOutcome {
+        let rejection = ImageOutcome {
             refusal: ImageRefusal::SlotsMoved.into(),
             ..ImageOutcome::default()
         };
-        assert_eq!(merge_outcomes(refused.clone(), &known, true), refused);
+        assert_eq!(merge_outcomes(rejection.clone(), &known, true), rejection);
     }
 }

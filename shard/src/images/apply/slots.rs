@@ -12,12 +12,12 @@ use super::put::is_malformed;
 use crate::format::message_with_checksum;
 use crate::group::state_machine::StateError;
 use crate::images::Expiry;
-use crate::images::apply::command::refused;
+use crate::images::apply::command::rejected;
 use crate::images::store::slots::Slots;
 use crate::images::store::{keys, outcomes};
 
 impl PendingChanges<'_> {
-    /// Changes the slots, unless `change` refuses.
+    /// Runs `change` on a copy of the slot states. Stores the copy if `change` returns `Some`, and discards it otherwise.
     fn change_slots<T>(&mut self, change: impl FnOnce(&mut Slots) -> Option<T>) -> Option<T> {
         let mut slots = (*self.slots).clone();
         let changed = change(&mut slots)?;
@@ -28,14 +28,15 @@ impl PendingChanges<'_> {
         Some(changed)
     }
 
+    /// Advances a slot move by one step, or rejects the step if it is out of order.
     pub(super) fn step_slots(&mut self, index: u64, step: &StepSlots) -> ImageOutcome {
         match self.change_slots(|slots| slots.step(index, step)) {
             Some(()) => ImageOutcome::default(),
-            None => refused(ImageRefusal::OutOfStep),
+            None => rejected(ImageRefusal::OutOfStep),
         }
     }
 
-    /// Imports a batch of changes, if it is the next one.
+    /// Imports a batch of changes from the source group of a slot move. Rejects the batch if it is out of order.
     pub(super) fn import(&mut self, uid: u64, index: u64, import: ImportRecords) -> Result<ImageOutcome, StateError> {
         let ImportRecords {
             move_id,
@@ -48,12 +49,16 @@ impl PendingChanges<'_> {
             outcomes,
         } = import;
         let schema = schema.unwrap_or_default();
-        let (Some(from), Some(to), false) = (from, to, is_malformed(&schema, &records)) else {
-            return Ok(refused(ImageRefusal::Invalid));
+        let (Some(from), Some(to)) = (from, to) else {
+            return Ok(rejected(ImageRefusal::Invalid));
         };
+        if is_malformed(&schema, &records) {
+            return Ok(rejected(ImageRefusal::Invalid));
+        }
         let Some(arriving) = self.change_slots(|slots| slots.import(move_id, from, to, records.len())) else {
-            return Ok(refused(ImageRefusal::OutOfStep));
+            return Ok(rejected(ImageRefusal::OutOfStep));
         };
+
         for dropped in dropped_uids {
             if self.is_dropped(dropped) != Some(true) {
                 self.drop_collection(dropped);
@@ -62,33 +67,41 @@ impl PendingChanges<'_> {
         for id in removed_ids.into_iter().filter(|id| arriving.contains(slot_of(id))) {
             self.delete_id(uid, &id)?;
         }
+
         if !records.is_empty() && self.set_schema(uid, &schema).is_ok() {
-            let ours = |id: &str| arriving.contains(slot_of(id));
-            for (position, record) in records.into_iter().enumerate().filter(|(_, record)| ours(&record.id)) {
-                // A copy keeps nothing of an earlier one, which may have been deleted meanwhile.
+            for (position, record) in records.into_iter().enumerate() {
+                if !arriving.contains(slot_of(&record.id)) {
+                    continue;
+                }
+                // The image must inherit nothing from an earlier import of its id: the source may have deleted that one since.
                 self.delete_id(uid, &record.id)?;
                 self.writer(uid)
                     .put(keys::version(index, position), &record, 0, &Expiry::default())?;
             }
         }
-        for (position, outcome) in (1..).zip(outcomes) {
-            let known = self.outcomes_of(outcomes::scope_of(&outcome), &outcome.request_id)?;
-            if known.iter().all(|known| known.fingerprint != outcome.fingerprint) {
-                outcomes::add(
-                    &mut self.staged.batch,
-                    known,
-                    StoredOutcome {
-                        index,
-                        position,
-                        ..outcome
-                    },
-                );
-            }
-        }
+
+        self.import_outcomes(index, outcomes)?;
         Ok(ImageOutcome::default())
     }
 
-    /// Removes images of released slots.
+    /// Stores request outcomes from the source group, so that retries are still recognized after the move.
+    fn import_outcomes(&mut self, index: u64, imported: Vec<StoredOutcome>) -> Result<(), StateError> {
+        // Position 0 is reserved for requests that this group executed itself.
+        for (position, outcome) in (1..).zip(imported) {
+            let known = self.outcomes_of(outcomes::scope_of(&outcome), &outcome.request_id)?;
+            if known.iter().all(|known| known.fingerprint != outcome.fingerprint) {
+                let outcome = StoredOutcome {
+                    index,
+                    position,
+                    ..outcome
+                };
+                outcomes::add(&mut self.staged.batch, known, outcome);
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes images whose slots have moved to another group. Ids in other slots are ignored.
     pub(super) fn purge(&mut self, uid: u64, purge: PurgeRecords) -> Result<ImageOutcome, StateError> {
         let mut deleted_count = 0;
         for id in purge.ids {

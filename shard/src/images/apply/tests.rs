@@ -1,3 +1,5 @@
+//! Tests the effects of commands on pending changes, without writing them to the store.
+
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -18,7 +20,7 @@ use crate::images::tests::support::{FIRST, embedded, embedding_value, one_vector
 use crate::images::{Document, ImagesConfig};
 use crate::store::Store;
 
-/// An empty state: everything is in the pending changes.
+/// Opens an empty replica in a temporary directory.
 fn empty() -> (tempfile::TempDir, Arc<ReplicaData>) {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), 1 << 20).unwrap();
@@ -28,6 +30,7 @@ fn empty() -> (tempfile::TempDir, Arc<ReplicaData>) {
     (dir, data)
 }
 
+/// Encodes a command that gives each of `ids` the embedding `[x, 0]`.
 fn put(request_id: &str, ids: &[&str], x: f32) -> Bytes {
     encode(
         request_id,
@@ -36,8 +39,8 @@ fn put(request_id: &str, ids: &[&str], x: f32) -> Bytes {
     )
 }
 
-/// Puts the image `a`, always with the same picture.
-fn put_picture(mode: PutMode, x: f32, thumbnail: &'static str) -> Bytes {
+/// Encodes a write of the image `a`, always with the same content digest.
+fn put_image(mode: PutMode, x: f32, thumbnail: &'static str) -> Bytes {
     let record = PutRecord {
         content_digest: vec![7].into(),
         mode: mode.into(),
@@ -69,6 +72,7 @@ fn delete(ids: &[&str]) -> Bytes {
     .into()
 }
 
+/// Executes an encoded command at log `index`, and decodes its outcome.
 fn run(changes: &mut PendingChanges<'_>, index: u64, command: &Bytes) -> ImageOutcome {
     ImageOutcome::decode(changes.add_command(index, command).unwrap()).unwrap()
 }
@@ -76,44 +80,50 @@ fn run(changes: &mut PendingChanges<'_>, index: u64, command: &Bytes) -> ImageOu
 #[test]
 fn puts_are_created_replaced_or_unchanged() {
     let (_dir, data) = empty();
-    let mut p = PendingChanges::new(&data);
-    let effects = |o: ImageOutcome| o.effects().collect::<Vec<_>>();
+    let mut changes = PendingChanges::new(&data);
+    let effects = |outcome: ImageOutcome| outcome.effects().collect::<Vec<_>>();
     assert_eq!(
-        effects(run(&mut p, 1, &put("", &["a", "b"], 1.0))),
+        effects(run(&mut changes, 1, &put("", &["a", "b"], 1.0))),
         [PutEffect::Created; 2]
     );
-    assert_eq!(effects(run(&mut p, 2, &put("", &["a"], 1.0))), [PutEffect::Unchanged]);
-    assert_eq!(effects(run(&mut p, 3, &put("", &["a"], -1.0))), [PutEffect::Replaced]);
-    assert_eq!(run(&mut p, 4, &delete(&["a", "x"])).deleted_count, 1);
-    assert_eq!(p.collections[&1].image_count, 1);
+    assert_eq!(
+        effects(run(&mut changes, 2, &put("", &["a"], 1.0))),
+        [PutEffect::Unchanged]
+    );
+    assert_eq!(
+        effects(run(&mut changes, 3, &put("", &["a"], -1.0))),
+        [PutEffect::Replaced]
+    );
+    assert_eq!(run(&mut changes, 4, &delete(&["a", "x"])).deleted_count, 1);
+    assert_eq!(changes.collections[&1].image_count, 1);
 }
 
 #[test]
-fn a_picture_replaces_itself_only_when_it_was_encoded_again() {
+fn the_same_content_replaces_an_image_only_when_reencoding() {
     let (_dir, data) = empty();
-    let mut p = PendingChanges::new(&data);
-    let mut effect = |index, x, mode| run(&mut p, index, &put_picture(mode, x, "")).effects().next();
+    let mut changes = PendingChanges::new(&data);
+    let mut effect = |index, x, mode| run(&mut changes, index, &put_image(mode, x, "")).effects().next();
     assert_eq!(effect(1, 1.0, PutMode::Unspecified), Some(PutEffect::Created));
-    let of_another_machine = effect(2, -1.0, PutMode::Unspecified);
+    let from_another_machine = effect(2, -1.0, PutMode::Unspecified);
     assert_eq!(
-        of_another_machine,
+        from_another_machine,
         Some(PutEffect::Unchanged),
-        "it may compute another embedding"
+        "another machine may compute a different embedding for the same content"
     );
     assert_eq!(effect(3, -1.0, PutMode::Reencode), Some(PutEffect::Replaced));
     assert_eq!(effect(4, -1.0, PutMode::Reencode), Some(PutEffect::Unchanged));
-    let Document { doc, values, .. } = stored(&mut p, "a");
+    let Document { doc, values, .. } = stored(&mut changes, "a");
     assert_eq!(
         (keys::index_of(doc), &values[&FIRST]),
         (3, &embedding_value(&[-1.0, 0.0]))
     );
-    assert_eq!(p.collections[&1].image_count, 1);
+    assert_eq!(changes.collections[&1].image_count, 1);
 }
 
 #[test]
-fn a_new_thumbnail_replaces_another_or_none() {
+fn reencoding_adds_or_replaces_the_thumbnail() {
     let (_dir, data) = empty();
-    let mut p = PendingChanges::new(&data);
+    let mut changes = PendingChanges::new(&data);
     // An image that only gains a computed value counts as unchanged.
     let puts = [
         ("", PutEffect::Created),
@@ -123,13 +133,13 @@ fn a_new_thumbnail_replaces_another_or_none() {
     ];
     for (index, (thumbnail, effect)) in (1..).zip(puts) {
         assert_eq!(
-            run(&mut p, index, &put_picture(PutMode::Reencode, 1.0, thumbnail))
+            run(&mut changes, index, &put_image(PutMode::Reencode, 1.0, thumbnail))
                 .effects()
                 .next(),
             Some(effect)
         );
         assert_eq!(
-            stored(&mut p, "a").values.remove(&THUMBNAIL).unwrap_or_default(),
+            stored(&mut changes, "a").values.remove(&THUMBNAIL).unwrap_or_default(),
             thumbnail
         );
     }
@@ -138,12 +148,13 @@ fn a_new_thumbnail_replaces_another_or_none() {
 #[test]
 fn an_update_of_attributes_touches_no_vector_index() {
     let (_dir, data) = empty();
-    let mut p = PendingChanges::new(&data);
-    run(&mut p, 1, &put_picture(PutMode::Unspecified, 1.0, "thumbnail"));
-    run(&mut p, 2, &put("", &["b"], 1.0));
+    let mut changes = PendingChanges::new(&data);
+    run(&mut changes, 1, &put_image(PutMode::Unspecified, 1.0, "thumbnail"));
+    run(&mut changes, 2, &put("", &["b"], 1.0));
     for (index, id) in [(3, "a"), (4, "b")] {
-        let (before, keys) = (stored(&mut p, id), p.staged.batch.len());
-        p.index_changes.clear();
+        let before = stored(&mut changes, id);
+        let staged_keys = changes.staged.batch.len();
+        changes.index_changes.clear();
         let update = Some(AttributeUpdate {
             set: [("price".into(), integer(5))].into(),
             ..Default::default()
@@ -164,10 +175,12 @@ fn an_update_of_attributes_touches_no_vector_index() {
             limits,
             ..Default::default()
         };
-        run(&mut p, index, &encode("", 1, Command::Put(put)));
-        assert!(matches!(p.index_changes[&1][..], [IndexChange::Update { .. }]));
-        assert_eq!(p.staged.batch.len(), keys + 1);
-        let mut after = stored(&mut p, id);
+
+        run(&mut changes, index, &encode("", 1, Command::Put(put)));
+
+        assert!(matches!(changes.index_changes[&1][..], [IndexChange::Update { .. }]));
+        assert_eq!(changes.staged.batch.len(), staged_keys + 1);
+        let mut after = stored(&mut changes, id);
         assert!(after.values.remove(&ATTRIBUTES).is_some() && after.versions.remove(&ATTRIBUTES).is_some());
         assert_eq!(after, before);
     }
@@ -176,53 +189,65 @@ fn an_update_of_attributes_touches_no_vector_index() {
 #[test]
 fn a_retry_has_no_second_effect() {
     let (_dir, data) = empty();
-    let mut p = PendingChanges::new(&data);
-    let first = run(&mut p, 1, &put("r", &["a"], 1.0));
-    run(&mut p, 2, &delete(&["a"]));
-    assert_eq!(run(&mut p, 3, &put("r", &["a"], 1.0)), first);
-    assert_eq!(p.collections[&1].image_count, 0);
+    let mut changes = PendingChanges::new(&data);
+    let first = run(&mut changes, 1, &put("r", &["a"], 1.0));
+    run(&mut changes, 2, &delete(&["a"]));
+    assert_eq!(run(&mut changes, 3, &put("r", &["a"], 1.0)), first);
+    assert_eq!(changes.collections[&1].image_count, 0);
 }
 
 #[test]
-fn a_request_id_stands_for_one_request() {
+fn a_request_id_cannot_be_reused_for_a_different_request() {
     let (_dir, data) = empty();
-    let mut p = PendingChanges::new(&data);
-    run(&mut p, 1, &put("r", &["a"], 1.0));
+    let mut changes = PendingChanges::new(&data);
+    run(&mut changes, 1, &put("r", &["a"], 1.0));
     let delete = Command::Delete(DeleteRecords {
         ids: vec!["a".into()],
         ..Default::default()
     });
     let others = [put("r", &["b"], 1.0), put("r", &["a"], -1.0), encode("r", 1, delete)];
     for (other, index) in others.iter().zip(2..) {
-        assert_eq!(run(&mut p, index, other).refusal(), ImageRefusal::RequestIdReused);
+        assert_eq!(run(&mut changes, index, other).refusal(), ImageRefusal::RequestIdReused);
     }
-    assert_eq!(p.collections[&1].image_count, 1);
+    assert_eq!(changes.collections[&1].image_count, 1);
 }
 
 #[test]
-fn applying_again_changes_nothing() {
+fn replaying_the_log_is_idempotent() {
     let (_dir, data) = empty();
-    let mut p = PendingChanges::new(&data);
+    let mut changes = PendingChanges::new(&data);
     let log = [
         put("", &["a"], 1.0),
         put("", &["a", "b"], -1.0),
         delete(&["b"]),
         put("", &["b"], 1.0),
     ];
-    log.iter().zip(1..).for_each(|(c, i)| drop(run(&mut p, i, c)));
-    let before = (p.collections[&1].clone(), stored(&mut p, "a"), stored(&mut p, "b"));
-    log.iter().zip(1..).for_each(|(c, i)| drop(run(&mut p, i, c)));
+    for (index, command) in (1..).zip(&log) {
+        run(&mut changes, index, command);
+    }
+    let before = (
+        changes.collections[&1].clone(),
+        stored(&mut changes, "a"),
+        stored(&mut changes, "b"),
+    );
+    for (index, command) in (1..).zip(&log) {
+        run(&mut changes, index, command);
+    }
     assert_eq!(
-        (p.collections[&1].clone(), stored(&mut p, "a"), stored(&mut p, "b")),
+        (
+            changes.collections[&1].clone(),
+            stored(&mut changes, "a"),
+            stored(&mut changes, "b")
+        ),
         before
     );
 }
 
 #[test]
-fn a_dropped_collection_refuses_for_ever() {
+fn a_dropped_collection_rejects_all_later_writes() {
     let (_dir, data) = empty();
-    let mut p = PendingChanges::new(&data);
-    run(&mut p, 1, &put("", &["a"], 1.0));
+    let mut changes = PendingChanges::new(&data);
+    run(&mut changes, 1, &put("", &["a"], 1.0));
     let command = Some(Command::Drop(DropRecords {}));
     let drop = ImageCommand {
         collection_uid: 1,
@@ -231,22 +256,22 @@ fn a_dropped_collection_refuses_for_ever() {
     }
     .encode_to_vec()
     .into();
-    assert_eq!(run(&mut p, 2, &drop).deleted_count, 1);
+    assert_eq!(run(&mut changes, 2, &drop).deleted_count, 1);
     assert_eq!(
-        run(&mut p, 3, &put("", &["a"], 1.0)).refusal(),
+        run(&mut changes, 3, &put("", &["a"], 1.0)).refusal(),
         ImageRefusal::CollectionDropped
     );
     assert_eq!(
-        run(&mut p, 4, &delete(&["a"])).refusal(),
+        run(&mut changes, 4, &delete(&["a"])).refusal(),
         ImageRefusal::CollectionDropped
     );
 }
 
 #[test]
-fn records_count_only_once_they_are_stored() {
+fn a_failed_publish_leaves_counts_and_digest_unchanged() {
     let (_dir, data) = empty();
-    let mut p = PendingChanges::new(&data);
-    run(&mut p, 1, &put("", &["a", "b"], 1.0));
+    let mut changes = PendingChanges::new(&data);
+    run(&mut changes, 1, &put("", &["a", "b"], 1.0));
     let PendingChanges {
         staged,
         collections,
@@ -254,8 +279,9 @@ fn records_count_only_once_they_are_stored() {
         slots,
         removed_bytes,
         ..
-    } = p;
-    // A damaged value lets the publication fail after the index has got the others.
+    } = changes;
+
+    // A corrupt value makes publishing fail after the index has received the valid ones.
     let value = StoredValue {
         version: 1,
         bytes: Bytes::from_static(&[0xff]),
@@ -280,23 +306,26 @@ fn records_count_only_once_they_are_stored() {
 }
 
 #[test]
-fn malformed_commands_are_refused() {
+fn malformed_commands_are_rejected() {
     let (_dir, data) = empty();
-    let mut p = PendingChanges::new(&data);
+    let mut changes = PendingChanges::new(&data);
     assert_eq!(
-        run(&mut p, 1, &Bytes::from_static(&[0xff; 7])).refusal(),
+        run(&mut changes, 1, &Bytes::from_static(&[0xff; 7])).refusal(),
         ImageRefusal::Invalid
     );
-    assert_eq!(run(&mut p, 2, &Bytes::new()).refusal(), ImageRefusal::Invalid);
-    run(&mut p, 3, &put("", &["a"], 1.0));
-    let of_one_number = |schema| encode("", 1, put_in(schema, vec![embedded("a", &[1.0])]));
+    assert_eq!(run(&mut changes, 2, &Bytes::new()).refusal(), ImageRefusal::Invalid);
+    run(&mut changes, 3, &put("", &["a"], 1.0));
+    let put_one_dimension = |schema| encode("", 1, put_in(schema, vec![embedded("a", &[1.0])]));
     assert_eq!(
-        run(&mut p, 4, &of_one_number(one_vector(1))).refusal(),
+        run(&mut changes, 4, &put_one_dimension(one_vector(1))).refusal(),
         ImageRefusal::Dimension
     );
     assert_eq!(
-        run(&mut p, 5, &of_one_number(one_vector(2))).refusal(),
+        run(&mut changes, 5, &put_one_dimension(one_vector(2))).refusal(),
         ImageRefusal::Invalid
     );
-    assert_eq!(run(&mut p, 6, &of_one_number(None)).refusal(), ImageRefusal::Invalid);
+    assert_eq!(
+        run(&mut changes, 6, &put_one_dimension(None)).refusal(),
+        ImageRefusal::Invalid
+    );
 }

@@ -1,4 +1,7 @@
-//! Changes the documents of one collection: in the table, in its indexes, and for a move of their slots.
+//! Inserts, updates and removes the documents of one collection.
+//!
+//! Every change goes through [`Writer`], which keeps three things consistent: the table, the pending index updates, and
+//! the change log of a slot move.
 
 use std::collections::HashSet;
 
@@ -19,10 +22,10 @@ use crate::images::store::writes::{has_vector_index, remove_record, remove_value
 use crate::images::{DocId, Document, schema_of};
 use crate::store::Staged;
 
-/// Approximate size of an entry of the table besides its value.
+/// Approximate overhead in bytes of a table entry, excluding its value.
 const ENTRY_BYTES: usize = 32;
 
-/// One collection after the changes so far.
+/// Mutable access to one collection within a batch of pending changes.
 pub(super) struct Writer<'w, 'a> {
     pub(super) collection: &'w mut StoredCollection,
     pub(super) staged: &'w mut Staged<'a>,
@@ -33,6 +36,7 @@ pub(super) struct Writer<'w, 'a> {
 }
 
 impl<'a> Writer<'_, 'a> {
+    /// A reader that sees the changes staged so far.
     pub(super) fn images(&self) -> Images<'_, Staged<'a>> {
         Images {
             table: self.staged,
@@ -40,12 +44,12 @@ impl<'a> Writer<'_, 'a> {
         }
     }
 
-    /// The image with this id, with all its values.
+    /// Looks up an image by id, and loads all of its values.
     pub(super) fn find(&self, id: &str) -> Result<Option<Document>, StateError> {
         self.images().find(id, self.images().all_fields())
     }
 
-    /// Creates a document. No other one may have its image id.
+    /// Creates a document. Its image id must not be in use.
     pub(super) fn insert(&mut self, doc: DocId, record: StoredRecord, values: Values) {
         write_record(&mut self.staged.batch, self.collection, doc, &record);
         let attributes = values::filterable(schema_of(self.collection), &values);
@@ -54,54 +58,55 @@ impl<'a> Writer<'_, 'a> {
             record,
             attributes,
         });
-        values
-            .into_iter()
-            .for_each(|(field, bytes)| self.add_value(field, doc, StoredValue { version: doc, bytes }));
+
+        for (field, bytes) in values {
+            self.add_value(field, doc, StoredValue { version: doc, bytes });
+        }
     }
 
-    /// Removes a document that was read with all its values.
+    /// Removes a document. `old` must have been loaded with all of its values.
     pub(super) fn remove(&mut self, old: &Document) {
         remove_record(&mut self.staged.batch, self.collection, old.doc, &old.record);
         *self.removed_bytes += (2 * ENTRY_BYTES + old.record.id.len() + old.record.encoded_len()) as u64;
         self.index_changes.push(IndexChange::Remove(old.doc));
-        old.stored_values()
-            .for_each(|(field, value)| self.take_value(field, old.doc, &value));
+
+        for (field, value) in old.stored_values() {
+            self.delete_value(field, old.doc, &value);
+        }
     }
 
-    /// Writes those of the `new` values that differ from the `old` ones, and removes those that it lacks. If filters see one of
-    /// these, both must have all values that filters see.
+    /// Replaces the loaded values of `old` with `new`. Writes only the values that differ, and removes those not in `new`.
+    ///
+    /// If any filterable value changes, both `old` and `new` must contain all filterable values.
     pub(super) fn update(&mut self, old: &Document, version: Version, new: Values) {
         let differs = |field: &FieldId| old.values.get(field) != new.get(field);
         if new == old.values {
             return;
         }
+
         let schema = schema_of(self.collection);
         if stored::filterable(schema).any(|field| differs(&field)) {
-            let [before, after] = [&old.values, &new].map(|all| values::filterable(schema, all));
             self.index_changes.push(IndexChange::Update {
                 doc: old.doc,
-                old: before,
-                new: after,
+                old: values::filterable(schema, &old.values),
+                new: values::filterable(schema, &new),
             });
         }
+
         for (field, value) in old.stored_values().filter(|(field, _)| differs(field)) {
-            self.take_value(field, old.doc, &value);
+            self.delete_value(field, old.doc, &value);
         }
         for (field, bytes) in new.iter().filter(|(field, _)| differs(field)) {
-            self.add_value(
-                *field,
-                old.doc,
-                StoredValue {
-                    version,
-                    bytes: bytes.clone(),
-                },
-            );
+            let bytes = bytes.clone();
+            self.add_value(*field, old.doc, StoredValue { version, bytes });
         }
-        self.note_for_move(version, &old.record.id);
+        self.log_change_for_move(version, &old.record.id);
     }
 
-    /// Records that an image is changed or removed, if its slot is moving away. A move finds new documents by itself.
-    pub(super) fn note_for_move(&mut self, version: Version, id: &str) {
+    /// Logs that an image was changed or removed, if its slot is being exported.
+    ///
+    /// New documents need no entry, because the export finds them by their higher document ids.
+    pub(super) fn log_change_for_move(&mut self, version: Version, id: &str) {
         if let Some(current_move) = &self.slots.current_move
             && self.slots.state(slot_of(id)) == SlotState::Leaving
         {
@@ -118,7 +123,7 @@ impl<'a> Writer<'_, 'a> {
         }
     }
 
-    fn take_value(&mut self, field: FieldId, doc: DocId, value: &StoredValue) {
+    fn delete_value(&mut self, field: FieldId, doc: DocId, value: &StoredValue) {
         remove_value(&mut self.staged.batch, self.collection, field, doc, value);
         *self.removed_bytes += (ENTRY_BYTES + value.bytes.len()) as u64;
         if has_vector_index(self.collection, field) {
