@@ -2,7 +2,7 @@
 
 use omma_common::ids::GroupId;
 
-use super::replica::generations::{checkpoints_of, current_generation, state_table};
+use super::replica::generations::{checkpoint_dir, current_generation, state_table};
 use super::replica::preload;
 use crate::group::state_machine::StateError;
 use crate::images::ImagesConfig;
@@ -18,7 +18,7 @@ pub fn table(store: &Store, group: GroupId) -> Result<Table, StateError> {
 pub fn read_checkpoints(store: &Store, group: GroupId) -> Result<(usize, impl Sized + use<>), StateError> {
     let generation = current_generation(store, group)?;
     let found = preload::read(
-        &checkpoints_of(store.path(), group, generation),
+        &checkpoint_dir(store.path(), group, generation),
         generation,
         &ImagesConfig::default(),
     );

@@ -14,7 +14,7 @@ use super::ImagesConfig;
 use super::maintenance::Maintenance;
 use super::replica::data::ReplicaData;
 use super::replica::preload::Preloaded;
-use super::replica::{Inner, generations};
+use super::replica::{Replica, generations};
 use super::store::outcomes::between;
 use super::store::writes::data_bytes;
 use super::store::{digest, keys};
@@ -24,7 +24,7 @@ use crate::store::Store;
 /// The images of one replica. Clones share them.
 #[derive(Clone)]
 pub struct ImageState {
-    pub(super) inner: Arc<Inner>,
+    pub(super) replica: Arc<Replica>,
     _maintenance: Arc<Maintenance>,
 }
 
@@ -72,10 +72,10 @@ impl ImageState {
         config: &ImagesConfig,
         preloaded: Preloaded,
     ) -> Result<Self, StateError> {
-        let inner = Arc::new(Inner::open(store, group, config, preloaded)?);
-        let maintenance = Arc::new(Maintenance::start(inner.clone())?);
+        let replica = Arc::new(Replica::open(store, group, config, preloaded)?);
+        let maintenance = Arc::new(Maintenance::start(replica.clone())?);
         Ok(Self {
-            inner,
+            replica,
             _maintenance: maintenance,
         })
     }
@@ -86,13 +86,13 @@ impl ImageState {
     }
 
     pub(super) fn data(&self) -> Arc<ReplicaData> {
-        self.inner.data()
+        self.replica.data()
     }
 
     /// A reference that tells whether clones of this state still exist, for example in running work.
     pub fn downgrade(&self) -> Weak<dyn Any + Send + Sync> {
-        let inner: Weak<Inner> = Arc::downgrade(&self.inner);
-        inner
+        let replica: Weak<Replica> = Arc::downgrade(&self.replica);
+        replica
     }
 
     /// Counters for status and limits, all from one moment. Blocks while entries are applied.
@@ -115,8 +115,8 @@ impl ImageState {
             .filter_map(|c| c.totals.get(&THUMBNAIL))
             .map(|totals| totals.bytes)
             .sum();
-        stats.received = self.inner.received.load(Ordering::Relaxed);
-        stats.checkpoint_age = self.inner.checkpointed.lock().map(|at| at.elapsed());
+        stats.received = self.replica.received.load(Ordering::Relaxed);
+        stats.checkpoint_age = self.replica.last_checkpoint_time.lock().map(|at| at.elapsed());
         let live = data.collections.all_live();
         stats.checkpoint = live
             .iter()

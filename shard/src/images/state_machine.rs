@@ -16,12 +16,12 @@ impl StateMachine for ImageState {
 
     fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
         // The maintenance may be busy for minutes.
-        self.inner.backups.drop_idle();
+        self.replica.backups.drop_idle();
         apply(&self.data(), &entries, &raft)
     }
 
     fn flush(&self) -> Result<(), StateError> {
-        Ok(self.inner.store.flush()?)
+        Ok(self.replica.store.flush()?)
     }
 
     fn snapshot(&self) -> Result<(Bytes, SnapshotChunks), StateError> {
@@ -29,7 +29,7 @@ impl StateMachine for ImageState {
     }
 
     fn install(&self, raft: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
-        self.inner
+        self.replica
             .install(|table, progress| snapshot::write(table, &raft, chunks, progress))
     }
 }

@@ -31,7 +31,7 @@ use tempfile::TempDir;
 
 use self::support::{FIRST, embedded, one_vector, put_in, with_value};
 use super::apply::command::{decode_outcome, encode};
-use super::replica::Inner;
+use super::replica::Replica;
 use super::store::keys;
 use super::{ImageState, ImagesConfig};
 use crate::group::state_machine::{CommittedEntry, StateError, StateMachine};
@@ -196,7 +196,7 @@ fn a_dropped_collection_leaves_nothing_behind() {
     drop(state);
     // Without maintenance, which would clean up at once.
     let store = Store::open(dir.path(), 64 << 20).unwrap();
-    let data = Inner::open(store.clone(), 1, &ImagesConfig::default(), Default::default())
+    let data = Replica::open(store.clone(), 1, &ImagesConfig::default(), Default::default())
         .unwrap()
         .data();
     assert!(

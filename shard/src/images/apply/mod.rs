@@ -23,7 +23,7 @@ use omma_proto::internal::v1::{ChangedDocuments, DigestMark};
 use self::changes::PendingChanges;
 use super::indexes::changes::IndexChange;
 use super::replica::data::ReplicaData;
-use super::replica::published::NextMoment;
+use super::replica::published::PreparedBatch;
 use super::store::{digest, keys};
 use super::{DocId, digest_history};
 use crate::format::{message_with_checksum, with_checksum};
@@ -93,7 +93,7 @@ fn commit(data: &ReplicaData, changes: PendingChanges<'_>, applied: u64, raft: &
     batch.insert(keys::APPLIED, with_checksum(&applied.to_be_bytes()));
 
     data.recent_events.lock().note(applied, subscriptions);
-    data.publish(NextMoment {
+    data.publish(PreparedBatch {
         applied,
         slots,
         batch,

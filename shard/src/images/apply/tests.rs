@@ -15,7 +15,7 @@ use prost::Message;
 
 use super::command::encode;
 use super::*;
-use crate::images::replica::Inner;
+use crate::images::replica::Replica;
 use crate::images::tests::support::{FIRST, embedded, embedding_value, one_vector, put_in, with_value};
 use crate::images::{Document, ImagesConfig};
 use crate::store::Store;
@@ -24,7 +24,7 @@ use crate::store::Store;
 fn empty() -> (tempfile::TempDir, Arc<ReplicaData>) {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), 1 << 20).unwrap();
-    let data = Inner::open(store, 1, &ImagesConfig::default(), Default::default())
+    let data = Replica::open(store, 1, &ImagesConfig::default(), Default::default())
         .unwrap()
         .data();
     (dir, data)
@@ -291,7 +291,7 @@ fn a_failed_publish_leaves_counts_and_digest_unchanged() {
         doc: 1,
         value,
     });
-    let next = NextMoment {
+    let next = PreparedBatch {
         applied: 1,
         slots,
         batch: staged.batch,

@@ -15,7 +15,7 @@ use crate::group::state_machine::StateError;
 use crate::images::indexes::checkpoint;
 use crate::images::indexes::collection::Indexes;
 use crate::images::indexes::vector::VectorIndex;
-use crate::images::replica::Inner;
+use crate::images::replica::Replica;
 use crate::images::replica::data::ReplicaData;
 use crate::images::schema_of;
 use crate::images::store::documents::{Images, open_embeddings};
@@ -102,7 +102,7 @@ pub(super) fn outdate_checkpoint(data: &ReplicaData, collection: &Indexes) -> Re
     Obsolete::find(data, collection)?.delete(data, collection)
 }
 
-pub(super) fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
+pub(super) fn write_checkpoint(state: &Replica, data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
     // Found before the export: whatever changes from now on stays recorded, and a restart repeats it.
     let (started, obsolete) = (Instant::now(), Obsolete::find(data, collection)?);
     let Some(stored) = data.collections.stored(collection.uid) else {
@@ -128,7 +128,7 @@ pub(super) fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &I
     });
     let covered = checkpoint::write(&data.checkpoints, &stored, &ids, export, attributes)?;
     *collection.covered.lock() = covered;
-    *state.checkpointed.lock() = Some(Instant::now());
+    *state.last_checkpoint_time.lock() = Some(Instant::now());
     CHECKPOINT_SECONDS.observe_duration(started.elapsed());
     obsolete.delete(data, collection)?;
     tracing::info!(

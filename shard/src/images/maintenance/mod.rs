@@ -21,7 +21,7 @@ use self::compaction::IDLE_TIME;
 use super::indexes::checkpoint;
 use super::indexes::collection::Indexes;
 use super::indexes::vector::VectorIndex;
-use super::replica::Inner;
+use super::replica::Replica;
 use super::replica::data::ReplicaData;
 use super::store::keys;
 use crate::group::state_machine::StateError;
@@ -52,7 +52,7 @@ pub(in crate::images) struct Maintenance {
 }
 
 impl Maintenance {
-    pub(in crate::images) fn start(state: Arc<Inner>) -> Result<Self, StateError> {
+    pub(in crate::images) fn start(state: Arc<Replica>) -> Result<Self, StateError> {
         let (running, stopped) = mpsc::channel::<()>();
         let thread = std::thread::Builder::new()
             .name(format!("images-{}", state.group))
@@ -118,7 +118,7 @@ struct Schedule {
 impl Schedule {
     /// Whether to go on with work on an index, which may take minutes. A stopped replica, an installed snapshot and what is dropped
     /// need none.
-    fn is_needed(&self, state: &Inner, data: &Arc<ReplicaData>, uid: u64, vector: &Arc<VectorIndex>) -> bool {
+    fn is_needed(&self, state: &Replica, data: &Arc<ReplicaData>, uid: u64, vector: &Arc<VectorIndex>) -> bool {
         let has_vector = |live: Arc<Indexes>| live.all_vectors().iter().any(|own| Arc::ptr_eq(own, vector));
         self.stopped.try_recv() == Err(TryRecvError::Empty)
             && Arc::ptr_eq(data, &state.data())
@@ -140,7 +140,7 @@ impl Schedule {
 }
 
 /// One round over all collections. Returns whether more work can be done immediately.
-fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
+fn round(state: &Replica, schedule: &mut Schedule) -> Result<bool, StateError> {
     state.backups.drop_idle();
     let data = state.data();
     data.remove_retired();
@@ -164,7 +164,7 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
 
 /// Gives the graphs of a collection some new images, and does what else is due. Returns whether the graphs have more work.
 fn maintain(
-    state: &Inner,
+    state: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
     schedule: &mut Schedule,
@@ -215,7 +215,7 @@ fn release_memory_if_full(data: &ReplicaData, last: &mut Instant) -> Result<(), 
 /// Gives the index of a field its embeddings back, rebuilds it and tunes it, as far as that is due. Returns `false` if the index is no
 /// longer needed.
 fn renew(
-    state: &Inner,
+    state: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
     (field, vector): (FieldId, &Arc<VectorIndex>),
@@ -272,7 +272,7 @@ fn renew(
 
 /// Rebuilds graphs and writes a checkpoint, if they are due. Both wait while there is no room for them.
 fn rebuild_and_checkpoint(
-    state: &Inner,
+    state: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
     schedule: &mut Schedule,

@@ -13,7 +13,7 @@ use omma_proto::v1::Filter;
 
 use crate::group::state_machine::StateError;
 use crate::images::replica::data::ReplicaData;
-use crate::images::replica::published::Moment;
+use crate::images::replica::published::CollectionView;
 use crate::images::store::documents::Images;
 use crate::images::store::slots::Slots;
 use crate::images::{DocId, Expiry, ImageState, schema_of};
@@ -23,7 +23,7 @@ use crate::store::TableView;
 pub(crate) struct Snapshot {
     /// Also keeps its generation open.
     pub(super) data: Arc<ReplicaData>,
-    pub(super) moment: Moment,
+    pub(super) moment: CollectionView,
     /// The slots to return, if the group also holds images of others.
     pub(super) only: Option<SlotSet>,
     /// The share of all slots that the indexes have, 0 to 1; 1 if that is not known.
@@ -40,7 +40,7 @@ impl ImageState {
         select: impl FnOnce(Selecting) -> T,
     ) -> Result<(Snapshot, T), StateError> {
         let data = self.data();
-        let (moment, selected) = data.moment_with(uid, |moment, index| {
+        let (moment, selected) = data.view_with(uid, |moment, index| {
             let only = slots_to_read(&moment.slots, slots)?;
             let (images, failure) = (
                 Images {
@@ -83,7 +83,7 @@ impl ImageState {
     pub(crate) fn snapshot_of(&self, uid: u64) -> Result<Snapshot, StateError> {
         let data = self.data();
         Ok(Snapshot {
-            moment: data.moment(uid)?,
+            moment: data.view(uid)?,
             data,
             only: None,
             share: 1.0,

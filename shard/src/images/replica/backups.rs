@@ -1,4 +1,4 @@
-//! The snapshots that backups read, page by page, while more entries are applied.
+//! Holds the snapshots that backups read page by page, while the replica continues to apply entries.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -14,37 +14,42 @@ use crate::store::{MEMTABLE_BYTES, TableView};
 
 /// A snapshot that is not read for this long is dropped.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
-/// Most snapshots of one replica at a time. Each keeps the store from reclaiming space.
+/// Maximum number of open snapshots for one replica. Each one prevents the store from reclaiming space.
 pub(in crate::images) const MAX_SNAPSHOTS: usize = 8;
 
 /// A collection at one applied index.
 pub(in crate::images) struct BackupSnapshot {
     pub(in crate::images) table: TableView,
     pub(in crate::images) collection: Arc<StoredCollection>,
-    /// The fields that the backup has, and their names at that time.
+    /// The fields in the backup, with their names at the time of the snapshot.
     pub(in crate::images) names: BTreeMap<FieldId, String>,
 }
 
-struct Open {
+struct OpenSnapshot {
     snapshot: Arc<BackupSnapshot>,
     tenant: u64,
     last_used: Instant,
-    /// Its last page was read. It only stays in case that answer was lost.
+    /// Whether the last page has been read. The snapshot is then kept only in case that response was lost.
     finished: bool,
 }
 
 /// The backup snapshots of a replica, by id.
 #[derive(Default)]
-pub(in crate::images) struct Backups(Mutex<HashMap<u64, Open>>);
+pub(in crate::images) struct Backups(Mutex<HashMap<u64, OpenSnapshot>>);
 
 impl Backups {
-    /// Drops snapshots that are no longer read.
+    /// Drops the snapshots that have not been read for [`IDLE_TIMEOUT`].
     pub(in crate::images) fn drop_idle(&self) {
         self.0.lock().retain(|_, open| open.last_used.elapsed() < IDLE_TIMEOUT);
     }
 
-    /// Keeps a snapshot, and returns its id. One tenant gets at most half of the free ones, so that others can get one. Each may keep
-    /// a memtable, so a tenant gets only one where `memory` is short.
+    /// Registers a snapshot, and returns its id.
+    ///
+    /// A tenant can use up to half of the capacity that other tenants are not using. Each snapshot may pin a memtable, so a
+    /// tenant gets only one if `memory` is low.
+    ///
+    /// # Errors
+    /// Returns [`StateError::TooManyBackups`] if the tenant has reached its limit, even after finished snapshots are dropped.
     pub(in crate::images) fn open(
         &self,
         snapshot: BackupSnapshot,
@@ -53,21 +58,23 @@ impl Backups {
     ) -> Result<u64, StateError> {
         let has_memory = memory.has_plenty_for(MAX_SNAPSHOTS * MEMTABLE_BYTES as usize);
         self.drop_idle();
-        let mut all = self.0.lock();
-        let has_room = |all: &HashMap<u64, Open>| {
-            let own = all.values().filter(|other| other.tenant == tenant).count();
-            own < MAX_SNAPSHOTS.saturating_sub(all.len()) && (own == 0 || has_memory)
+
+        let mut snapshots = self.0.lock();
+        let has_room = |snapshots: &HashMap<u64, OpenSnapshot>| {
+            let tenant_count = snapshots.values().filter(|other| other.tenant == tenant).count();
+            tenant_count < MAX_SNAPSHOTS.saturating_sub(snapshots.len()) && (tenant_count == 0 || has_memory)
         };
-        if !has_room(&all) {
-            all.retain(|_, open| !open.finished);
+        if !has_room(&snapshots) {
+            snapshots.retain(|_, open| !open.finished);
         }
-        if !has_room(&all) {
+        if !has_room(&snapshots) {
             return Err(StateError::TooManyBackups(MAX_SNAPSHOTS));
         }
+
         let id = rand::random_range(1..u64::MAX);
-        all.insert(
+        snapshots.insert(
             id,
-            Open {
+            OpenSnapshot {
                 snapshot: Arc::new(snapshot),
                 tenant,
                 last_used: Instant::now(),
@@ -77,10 +84,10 @@ impl Backups {
         Ok(id)
     }
 
-    /// A snapshot of the collection `uid`, for reading a page.
+    /// Returns the snapshot `id` of the collection `uid`, and resets its idle timeout.
     pub(in crate::images) fn get(&self, id: u64, uid: u64) -> Result<Arc<BackupSnapshot>, StateError> {
-        let mut all = self.0.lock();
-        let open = all
+        let mut snapshots = self.0.lock();
+        let open = snapshots
             .get_mut(&id)
             .filter(|open| open.snapshot.collection.uid == uid)
             .ok_or(StateError::BackupExpired)?;
@@ -88,11 +95,14 @@ impl Backups {
         Ok(open.snapshot.clone())
     }
 
-    /// The disk space that only the snapshots of the collection `uid` keep in use.
+    /// Disk space in bytes that only the snapshots of the collection `uid` keep in use.
     pub(in crate::images) fn replaced_bytes(&self, uid: u64) -> u64 {
-        let all = self.0.lock();
-        let own = all.values().filter(|open| open.snapshot.collection.uid == uid);
-        own.map(|open| open.snapshot.table.replaced_bytes()).sum()
+        let snapshots = self.0.lock();
+        snapshots
+            .values()
+            .filter(|open| open.snapshot.collection.uid == uid)
+            .map(|open| open.snapshot.table.replaced_bytes())
+            .sum()
     }
 
     /// Drops the snapshots of the collection `uid`.
@@ -100,21 +110,18 @@ impl Backups {
         self.0.lock().retain(|_, open| open.snapshot.collection.uid != uid);
     }
 
-    /// Pretends that no snapshot was read for a long time.
+    /// Makes all snapshots appear idle.
     #[cfg(test)]
     pub(in crate::images) fn let_all_expire(&self) {
-        self.0
-            .lock()
-            .values_mut()
-            .for_each(|open| open.last_used -= IDLE_TIMEOUT);
+        for open in self.0.lock().values_mut() {
+            open.last_used -= IDLE_TIMEOUT;
+        }
     }
 
-    /// Notes that the last page of a snapshot was read.
+    /// Records that the last page of a snapshot has been read.
     pub(in crate::images) fn finish(&self, id: u64) {
-        self.0
-            .lock()
-            .get_mut(&id)
-            .into_iter()
-            .for_each(|open| open.finished = true);
+        if let Some(open) = self.0.lock().get_mut(&id) {
+            open.finished = true;
+        }
     }
 }

@@ -11,90 +11,102 @@ use crate::images::schema_of;
 use crate::images::store::digest::{self, Digest};
 use crate::images::store::writes::dropped;
 
-/// A collection that is not dropped.
+/// A live collection, that is, one that has not been dropped.
 struct Entry {
     stored: Arc<StoredCollection>,
-    /// `None` before its first image.
+    /// `None` until the first write to the collection.
     live: Option<Arc<Indexes>>,
 }
 
 #[derive(Default)]
 struct CollectionTable {
     entries: BTreeMap<u64, Entry>,
-    /// Uids of dropped collections. They are kept for ever, and nothing else of them: a write that arrives at any later time,
-    /// for example from a coordinator that was paused, must not create its collection again.
+    /// Uids of the dropped collections. They are kept forever, so that a delayed write cannot recreate its collection. Such
+    /// a write can arrive at any time, for example from a coordinator that was paused.
     dropped: BTreeSet<u64>,
     /// Dropped collections whose records may still be stored.
     awaiting_cleanup: BTreeSet<u64>,
 }
 
-/// All collections that this group's log has ever named.
+/// All collections that this group has ever seen.
 #[derive(Default)]
 pub(in crate::images) struct Collections(RwLock<CollectionTable>);
 
 impl Collections {
+    /// The schema, counts and digests of a collection, even a dropped one. `None` if this group has never seen it.
     pub(in crate::images) fn stored(&self, uid: u64) -> Option<Arc<StoredCollection>> {
-        let known = self.0.read();
-        let stored = known.entries.get(&uid).map(|e| e.stored.clone());
-        stored.or_else(|| known.dropped.contains(&uid).then(|| Arc::new(dropped(uid))))
+        let table = self.0.read();
+        let stored = table.entries.get(&uid).map(|entry| entry.stored.clone());
+        stored.or_else(|| table.dropped.contains(&uid).then(|| Arc::new(dropped(uid))))
     }
 
-    /// Returns `None` if the collection is unknown or dropped.
+    /// The indexes of a collection, or `None` if it is unknown, dropped, or has no indexes yet.
     pub(in crate::images) fn live(&self, uid: u64) -> Option<Arc<Indexes>> {
-        self.0.read().entries.get(&uid).and_then(|e| e.live.clone())
+        self.0.read().entries.get(&uid).and_then(|entry| entry.live.clone())
     }
 
+    /// The indexes of all live collections.
     pub(in crate::images) fn all_live(&self) -> Vec<Arc<Indexes>> {
-        self.0.read().entries.values().filter_map(|e| e.live.clone()).collect()
+        self.0
+            .read()
+            .entries
+            .values()
+            .filter_map(|entry| entry.live.clone())
+            .collect()
     }
 
-    /// Without dropped ones, in the order of their uids.
+    /// The schemas, counts and digests of all live collections, in uid order.
     pub(in crate::images) fn live_stored(&self) -> Vec<StoredCollection> {
         self.0
             .read()
             .entries
             .values()
-            .map(|e| StoredCollection::clone(&e.stored))
+            .map(|entry| StoredCollection::clone(&entry.stored))
             .collect()
     }
 
-    /// Those of [`Collections::live_stored`], then the dropped ones.
+    /// All live collections in uid order, followed by all dropped collections.
     pub(in crate::images) fn all_stored(&self) -> Vec<StoredCollection> {
-        let known = self.0.read();
-        let live = known.entries.values().map(|e| StoredCollection::clone(&e.stored));
-        live.chain(known.dropped.iter().map(|uid| dropped(*uid))).collect()
-    }
-
-    /// The digest of all records and events after the collections in `changed` replace the current ones.
-    pub(in crate::images) fn digest(&self, changed: &HashMap<u64, StoredCollection>) -> Digest {
-        let known = self.0.read();
-        let unchanged = known
+        let table = self.0.read();
+        let live = table
             .entries
             .values()
-            .map(|e| &*e.stored)
+            .map(|entry| StoredCollection::clone(&entry.stored));
+        live.chain(table.dropped.iter().map(|uid| dropped(*uid))).collect()
+    }
+
+    /// The digest of all records and events, with the collections in `changed` taking the place of the current ones.
+    pub(in crate::images) fn digest(&self, changed: &HashMap<u64, StoredCollection>) -> Digest {
+        let table = self.0.read();
+        let unchanged = table
+            .entries
+            .values()
+            .map(|entry| &*entry.stored)
             .filter(|stored| !changed.contains_key(&stored.uid));
         let live = unchanged.chain(changed.values().filter(|stored| !stored.dropped));
         live.map(|stored| digest::from_bytes(&stored.digest) + digest::from_bytes(&stored.events_digest))
             .sum()
     }
 
-    /// The indexes of a collection that is not dropped, or new ones. Its counts and digest follow once its records are
-    /// stored: if that fails, the replica must not seem to have diverged.
+    /// Returns the indexes of a live collection, creating them if needed.
+    ///
+    /// This does not change the counts or the digest. These are updated only after the records are stored, so that a failed
+    /// write does not look like divergence.
     pub(in crate::images) fn live_or_new(&self, uid: u64) -> Arc<Indexes> {
-        self.live(uid).unwrap_or_else(|| {
-            let (mut known, stored) = (
-                self.0.write(),
-                Arc::new(StoredCollection {
-                    uid,
-                    ..StoredCollection::default()
-                }),
-            );
-            let entry = known.entries.entry(uid).or_insert(Entry { stored, live: None });
-            entry.live.get_or_insert_with(|| Arc::new(Indexes::new(uid))).clone()
-        })
+        if let Some(indexes) = self.live(uid) {
+            return indexes;
+        }
+
+        let mut table = self.0.write();
+        let stored = Arc::new(StoredCollection {
+            uid,
+            ..StoredCollection::default()
+        });
+        let entry = table.entries.entry(uid).or_insert(Entry { stored, live: None });
+        entry.live.get_or_insert_with(|| Arc::new(Indexes::new(uid))).clone()
     }
 
-    /// Adds a collection that is not dropped.
+    /// Adds a live collection with its indexes.
     pub(in crate::images) fn insert(&self, stored: StoredCollection, live: Arc<Indexes>) {
         self.0.write().entries.insert(
             stored.uid,
@@ -110,34 +122,38 @@ impl Collections {
         self.0.read().awaiting_cleanup.iter().copied().collect()
     }
 
-    /// Notes that no record of a dropped collection is stored any more.
+    /// Records that all data of a dropped collection has been removed from the table.
     pub(in crate::images) fn cleared(&self, uid: u64) {
         self.0.write().awaiting_cleanup.remove(&uid);
     }
 
-    /// Updates schemas, counts and digests. Returns the indexes of dropped collections and fields, which take time to free.
+    /// Replaces the schemas, counts and digests of the `changed` collections.
+    ///
+    /// Returns the indexes of dropped collections and fields. Freeing them is slow, so drop the result outside of any lock.
     #[must_use]
     pub(in crate::images) fn update(&self, changed: impl IntoIterator<Item = StoredCollection>) -> impl Sized {
-        let (mut known, mut collections, mut vectors) = (self.0.write(), Vec::new(), Vec::new());
+        let mut table = self.0.write();
+        let mut dropped_collections = Vec::new();
+        let mut dropped_vectors = Vec::new();
+
         for stored in changed {
-            let (uid, live) = (
-                stored.uid,
-                known.entries.remove(&stored.uid).and_then(|entry| entry.live),
-            );
+            let uid = stored.uid;
+            let live = table.entries.remove(&uid).and_then(|entry| entry.live);
             if stored.dropped {
-                known.dropped.insert(uid);
-                known.awaiting_cleanup.insert(uid);
-                collections.extend(live);
+                table.dropped.insert(uid);
+                table.awaiting_cleanup.insert(uid);
+                dropped_collections.extend(live);
                 continue;
             }
+
             if let Some(live) = &live {
-                vectors.extend(
+                dropped_vectors.extend(
                     live.vectors
                         .write()
                         .extract_if(.., |id, _| !schema_of(&stored).fields.contains_key(id)),
                 );
             }
-            known.entries.insert(
+            table.entries.insert(
                 uid,
                 Entry {
                     stored: stored.into(),
@@ -145,6 +161,6 @@ impl Collections {
                 },
             );
         }
-        (collections, vectors)
+        (dropped_collections, dropped_vectors)
     }
 }

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::collections::Collections;
 use super::digest_history::DigestHistory;
-use super::generations::{checkpoints_of, state_table};
+use super::generations::{checkpoint_dir, state_table};
 use super::preload::Preloaded;
 use super::recent_events::RecentEvents;
 use crate::format::{open_message, open_u64, with_checksum};
@@ -28,46 +28,47 @@ use crate::store::{Batch, Store, Table, TableView};
 pub(in crate::images) struct ReplicaData {
     pub(in crate::images) generation: u64,
     pub(in crate::images) config: ImagesConfig,
-    /// Documents, collections, outcomes of requests, and what Raft stores.
+    /// Holds the documents, collections, request outcomes and Raft state.
     pub(in crate::images) table: Table,
-    /// The folder of the checkpoints.
+    /// The directory of this generation's checkpoints.
     pub(in crate::images) checkpoints: PathBuf,
     pub(in crate::images) collections: Collections,
-    /// Held while entries are applied: from planning until the indexes are updated.
+    /// Held while a batch of entries is applied, from computing its changes until they are published.
     pub(in crate::images) apply_lock: Mutex<()>,
-    /// What reads see.
+    /// The state that new reads see.
     pub(super) published: Mutex<Published>,
-    /// Oldest first.
+    /// Removed embeddings that running reads may still need, oldest first.
     pub(super) retired: Mutex<VecDeque<Retired>>,
-    /// Digests at recent indexes.
+    /// The replica's digests at recent log indexes.
     pub(in crate::images) digest_history: Mutex<DigestHistory>,
+    /// The subscriptions that have recently received events.
     pub(in crate::images) recent_events: Mutex<RecentEvents>,
-    /// Ids and embeddings for searches.
+    /// This generation's part of the cache of image ids and embeddings.
     pub(in crate::images) cache: CachePart,
-    /// Approximate size of what was removed from the table since its last compaction.
+    /// Approximate size in bytes of the data removed from the table since its last compaction.
     pub(in crate::images) removed_bytes: AtomicU64,
-    /// Outcomes of requests are forgotten up to this log index.
+    /// The log index up to which request outcomes have been forgotten.
     pub(in crate::images) forgotten: AtomicU64,
 }
 
-/// The moment that new reads see.
+/// The state as of the last published batch.
 pub(super) struct Published {
     pub(super) applied: u64,
     pub(super) slots: Arc<Slots>,
-    /// The table at that moment, while a batch is written.
+    /// A snapshot of the published table while the next batch is being written. `None` if the live table is current.
     pub(super) table: Option<TableView>,
-    /// Each read of vector indexes has a clone.
+    /// Every running read holds a clone, which keeps values that are removed later in the vector indexes.
     pub(super) lease: Arc<()>,
 }
 
-/// Values that are only left in their vector indexes for the reads that have a lease.
+/// Removed values that stay in their vector indexes until all reads that hold `lease` have finished.
 pub(super) struct Retired {
     pub(super) lease: Weak<()>,
     pub(super) values: Vec<(Weak<VectorIndex>, ValuePlace)>,
 }
 
 impl ReplicaData {
-    /// Opens or creates a generation, with the indexes from `preloaded` where it has them.
+    /// Opens or creates a generation, and recovers the indexes of its collections. Uses `preloaded` checkpoints if possible.
     pub(super) fn open(
         store: &Store,
         group: GroupId,
@@ -76,18 +77,21 @@ impl ReplicaData {
         mut preloaded: Preloaded,
     ) -> Result<Self, StateError> {
         let table = state_table(store, group, generation)?;
-        let applied = table.get(keys::APPLIED)?.map_or(Ok(0), |v| open_u64("index", &v))?;
+        let applied = table
+            .get(keys::APPLIED)?
+            .map_or(Ok(0), |value| open_u64("index", &value))?;
         let slots = table
             .get(keys::SLOTS)?
-            .map_or(Ok(StoredSlots::default()), |v| open_message("slots", &v))?;
+            .map_or(Ok(StoredSlots::default()), |value| open_message("slots", &value))?;
         let removed = table
             .get(keys::REMOVED)?
-            .map_or(Ok(0), |v| open_u64("size of removed data", &v))?;
+            .map_or(Ok(0), |value| open_u64("size of removed data", &value))?;
         let slots = Arc::new(Slots::from_stored(slots));
+
         let data = Self {
             generation,
             config: config.clone(),
-            checkpoints: checkpoints_of(store.path(), group, generation),
+            checkpoints: checkpoint_dir(store.path(), group, generation),
             collections: Collections::default(),
             apply_lock: Mutex::default(),
             published: Mutex::new(Published {
@@ -104,14 +108,16 @@ impl ReplicaData {
             forgotten: AtomicU64::new(outcomes::open_table(&table)?),
             table,
         };
+
         checkpoint::remove_leftovers(&data.checkpoints)?;
         for entry in data.table.prefix(keys::COLLECTIONS) {
             let stored: StoredCollection = open_message("collection", &entry?.1)?;
             if stored.dropped {
                 drop(data.collections.update([stored]));
             } else {
-                let live = Arc::new(data.open_indexes(&stored, preloaded.remove(&(generation, stored.uid)))?);
-                data.collections.insert(stored, live);
+                let checkpoint = preloaded.remove(&(generation, stored.uid));
+                let indexes = data.open_indexes(&stored, checkpoint)?;
+                data.collections.insert(stored, Arc::new(indexes));
             }
         }
         for entry in data.table.prefix(keys::CLEARED) {
@@ -120,7 +126,7 @@ impl ReplicaData {
         Ok(data)
     }
 
-    /// Applies a batch that removes about `bytes` from the table. The caller holds the apply lock.
+    /// Writes a batch, and adds `bytes` to the count of removed data that triggers compaction. The caller holds the apply lock.
     pub(in crate::images) fn apply_removing(&self, mut batch: Batch, bytes: u64) -> Result<(), StateError> {
         if bytes > 0 {
             let total = self.removed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;

@@ -1,13 +1,15 @@
-//! Keeps a replica's digests at fixed log indexes. So replicas can be compared although they are rarely at the same
-//! index at the same time.
+//! Keeps a replica's digests at fixed log indexes.
+//!
+//! Replicas are rarely at the same applied index at the same time. Their histories still share some indexes, at which
+//! they can be compared to detect divergence.
 
 use std::collections::{HashMap, VecDeque};
 
 use omma_proto::internal::v1::DigestMark;
 
-/// Each replica keeps its digest at log indexes that are multiples of this.
+/// A replica records its digest at every log index that is a multiple of this interval.
 const DIGEST_INTERVAL: u64 = 64;
-/// Digests that a replica keeps. A replica that is further behind is compared once it has caught up.
+/// Number of digests that a replica keeps. A replica that lags by more is compared after it has caught up.
 const HISTORY_LENGTH: usize = 64;
 
 /// Whether replicas keep their digest at `index`.
@@ -15,30 +17,34 @@ pub(in crate::images) fn is_digest_index(index: u64) -> bool {
     index.is_multiple_of(DIGEST_INTERVAL)
 }
 
-/// The newest digests, oldest first.
+/// The most recent digests of a replica, oldest first.
 #[derive(Debug, Default)]
 pub(in crate::images) struct DigestHistory(pub(in crate::images) VecDeque<DigestMark>);
 
 impl DigestHistory {
+    /// Appends `digests`, and discards the oldest beyond [`HISTORY_LENGTH`].
     pub(in crate::images) fn add(&mut self, digests: impl IntoIterator<Item = DigestMark>) {
         self.0.extend(digests);
         self.0.drain(..self.0.len().saturating_sub(HISTORY_LENGTH));
     }
 }
 
-/// Compares two replicas at the newest index at which both have a digest: returns the index and whether the digests are
-/// equal. `None` if there is no such index.
+/// Compares two replicas at the latest log index for which both have a digest.
+///
+/// Returns that index and whether the digests are equal, or `None` if the histories have no index in common.
 pub fn compare(ours: &[DigestMark], theirs: &[DigestMark]) -> Option<(u64, bool)> {
-    let at = |index: u64| theirs.iter().find(|their| their.applied_index == index);
-    let both = ours
+    let their_mark_at = |index: u64| theirs.iter().find(|mark| mark.applied_index == index);
+    let (our_mark, their_mark) = ours
         .iter()
-        .filter_map(|our| at(our.applied_index).map(|their| (our, their)));
-    both.max_by_key(|(our, _)| our.applied_index)
-        .map(|(our, their)| (our.applied_index, our.digest == their.digest))
+        .filter_map(|mark| Some((mark, their_mark_at(mark.applied_index)?)))
+        .max_by_key(|(mark, _)| mark.applied_index)?;
+    Some((our_mark.applied_index, our_mark.digest == their_mark.digest))
 }
 
-/// The newest index at which this replica has diverged: a majority of the group's `members` have the same digest there,
-/// and this replica has another. `None` if there is none.
+/// Returns the latest log index at which this replica has diverged, if any.
+///
+/// A replica has diverged if a majority of the group's `members` agree on a digest that differs from its own. `theirs`
+/// holds the history of each other replica that responded.
 pub fn diverged_at(ours: &[DigestMark], theirs: &[Vec<DigestMark>], members: usize) -> Option<u64> {
     let has_diverged = |our: &&DigestMark| {
         let mut votes: HashMap<&[u8], usize> = HashMap::new();
@@ -55,7 +61,7 @@ pub fn diverged_at(ours: &[DigestMark], theirs: &[Vec<DigestMark>], members: usi
 mod tests {
     use super::*;
 
-    fn indexed(applied_index: u64, digest: u8) -> DigestMark {
+    fn mark(applied_index: u64, digest: u8) -> DigestMark {
         DigestMark {
             applied_index,
             digest: vec![digest].into(),
@@ -63,36 +69,36 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_common_index_decides() {
-        let ours = [indexed(64, 1), indexed(128, 2), indexed(150, 3)];
+    fn replicas_are_compared_at_the_newest_common_index() {
+        let ours = [mark(64, 1), mark(128, 2), mark(150, 3)];
         assert_eq!(
-            compare(&ours, &[indexed(64, 1), indexed(128, 2), indexed(149, 9)]),
+            compare(&ours, &[mark(64, 1), mark(128, 2), mark(149, 9)]),
             Some((128, true))
         );
-        assert_eq!(compare(&ours, &[indexed(64, 1), indexed(128, 9)]), Some((128, false)));
-        assert_eq!(compare(&ours, &[indexed(150, 3)]), Some((150, true)));
-        assert_eq!(compare(&ours, &[indexed(149, 3)]), None);
+        assert_eq!(compare(&ours, &[mark(64, 1), mark(128, 9)]), Some((128, false)));
+        assert_eq!(compare(&ours, &[mark(150, 3)]), Some((150, true)));
+        assert_eq!(compare(&ours, &[mark(149, 3)]), None);
         assert_eq!(compare(&ours, &[]), None);
     }
 
     #[test]
-    fn a_majority_that_agrees_is_right() {
-        let ours = [indexed(64, 1), indexed(128, 2)];
-        let same = vec![indexed(64, 1), indexed(128, 2)];
-        let other = vec![indexed(64, 1), indexed(128, 9)];
+    fn a_replica_has_diverged_only_if_a_majority_agrees_on_another_digest() {
+        let ours = [mark(64, 1), mark(128, 2)];
+        let same = vec![mark(64, 1), mark(128, 2)];
+        let other = vec![mark(64, 1), mark(128, 9)];
         assert_eq!(diverged_at(&ours, &[other.clone(), other.clone()], 3), Some(128));
         assert_eq!(
             diverged_at(&ours, &[other.clone(), same], 3),
             None,
-            "the other one is wrong"
+            "the other replica has diverged"
         );
         assert_eq!(
             diverged_at(&ours, std::slice::from_ref(&other), 3),
             None,
-            "the third is not heard"
+            "the third replica did not respond"
         );
         assert_eq!(
-            diverged_at(&ours, &[other.clone(), vec![indexed(128, 8)]], 3),
+            diverged_at(&ours, &[other.clone(), vec![mark(128, 8)]], 3),
             None,
             "no two agree"
         );
@@ -102,7 +108,7 @@ mod tests {
             "one against one"
         );
         assert_eq!(
-            diverged_at(&ours, &[other.clone(), vec![indexed(192, 9)]], 3),
+            diverged_at(&ours, &[other.clone(), vec![mark(192, 9)]], 3),
             None,
             "not at the same index"
         );
@@ -110,12 +116,12 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_are_kept() {
-        let mut digests = DigestHistory::default();
-        (0..200).for_each(|n| digests.add([indexed(n, 0)]));
-        assert_eq!(
-            (digests.0.len(), digests.0[0].applied_index),
-            (HISTORY_LENGTH, 200 - HISTORY_LENGTH as u64)
-        );
+    fn only_the_newest_digests_are_kept() {
+        let mut history = DigestHistory::default();
+        for index in 0..200 {
+            history.add([mark(index, 0)]);
+        }
+        assert_eq!(history.0.len(), HISTORY_LENGTH);
+        assert_eq!(history.0[0].applied_index, 200 - HISTORY_LENGTH as u64);
     }
 }

@@ -1,4 +1,6 @@
-//! Where the generations of a replica's state lie on disk. Installing a snapshot begins a new one.
+//! Locates, switches and removes the generations of a replica's state on disk.
+//!
+//! Each generation has its own table and checkpoint directory. The catalog table records which generation is current.
 
 use std::path::{Path, PathBuf};
 
@@ -9,28 +11,31 @@ use crate::group::state_machine::StateError;
 use crate::images::indexes::checkpoint;
 use crate::store::{Store, Table};
 
-/// Most old generations that a start looks for and removes. They remain if a reader takes longer than an install waits.
+/// How many earlier generations a restart looks for and removes. One is left behind if a reader outlasts the wait at the
+/// end of a snapshot installation.
 const MAX_STALE_GENERATIONS: u64 = 16;
 
+/// Name of the table that maps each group to its current generation.
 const CATALOG: &str = "catalog";
+/// Name of the directory in the store that holds all checkpoints.
 pub(in crate::images) const CHECKPOINTS: &str = "checkpoints";
 
-fn state_name(group: GroupId, generation: u64) -> String {
+fn table_name(group: GroupId, generation: u64) -> String {
     format!("state.{group}.{generation}")
 }
 
-/// The folder of a generation's checkpoints, within the folder of the `store`.
-pub(in crate::images) fn checkpoints_of(store: &Path, group: GroupId, generation: u64) -> PathBuf {
+/// The directory of a generation's checkpoints, inside the directory `store`.
+pub(in crate::images) fn checkpoint_dir(store: &Path, group: GroupId, generation: u64) -> PathBuf {
     store.join(CHECKPOINTS).join(format!("{group}.{generation}"))
 }
 
-/// The generation in use.
+/// The current generation of `group`, which is 0 until a snapshot has been installed.
 pub(in crate::images) fn current_generation(store: &Store, group: GroupId) -> Result<u64, StateError> {
     let value = store.table(CATALOG)?.get(group.to_be_bytes())?;
-    value.map_or(Ok(0), |v| open_u64("catalog entry", &v))
+    value.map_or(Ok(0), |value| open_u64("catalog entry", &value))
 }
 
-/// Makes `generation` the one in use, durably.
+/// Durably makes `generation` the current one. Its data is flushed first, so the catalog never points to incomplete data.
 pub(in crate::images) fn switch_generation(store: &Store, group: GroupId, generation: u64) -> Result<(), StateError> {
     store.flush()?;
     store
@@ -41,8 +46,8 @@ pub(in crate::images) fn switch_generation(store: &Store, group: GroupId, genera
 
 /// Removes everything that belongs to a generation.
 pub(in crate::images) fn remove_generation(store: &Store, group: GroupId, generation: u64) -> Result<(), StateError> {
-    store.drop_table(&state_name(group, generation))?;
-    checkpoint::remove_folder(&checkpoints_of(store.path(), group, generation))
+    store.drop_table(&table_name(group, generation))?;
+    checkpoint::remove_folder(&checkpoint_dir(store.path(), group, generation))
 }
 
 /// Removes all generations except `current`: interrupted installs leave the next one, slow readers leave old ones.
@@ -66,5 +71,5 @@ pub(in crate::images) fn remove_all(store: &Store, group: GroupId) -> Result<(),
 
 /// Opens or creates the table of a generation.
 pub(in crate::images) fn state_table(store: &Store, group: GroupId, generation: u64) -> Result<Table, StateError> {
-    Ok(store.table(&state_name(group, generation))?)
+    Ok(store.table(&table_name(group, generation))?)
 }

@@ -1,4 +1,7 @@
-//! Everything that a replica has of its images: the table, and the indexes of each collection.
+//! The data of one replica: its table, and the in-memory indexes of each collection.
+//!
+//! The data belongs to a *generation*. Installing a Raft snapshot builds a new generation next to the current one, and
+//! then switches to it atomically. Reads continue during the installation, and a crash never leaves a mix of the two.
 
 pub(super) mod backups;
 pub(super) mod collections;
@@ -27,19 +30,23 @@ use super::ImagesConfig;
 use crate::group::state_machine::StateError;
 use crate::store::{Store, Table};
 
-/// A replica's images in the current generation, and what outlasts a generation.
-pub(super) struct Inner {
+/// How long installing a snapshot waits for the readers of the previous generation to finish.
+const OLD_READERS_TIMEOUT: Duration = Duration::from_secs(60);
+const OLD_READERS_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A replica: the data of its current generation, and the state that is kept across generations.
+pub(super) struct Replica {
     pub(super) group: GroupId,
     pub(super) store: Store,
     data: RwLock<Arc<ReplicaData>>,
-    /// When this process last wrote a checkpoint.
-    pub(super) checkpointed: Mutex<Option<Instant>>,
-    /// Records received so far of the snapshot that is being installed.
+    /// When this process last wrote a checkpoint, if it has written one.
+    pub(super) last_checkpoint_time: Mutex<Option<Instant>>,
+    /// Number of records received so far from the snapshot that is being installed; 0 if there is none.
     pub(super) received: AtomicU64,
     pub(super) backups: Backups,
 }
 
-impl Inner {
+impl Replica {
     /// Opens the state of `group` in `store`, or creates an empty one.
     pub(super) fn open(
         store: Store,
@@ -49,24 +56,26 @@ impl Inner {
     ) -> Result<Self, StateError> {
         let generation = current_generation(&store, group)?;
         remove_other_generations(&store, group, generation)?;
-        let data = RwLock::new(Arc::new(ReplicaData::open(
-            &store, group, generation, config, preloaded,
-        )?));
+        let data = ReplicaData::open(&store, group, generation, config, preloaded)?;
+
         Ok(Self {
             group,
             store,
-            data,
-            checkpointed: Mutex::default(),
+            data: RwLock::new(Arc::new(data)),
+            last_checkpoint_time: Mutex::default(),
             received: AtomicU64::new(0),
             backups: Backups::default(),
         })
     }
 
+    /// The data of the current generation. The generation stays on disk for as long as the reference is held.
     pub(super) fn data(&self) -> Arc<ReplicaData> {
         self.data.read().clone()
     }
 
-    /// Lets `fill` write the table of the next generation, and switches to that. Reads use the old one until then.
+    /// Builds the next generation and switches to it. Reads use the old generation until the switch.
+    ///
+    /// `fill` writes the new table, and reports the number of records written so far in its second argument.
     pub(super) fn install(
         &self,
         fill: impl FnOnce(&Table, &AtomicU64) -> Result<(), StateError>,
@@ -78,19 +87,24 @@ impl Inner {
             received,
             ..
         } = self;
-        let (config, generation) = (self.data().config.clone(), self.data().generation + 1);
+        let config = self.data().config.clone();
+        let generation = self.data().generation + 1;
+
+        // An earlier installation may have been interrupted.
         remove_generation(store, *group, generation)?;
         received.store(0, Ordering::Relaxed);
-        let written = fill(&state_table(store, *group, generation)?, received);
+        let fill_result = fill(&state_table(store, *group, generation)?, received);
         received.store(0, Ordering::Relaxed);
-        written?;
+        fill_result?;
+
         switch_generation(store, *group, generation)?;
         let installed = ReplicaData::open(store, *group, generation, &config, Preloaded::new())?;
         let old = std::mem::replace(&mut *data.write(), Arc::new(installed));
-        // Waits for readers of the old tables. If one takes too long, the next start removes the tables.
-        let deadline = Instant::now() + Duration::from_secs(60);
+
+        // Wait for the readers of the old generation. If one takes too long, the next restart removes the generation.
+        let deadline = Instant::now() + OLD_READERS_TIMEOUT;
         while Arc::strong_count(&old) > 1 && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(5));
+            std::thread::sleep(OLD_READERS_POLL_INTERVAL);
         }
         if Arc::strong_count(&old) == 1 {
             remove_generation(store, *group, old.generation)?;

@@ -1,4 +1,4 @@
-//! Opens the indexes of a collection: reads its newest checkpoint, and repeats what has happened since.
+//! Recovers the indexes of a collection at startup: loads the latest checkpoint, and replays later changes from the table.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -19,29 +19,20 @@ use crate::images::{DocId, Document};
 use crate::metrics::REPLAYED_IMAGES;
 use crate::store::TableView;
 
-/// If more than one in so many documents was updated, reading all of them in order is quicker than looking these up.
+/// If more than one in this many documents was updated since the checkpoint, the attribute index is rebuilt with a
+/// sequential scan, which is then faster than a lookup for each updated document.
 const UPDATED_ONE_IN: u64 = 8;
 
 impl ReplicaData {
-    /// If the checkpoint is damaged, the indexes begin empty.
+    /// Builds indexes that match the collection's data in the table. If the checkpoint is corrupt, they are rebuilt from
+    /// scratch.
     pub(super) fn open_indexes(
         &self,
         stored: &StoredCollection,
         preloaded: Option<Indexes>,
     ) -> Result<Indexes, StateError> {
-        let (uid, config) = (stored.uid, &self.config);
-        let fits = |found: &Indexes| {
-            found
-                .vectors
-                .read()
-                .iter()
-                .all(|(id, v)| Some(v.index.config()) == config.index(stored, *id).as_ref())
-        };
-        let restore = || match checkpoint::read(&self.checkpoints, uid)? {
-            Some(found) => Ok::<_, StateError>(Indexes::restore(stored, config, found)?),
-            None => Ok(Indexes::new(uid)),
-        };
-        let mut indexes = match preloaded.filter(fits).map_or_else(restore, Ok) {
+        let uid = stored.uid;
+        let mut indexes = match self.load_checkpoint(stored, preloaded) {
             Ok(restored) => restored,
             Err(error) => {
                 tracing::warn!(collection_uid = uid, %error, "checkpoint unusable: building the graph again from records");
@@ -49,29 +40,52 @@ impl ReplicaData {
                 Indexes::new(uid)
             }
         };
+
         let images = Images {
             table: &*self.table,
             collection: stored,
         };
-        for (field, config) in images
-            .schema()
-            .fields
-            .keys()
-            .filter_map(|id| Some((*id, config.index(stored, *id)?)))
-        {
+        for &field in images.schema().fields.keys() {
+            let Some(config) = self.config.index(stored, field) else {
+                continue;
+            };
             let vector = indexes.vector_or_new(field, config)?;
-            // The checkpoint may end amid the embeddings of an image.
+            // Replay the watermark version itself too: the checkpoint may hold only some of that image's embeddings.
             self.catch_up_vector(&images, field, &vector, vector.index.stats().watermark)?;
         }
-        let has_dropped = |id| !images.schema().fields.contains_key(&id);
-        if stored::filterable(schema_of(&indexes.restored)).any(has_dropped) {
+
+        // Rebuild the attribute index if it contains a field that was dropped after the checkpoint.
+        let is_dropped = |id| !images.schema().fields.contains_key(&id);
+        if stored::filterable(schema_of(&indexes.restored)).any(is_dropped) {
             *indexes.attributes.get_mut() = AttributeIndex::default();
         }
         indexes.changed = catch_up_attributes(&images, indexes.attributes.get_mut())?.into();
         Ok(indexes)
     }
 
-    /// Gives an index what has changed in the table from the version `watermark` on.
+    /// Returns the indexes in the latest checkpoint, or empty indexes if there is none. Uses `preloaded` instead of reading
+    /// the checkpoint if its configuration is still current.
+    fn load_checkpoint(&self, stored: &StoredCollection, preloaded: Option<Indexes>) -> Result<Indexes, StateError> {
+        let has_current_config = |indexes: &Indexes| {
+            let vectors = indexes.vectors.read();
+            vectors
+                .iter()
+                .all(|(field, vector)| Some(vector.index.config()) == self.config.index(stored, *field).as_ref())
+        };
+        if let Some(indexes) = preloaded.filter(has_current_config) {
+            return Ok(indexes);
+        }
+
+        match checkpoint::read(&self.checkpoints, stored.uid)? {
+            Some(checkpoint) => Ok(Indexes::restore(stored, &self.config, checkpoint)?),
+            None => Ok(Indexes::new(stored.uid)),
+        }
+    }
+
+    /// Replays into a vector index all removals, and all embeddings from version `watermark` on.
+    ///
+    /// The index requires ascending versions. Embeddings written with their document are stored in version order, but those
+    /// written later are not, so the two sequences are merged.
     fn catch_up_vector(
         &self,
         images: &Images<TableView>,
@@ -79,17 +93,23 @@ impl ReplicaData {
         vector: &VectorIndex,
         watermark: Version,
     ) -> Result<(), StateError> {
-        let (table, uid) = (images.table, images.collection.uid);
+        let table = images.table;
+        let uid = images.collection.uid;
         for entry in table.range(keys::tombstone(uid, field, 0)..=keys::tombstone(uid, field, Version::MAX)) {
             vector.remove(keys::trailing_key(&entry?.0)?);
         }
-        let mut later = VecDeque::new();
+
+        let mut later_versions = VecDeque::new();
         for entry in table.range(keys::later_version(uid, field, 0)..=keys::later_version(uid, field, Version::MAX)) {
-            let (version, doc) = entry?;
-            let (version, doc) = (keys::trailing_key(&version)?, open_u64("document of a version", &doc)?);
+            let (key, value) = entry?;
+            let version = keys::trailing_key(&key)?;
+            let doc = open_u64("document of a version", &value)?;
             vector.note(doc, version);
-            later.extend((version >= watermark).then_some((version, doc)));
+            if version >= watermark {
+                later_versions.push_back((version, doc));
+            }
         }
+
         let insert = |doc, value: StoredValue| {
             vector.insert(doc, value.version, &open_embeddings(&value.bytes)?);
             vector.shorten_if_due(&self.config.memory);
@@ -98,65 +118,74 @@ impl ReplicaData {
             }
             Ok::<_, StateError>(())
         };
-        let mut insert_later_until = |end: Version| {
-            while let Some((_, doc)) = later.pop_front_if(|(version, _)| *version < end) {
-                insert(
-                    doc,
-                    images
-                        .value(field, doc)?
-                        .ok_or_else(|| damaged("version", "its value is missing"))?,
-                )?;
+        let mut insert_later_versions_before = |end: Version| {
+            while let Some((_, doc)) = later_versions.pop_front_if(|(version, _)| *version < end) {
+                let value = images
+                    .value(field, doc)?
+                    .ok_or_else(|| damaged("version", "its value is missing"))?;
+                insert(doc, value)?;
             }
             Ok::<_, StateError>(())
         };
+
         for entry in values_from(table, uid, field, watermark) {
             let (doc, value) = entry?;
             if value.version == doc {
-                insert_later_until(doc)?;
+                insert_later_versions_before(doc)?;
                 insert(doc, value)?;
             }
         }
-        insert_later_until(Version::MAX)
+        insert_later_versions_before(Version::MAX)
     }
 }
 
-/// Returns how many changes the table has recorded.
+/// Brings an attribute index from a checkpoint up to date. Returns the number of updates and removals logged in the table.
 fn catch_up_attributes(images: &Images<TableView>, index: &mut AttributeIndex) -> Result<u64, StateError> {
-    let (uid, schema) = (images.collection.uid, images.schema());
-    let (mut updated, mut count) = (BTreeSet::new(), 0);
-    let ascending = |steps: Vec<u64>| {
-        steps.into_iter().scan(0, |doc: &mut DocId, step| {
-            *doc = doc.checked_add(step)?;
-            Some(*doc)
-        })
-    };
+    let uid = images.collection.uid;
+    let schema = images.schema();
+
+    // Apply the removals, and collect the updated documents that the index contains.
+    let mut updated = BTreeSet::new();
+    let mut change_count = 0;
     for entry in images
         .table
         .range(keys::changed_documents(uid, 0)..=keys::changed_documents(uid, u64::MAX))
     {
         let changed: ChangedDocuments = open_message("changed documents", &entry?.1)?;
-        count += (changed.updated.len() + changed.removed.len()) as u64;
-        updated.extend(ascending(changed.updated).filter(|doc| Some(*doc) <= index.last_key()));
-        for doc in ascending(changed.removed) {
+        change_count += (changed.updated.len() + changed.removed.len()) as u64;
+        updated.extend(delta_decode(changed.updated).filter(|doc| Some(*doc) <= index.last_key()));
+        for doc in delta_decode(changed.removed) {
             index.remove(doc);
             updated.remove(&doc);
         }
     }
+
+    // Reload the updated documents, or start from an empty index if there are many.
     if updated.len() as u64 * UPDATED_ONE_IN > images.collection.image_count {
-        (*index, updated) = Default::default();
+        *index = AttributeIndex::default();
+        updated.clear();
     }
     index.clear(updated.iter().copied());
     for doc in updated {
         index.update(doc, &BTreeMap::new(), &images.attributes(doc)?);
     }
-    for document in images.scan(
-        index.last_key().map_or(0, |last| last + 1),
-        &Vec::from_iter(stored::filterable(schema)),
-    ) {
+
+    // Add the documents that are newer than the index.
+    let first_new = index.last_key().map_or(0, |last| last + 1);
+    let fields: Vec<_> = stored::filterable(schema).collect();
+    for document in images.scan(first_new, &fields) {
         let Document {
             doc, record, values, ..
         } = document?;
         index.insert_image(doc, &record.id, inserted(&record), &values::filterable(schema, &values));
     }
-    Ok(count)
+    Ok(change_count)
+}
+
+/// Decodes document ids that are stored as differences from their predecessors. Stops if the sum overflows.
+fn delta_decode(deltas: Vec<u64>) -> impl Iterator<Item = DocId> {
+    deltas.into_iter().scan(0, |doc: &mut DocId, delta| {
+        *doc = doc.checked_add(delta)?;
+        Some(*doc)
+    })
 }

@@ -1,4 +1,5 @@
-//! Reads checkpoints into memory while the node still opens its store and its log, which keeps only one core busy.
+//! Speeds up startup by loading checkpoints in the background while the node opens its store and its Raft log, which
+//! uses only one core.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -7,30 +8,31 @@ use omma_common::ids::GroupId;
 use parking_lot::Mutex;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::generations::{CHECKPOINTS, checkpoints_of};
+use super::generations::{CHECKPOINTS, checkpoint_dir};
 use crate::images::ImagesConfig;
 use crate::images::indexes::checkpoint::{self, numbered_folders};
 use crate::images::indexes::collection::Indexes;
 
-/// The indexes in checkpoints, by generation and uid.
+/// Indexes loaded from checkpoints, by generation and collection uid.
 pub(crate) type Preloaded = HashMap<(u64, u64), Indexes>;
 
-/// The running or finished preloads of some groups.
+/// The background tasks that load checkpoints, by group.
 pub(crate) struct Preloads(Mutex<HashMap<GroupId, JoinHandle<Preloaded>>>);
 
 impl Preloads {
-    /// Begins to read the checkpoints of the first `count` groups in the folder of the `store`.
+    /// Starts to load the checkpoints of the first `count` groups checkpoint in the directory `store`.
     pub(crate) fn begin(store: &Path, config: &ImagesConfig, count: usize) -> Self {
         let mut groups = numbered_folders(&store.join(CHECKPOINTS), 10).unwrap_or_default();
         groups.dedup_by_key(|(group, _)| *group);
-        let preloads = groups.into_iter().take(count).map(|(group, generation)| {
-            let (folder, config) = (checkpoints_of(store, group as GroupId, generation), config.clone());
-            (
-                group as GroupId,
-                spawn_blocking(move || read(&folder, generation, &config)),
-            )
-        });
-        Self(Mutex::new(preloads.collect()))
+
+        let mut tasks = HashMap::new();
+        for (group, generation) in groups.into_iter().take(count) {
+            let group = group as GroupId;
+            let folder = checkpoint_dir(store, group, generation);
+            let config = config.clone();
+            tasks.insert(group, spawn_blocking(move || read(&folder, generation, &config)));
+        }
+        Self(Mutex::new(tasks))
     }
 
     /// Waits for the preload of `group`, if there is one. Call this before anything else touches the group's checkpoints.
@@ -48,14 +50,14 @@ impl Preloads {
     }
 }
 
-/// Reads the checkpoints in `folder`. Leaves out unusable ones: the replica reports them when it opens.
+/// Loads the checkpoints in `folder`. Unusable checkpoints are skipped silently; the replica reports them when it opens.
 pub(in crate::images) fn read(folder: &Path, generation: u64, config: &ImagesConfig) -> Preloaded {
     let mut uids = numbered_folders(folder, 16).unwrap_or_default();
     uids.dedup_by_key(|(uid, _)| *uid);
     let restore = |(uid, _)| {
-        let found = checkpoint::read(folder, uid).ok()??;
-        let stored = found.collection.clone()?;
-        Some(((generation, uid), Indexes::restore(&stored, config, found).ok()?))
+        let checkpoint = checkpoint::read(folder, uid).ok()??;
+        let stored = checkpoint.collection.clone()?;
+        Some(((generation, uid), Indexes::restore(&stored, config, checkpoint).ok()?))
     };
     uids.into_iter().filter_map(restore).collect()
 }

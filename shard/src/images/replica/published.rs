@@ -1,8 +1,12 @@
-//! Lets each read see one moment of the table and the indexes, while further entries are applied.
+//! Snapshot isolation: a read sees the table and the indexes at one applied index, while later entries are being applied.
 //!
-//! The table has snapshots of its own. The attribute index changes at the moment of publication, under its lock, so a read
-//! evaluates its filters as it takes its snapshot. A vector index gets new values before that moment, and keeps removed ones
-//! until the reads from before have ended.
+//! A batch becomes visible when it is *published*. Each of the three structures provides isolation differently:
+//!
+//! - The table has its own snapshots.
+//! - The attribute index is updated in place, under its write lock, as the batch is published. A read therefore
+//!   evaluates its filters while it takes its snapshot, holding the read lock.
+//! - A vector index receives new values before the batch is published, and reads ignore versions that are too new. It
+//!   keeps removed values until all earlier reads have finished.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -23,47 +27,52 @@ use crate::images::store::documents::open_embeddings;
 use crate::images::store::slots::Slots;
 use crate::store::{Batch, TableView};
 
-/// Longest wait of a batch for the reads of its attribute indexes. After that their changes are deferred.
-const PATIENCE: Duration = Duration::from_millis(20);
+/// How long a batch waits in total for reads to release its attribute indexes. After that, its updates are deferred.
+const ATTRIBUTE_LOCK_TIMEOUT: Duration = Duration::from_millis(20);
 
-/// One collection at one moment.
-pub(in crate::images) struct Moment {
+/// A consistent view of one collection at one applied index.
+pub(in crate::images) struct CollectionView {
     pub(in crate::images) applied: u64,
     pub(in crate::images) slots: Arc<Slots>,
     pub(in crate::images) table: TableView,
-    /// Without fields if this group's log has never named it.
+    /// Has no schema if this group has never seen the collection.
     pub(in crate::images) collection: Arc<StoredCollection>,
-    /// `None` before its first image.
+    /// `None` until the first write to the collection.
     pub(in crate::images) indexes: Option<Arc<Indexes>>,
     pub(in crate::images) vectors: BTreeMap<FieldId, Arc<VectorIndex>>,
+    /// Keeps values that are removed later in the vector indexes, for as long as this view exists.
     _lease: Arc<()>,
 }
 
-/// The state after a batch of entries.
-pub(in crate::images) struct NextMoment {
+/// The effects of a batch of log entries, ready to be published.
+pub(in crate::images) struct PreparedBatch {
     pub(in crate::images) applied: u64,
     pub(in crate::images) slots: Arc<Slots>,
     pub(in crate::images) batch: Batch,
-    /// Approximate size of what the batch removes.
+    /// Approximate size in bytes of the data that the batch removes.
     pub(in crate::images) removed_bytes: u64,
-    /// Those that have changed.
+    /// The collections that the batch changes, by uid.
     pub(in crate::images) collections: HashMap<u64, StoredCollection>,
-    /// By the uids of their collections, in order.
+    /// The index updates of the batch, in order, by collection uid.
     pub(in crate::images) index_changes: BTreeMap<u64, Vec<IndexChange>>,
 }
 
 impl ReplicaData {
-    /// The states of the slots.
+    /// The published slot states.
     pub(in crate::images) fn slots(&self) -> Arc<Slots> {
         self.published.lock().slots.clone()
     }
 
+    /// The log index of the last published entry.
     pub(in crate::images) fn applied(&self) -> u64 {
         self.published.lock().applied
     }
 
-    /// A collection as it is now. Fails if it is dropped, which a caller with an old cluster map cannot know.
-    pub(in crate::images) fn moment(&self, uid: u64) -> Result<Moment, StateError> {
+    /// Returns a view of a collection at the last published index.
+    ///
+    /// # Errors
+    /// Returns [`StateError::Dropped`] if the collection is dropped. A caller with a stale cluster map may not know that.
+    pub(in crate::images) fn view(&self, uid: u64) -> Result<CollectionView, StateError> {
         let published = self.published.lock();
         let collection = self.collections.stored(uid).unwrap_or_else(|| {
             Arc::new(StoredCollection {
@@ -74,8 +83,9 @@ impl ReplicaData {
         if collection.dropped {
             return Err(StateError::Dropped);
         }
+
         let indexes = self.collections.live(uid);
-        Ok(Moment {
+        Ok(CollectionView {
             applied: published.applied,
             slots: published.slots.clone(),
             table: published.table.clone().unwrap_or_else(|| self.table.view()),
@@ -89,39 +99,46 @@ impl ReplicaData {
         })
     }
 
-    /// The same, and what `select` finds in its attribute index at that moment. Writes of the collection wait for it.
-    pub(in crate::images) fn moment_with<T>(
+    /// Returns a view like [`Self::view`], and the result of running `select` on the attribute index at the same index.
+    ///
+    /// The attribute index is read-locked while `select` runs, which delays or defers updates to it.
+    pub(in crate::images) fn view_with<T>(
         &self,
         uid: u64,
-        select: impl FnOnce(&Moment, &AttributeIndex) -> T,
-    ) -> Result<(Moment, T), StateError> {
+        select: impl FnOnce(&CollectionView, &AttributeIndex) -> T,
+    ) -> Result<(CollectionView, T), StateError> {
         let indexes = match self.collections.live(uid) {
             Some(indexes) => indexes,
             None => {
-                let moment = self.moment(uid)?;
-                let Some(indexes) = moment.indexes.clone() else {
-                    let selected = select(&moment, &AttributeIndex::default());
-                    return Ok((moment, selected));
+                let view = self.view(uid)?;
+                // The first write may have created the indexes in the meantime.
+                let Some(indexes) = view.indexes.clone() else {
+                    let selected = select(&view, &AttributeIndex::default());
+                    return Ok((view, selected));
                 };
                 indexes
             }
         };
+
         let mut attributes = indexes.attributes.read();
-        let mut moment = self.moment(uid)?;
-        if indexes.is_behind(moment.applied) {
-            drop((attributes, moment));
+        let mut view = self.view(uid)?;
+        if indexes.is_behind(view.applied) {
+            // Apply the deferred updates first, which needs the write lock.
+            drop(attributes);
+            drop(view);
             let mut locked = indexes.attributes.write();
-            moment = self.moment(uid)?;
-            indexes.catch_up(&mut locked, moment.applied)?;
+            view = self.view(uid)?;
+            indexes.catch_up(&mut locked, view.applied)?;
             attributes = RwLockWriteGuard::downgrade(locked);
         }
-        let selected = select(&moment, &attributes);
-        Ok((moment, selected))
+
+        let selected = select(&view, &attributes);
+        Ok((view, selected))
     }
 
-    /// Writes a batch, and lets new reads see it. The caller holds the apply lock.
-    pub(in crate::images) fn publish(&self, next: NextMoment) -> Result<(), StateError> {
-        let NextMoment {
+    /// Writes a batch to the table and the indexes, and makes it visible to new reads. The caller holds the apply lock.
+    pub(in crate::images) fn publish(&self, next: PreparedBatch) -> Result<(), StateError> {
+        let PreparedBatch {
             applied,
             slots,
             batch,
@@ -135,33 +152,52 @@ impl ReplicaData {
             .keys()
             .map(|uid| self.collections.live_or_new(*uid))
             .collect();
+
         let mut retired = Vec::new();
         for (indexes, changes) in indexes.iter().zip(index_changes.values()) {
             self.change_vectors(indexes, &collections[&indexes.uid], changes, applied, &mut retired)?;
         }
+
+        // Reads keep using a snapshot of the old table until the batch is published.
         self.published.lock().table = Some(self.table.view());
         self.apply_removing(batch, removed_bytes)?;
-        let (mut locked, until) = (Vec::new(), Instant::now() + PATIENCE);
+
+        // Updated attribute indexes stay locked until the batch is published, so that no read sees them early.
+        let mut attribute_locks = Vec::new();
+        let deadline = Instant::now() + ATTRIBUTE_LOCK_TIMEOUT;
         for (indexes, changes) in indexes.iter().zip(index_changes.into_values()) {
             if indexes.defer(applied, changes, &self.table)
-                && let Some(mut attributes) = indexes.attributes.try_write_until(until)
+                && let Some(mut attributes) = indexes.attributes.try_write_until(deadline)
             {
                 indexes.catch_up(&mut attributes, applied)?;
-                locked.push(attributes);
+                attribute_locks.push(attributes);
             }
         }
+
         let mut published = self.published.lock();
-        let dropped = self.collections.update(collections.into_values());
-        (published.applied, published.slots, published.table) = (applied, slots, None);
-        let lease = (!retired.is_empty()).then(|| Arc::downgrade(&std::mem::take(&mut published.lease)));
-        drop((published, locked, dropped));
-        self.retired
-            .lock()
-            .extend(lease.map(|lease| Retired { lease, values: retired }));
+        let dropped_indexes = self.collections.update(collections.into_values());
+        published.applied = applied;
+        published.slots = slots;
+        published.table = None;
+        // New reads get a new lease, so the old one expires when the last earlier read finishes.
+        let old_lease = if retired.is_empty() {
+            None
+        } else {
+            Some(Arc::downgrade(&std::mem::take(&mut published.lease)))
+        };
+        drop(published);
+        drop(attribute_locks);
+        // Freeing indexes is slow, so it happens after the locks are released.
+        drop(dropped_indexes);
+
+        if let Some(lease) = old_lease {
+            self.retired.lock().push_back(Retired { lease, values: retired });
+        }
         self.remove_retired();
         Ok(())
     }
 
+    /// Inserts new embeddings into the vector indexes. Marks removed embeddings as retired, and appends them to `retired`.
     fn change_vectors(
         &self,
         indexes: &Indexes,
@@ -190,14 +226,16 @@ impl ReplicaData {
         Ok(())
     }
 
-    /// Removes the retired values that no read has any more.
+    /// Removes retired values from the vector indexes once no read can see them.
     pub(in crate::images) fn remove_retired(&self) {
         let mut retired = self.retired.lock();
         while let Some(Retired { values, .. }) = retired.pop_front_if(|oldest| oldest.lease.strong_count() == 0) {
             for (vector, place @ (_, _, version)) in values {
-                // First, so that a read which no longer sees that it is retired asks the table.
+                // Evict the value first. A read that no longer finds it marked as retired must then check the table.
                 self.cache.remove(place);
-                vector.upgrade().into_iter().for_each(|vector| vector.remove(version));
+                if let Some(vector) = vector.upgrade() {
+                    vector.remove(version);
+                }
             }
         }
     }

@@ -1,16 +1,19 @@
-//! Which subscriptions have got events lately, so that only their readers need to look. In memory only. Pure.
+//! Tracks which subscriptions have recently received events, so that only their subscribers need to read the table.
+//!
+//! The information is kept in memory only. When it is incomplete, a poll says so.
 
 use std::collections::HashMap;
 
 use omma_proto::internal::v1::{PollEventsResponse, SubscriptionKey};
 
-/// With more, all are forgotten: most of them will be deleted by then.
+/// Maximum number of tracked subscriptions. Above it, tracking restarts: most of them have been deleted by then.
 const MAX_SUBSCRIPTIONS: usize = 16_384;
 
+/// The subscriptions that have received events since some log index.
 pub(in crate::images) struct RecentEvents {
-    /// Nothing is known up to this log index.
+    /// Only events after this log index are tracked.
     since: u64,
-    /// A log index at or after the last event of each.
+    /// For each subscription, a log index at or after its last event.
     last: HashMap<SubscriptionKey, u64>,
 }
 
@@ -22,7 +25,7 @@ impl RecentEvents {
         }
     }
 
-    /// Notes the events of the entries up to log `index`, before reads see them.
+    /// Records that `subscriptions` received events in the batch that ends at log `index`. Call this before publishing it.
     pub(in crate::images) fn note(&mut self, index: u64, subscriptions: impl IntoIterator<Item = SubscriptionKey>) {
         self.last.extend(subscriptions.into_iter().map(|key| (key, index)));
         if self.last.len() > MAX_SUBSCRIPTIONS {
@@ -30,7 +33,7 @@ impl RecentEvents {
         }
     }
 
-    /// What has happened after log `index`. Reads must have seen `applied_index` before this is called.
+    /// Lists the subscriptions with events after log `index`. `applied_index` must already be visible to reads.
     pub(in crate::images) fn after(&self, index: u64, applied_index: u64) -> PollEventsResponse {
         let subscriptions = self
             .last
@@ -51,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_poll_names_the_subscriptions_with_news_or_says_that_it_cannot() {
+    fn a_poll_lists_subscriptions_with_new_events_or_reports_that_it_is_incomplete() {
         let key = |subscription_id| SubscriptionKey {
             collection_uid: 1,
             subscription_id,
@@ -61,6 +64,7 @@ mod tests {
         recent.note(12, [key(2)]);
         assert_eq!(recent.after(11, 12).subscriptions, [key(2)]);
         assert!(recent.after(9, 12).is_incomplete && !recent.after(10, 12).is_incomplete);
+
         recent.note(13, (0..=MAX_SUBSCRIPTIONS as u64).map(key));
         assert!(recent.last.is_empty() && recent.after(12, 13).is_incomplete && !recent.after(13, 13).is_incomplete);
     }

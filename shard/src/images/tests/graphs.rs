@@ -13,7 +13,7 @@ use super::support::FIRST;
 use super::{DIMENSION, UID, apply, open, put, seed, unit, until};
 use crate::group::state_machine::StateMachine;
 use crate::images::indexes::checkpoint;
-use crate::images::replica::Inner;
+use crate::images::replica::Replica;
 use crate::images::store::keys;
 use crate::images::{ImageState, ImagesConfig, Preloads, offline};
 use crate::store::Store;
@@ -75,7 +75,10 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     };
     let state = open(&dir);
     assert!(state.stats().checkpoint >= covered);
-    assert!(state.stats().graph > 0, "nothing is built again that was checkpointed");
+    assert!(
+        state.stats().graph > 0,
+        "nothing is built again that was checkpointed"
+    );
     expect_all(&state);
     drop(state);
 
@@ -130,7 +133,7 @@ async fn a_preloaded_checkpoint_is_used_if_it_fits() {
     std::fs::remove_dir_all(dir.path().join("checkpoints")).unwrap();
     for (config, preloaded, is_used) in [(&i8, other, false), (&i16, fitting, true)] {
         let store = Store::open(dir.path(), 64 << 20).unwrap();
-        let data = Inner::open(store.clone(), 1, config, preloaded).unwrap().data();
+        let data = Replica::open(store.clone(), 1, config, preloaded).unwrap().data();
         let collection = data.collections.live(UID).unwrap();
         let stats = collection.stats();
         assert_eq!((stats.graph >= 2_000, stats.removed), (is_used, usize::from(is_used)));

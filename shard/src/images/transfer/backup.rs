@@ -10,7 +10,7 @@ use prost::Message;
 
 use crate::group::state_machine::StateError;
 use crate::images::replica::backups::BackupSnapshot;
-use crate::images::replica::published::Moment;
+use crate::images::replica::published::CollectionView;
 use crate::images::state::ImageState;
 use crate::images::store::documents::Images;
 use crate::images::{Document, schema_of};
@@ -23,12 +23,12 @@ impl ImageState {
         header: &GroupRequestHeader,
         tenant: u64,
     ) -> Result<BeginGroupBackupResponse, StateError> {
-        let Moment {
+        let CollectionView {
             applied: applied_index,
             table,
             collection,
             ..
-        } = self.data().moment(header.collection_uid)?;
+        } = self.data().view(header.collection_uid)?;
         let (names, own): (BTreeMap<_, _>, _) = (
             Schema::from(header)
                 .all()
@@ -49,7 +49,10 @@ impl ImageState {
             collection,
             names,
         };
-        let backup_id = self.inner.backups.open(snapshot, tenant, &self.data().config.memory)?;
+        let backup_id = self
+            .replica
+            .backups
+            .open(snapshot, tenant, &self.data().config.memory)?;
         Ok(BeginGroupBackupResponse {
             node_id: 0,
             backup_id,
@@ -67,12 +70,12 @@ impl ImageState {
         budget: usize,
     ) -> Result<ReadGroupBackupResponse, StateError> {
         // A deleted collection can no longer be read.
-        self.data().moment(uid)?;
+        self.data().view(uid)?;
         let BackupSnapshot {
             table,
             collection,
             names,
-        } = &*self.inner.backups.get(id, uid)?;
+        } = &*self.replica.backups.get(id, uid)?;
         let (mut page, mut bytes) = (ReadGroupBackupResponse::default(), 0);
         for document in
             (Images { table, collection }).scan(after.saturating_add(1), &Vec::from_iter(names.keys().copied()))
@@ -108,18 +111,18 @@ impl ImageState {
             page.images.push(image);
             page.last_doc = doc;
         }
-        self.inner.backups.finish(id);
+        self.replica.backups.finish(id);
         Ok(ReadGroupBackupResponse { last_doc: 0, ..page })
     }
 
     /// The disk space that would be free without the running backups of a collection.
     pub(crate) fn backup_disk_bytes(&self, uid: u64) -> u64 {
-        self.inner.backups.replaced_bytes(uid)
+        self.replica.backups.replaced_bytes(uid)
     }
 
     /// Lets the running backups of a collection expire.
     pub(crate) fn end_backups(&self, uid: u64) {
-        self.inner.backups.end(uid);
+        self.replica.backups.end(uid);
     }
 }
 
@@ -257,7 +260,7 @@ mod tests {
             }),
         );
         assert_eq!(read_all(&state, &backup_snapshots[1], 10).unwrap().len(), 1);
-        state.inner.backups.let_all_expire();
+        state.replica.backups.let_all_expire();
         assert_eq!(begin(&state).unwrap().image_count, 0);
         assert!(matches!(
             read_all(&state, &backup_snapshots[0], 10),
@@ -291,9 +294,9 @@ mod tests {
     fn a_snapshot_keeps_no_later_writes_in_memory() {
         let dir = tempfile::tempdir().unwrap();
         let state = open(&dir);
-        let (snapshot, other) = (begin(&state).unwrap(), state.inner.store.table("other").unwrap());
+        let (snapshot, other) = (begin(&state).unwrap(), state.replica.store.table("other").unwrap());
         (0..20).for_each(|_| other.release_old_versions().unwrap());
-        assert!(crate::store::tests::max_retained_versions(state.inner.store.path()) < 10);
+        assert!(crate::store::tests::max_retained_versions(state.replica.store.path()) < 10);
         assert!(read_all(&state, &snapshot, 10).is_ok());
     }
 }

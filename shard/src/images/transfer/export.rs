@@ -181,7 +181,7 @@ impl ChangeReader<'_> {
         if self.at.collection_uid != uid {
             (self.at.collection_uid, self.at.records, self.at.key) = (uid, false, start);
         }
-        let moment = match self.data.moment(uid) {
+        let moment = match self.data.view(uid) {
             // The next pass says so.
             Err(StateError::Dropped) => None,
             moment => Some(moment?),
