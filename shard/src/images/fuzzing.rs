@@ -15,48 +15,54 @@ use crate::store::Store;
 
 const GROUP: u32 = 1;
 
-/// Installs a snapshot, which may be refused. If it is accepted, its records must be readable.
+/// Installs `bytes` as a snapshot. It may be rejected, but if it is accepted, all of its records must be readable.
 ///
 /// # Panics
-/// If they are not, or if the store fails.
+/// Panics if an accepted record cannot be read, or if the store fails.
 pub fn snapshot(store: &Store, bytes: &[u8]) {
     let chunks = [Ok(Bytes::copy_from_slice(bytes))];
     let table = state_table(store, GROUP, 0).unwrap_or_else(|e| panic!("{e}"));
-    let taken = snapshot::write(&table, &Bytes::new(), Box::new(chunks.into_iter()), &AtomicU64::new(0));
-    if taken.is_ok() {
+    let installed = snapshot::write(&table, &Bytes::new(), Box::new(chunks.into_iter()), &AtomicU64::new(0));
+
+    if installed.is_ok() {
         for uid in 0..4 {
             let stored = table.get(keys::collection(uid)).unwrap_or_else(|e| panic!("{e}"));
-            let collection: StoredCollection = stored.and_then(|stored| message(&stored)).unwrap_or_default();
+            let collection: StoredCollection = stored.and_then(|stored| decode(&stored)).unwrap_or_default();
             let images = Images {
                 table: &*table,
                 collection: &collection,
             };
-            images
-                .scan(0, &Vec::from_iter(images.all_fields()))
-                .for_each(|one| drop(one.unwrap_or_else(|e| panic!("{e}"))));
+            let fields: Vec<_> = images.all_fields().collect();
+            for document in images.scan(0, &fields) {
+                if let Err(error) = document {
+                    panic!("{error}");
+                }
+            }
         }
     }
+
     table.remove_prefix(&[], || ()).unwrap_or_else(|e| panic!("{e}"));
 }
 
-/// Decodes a stored record. The first byte selects its type. The rest is decoded as it is, and also with a valid header
-/// and checksum.
+/// Decodes a stored value, whose type the first byte selects.
+///
+/// The remaining bytes are decoded twice: unchanged, and wrapped in a valid header and checksum so that they reach the parser.
 pub fn stored(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else {
         return;
     };
     for value in [bytes.to_owned(), with_checksum(bytes)] {
         match kind % 6 {
-            0 => drop(message::<StoredRecord>(&value)),
-            1 => drop(message::<StoredCollection>(&value).map(|m| digest::from_bytes(&m.digest))),
-            2 => drop(message::<StoredOutcome>(&value)),
+            0 => drop(decode::<StoredRecord>(&value)),
+            1 => drop(decode::<StoredCollection>(&value).map(|collection| digest::from_bytes(&collection.digest))),
+            2 => drop(decode::<StoredOutcome>(&value)),
             3 => drop(open_value(1, &value).and_then(|value| open_embeddings(&value.bytes))),
             4 => drop(open_u64("number", &value)),
-            _ => drop(message::<CheckpointManifest>(&value)),
+            _ => drop(decode::<CheckpointManifest>(&value)),
         }
     }
 }
 
-fn message<M: Message + Default>(value: &[u8]) -> Option<M> {
+fn decode<M: Message + Default>(value: &[u8]) -> Option<M> {
     open_message("record", value).ok()
 }

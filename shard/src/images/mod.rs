@@ -1,7 +1,16 @@
-//! The image state machine: the images that one replica of a shard group holds. It knows the kinds of fields, and no feature.
+//! The image state machine: the images that one replica of a shard group holds.
 //!
-//! Each module uses only those before it: `store` (the table), `indexes` (of each collection), `replica` (both, and their
-//! versions), `apply` (committed commands), `maintenance`, `state`, `read`, `transfer` (to other groups, replicas and backups).
+//! This module knows the kinds of fields (embeddings, attributes and so on), but nothing about the features built on
+//! them. It is layered, and each layer uses only the ones listed before it:
+//!
+//! 1. `store`: the layout of the key-value table, which is the source of truth.
+//! 2. `indexes`: the vector and attribute indexes of each collection, which can be rebuilt from the table.
+//! 3. `replica`: the table and the indexes together, with snapshot isolation for reads.
+//! 4. `apply`: executes committed Raft commands.
+//! 5. `maintenance`: background indexing, checkpoints and cleanup.
+//! 6. `state`: [`ImageState`], the handle that the rest of the node uses.
+//! 7. `read`: queries.
+//! 8. `transfer`: slot moves, Raft snapshots and backups.
 
 mod apply;
 #[cfg(any(test, fuzzing))]

@@ -8,22 +8,26 @@ use crate::group::state_machine::StateError;
 use crate::images::ImagesConfig;
 use crate::store::{Store, Table};
 
-/// The table with the records of `group`.
+/// Opens the table of the current generation of `group`.
+///
+/// # Errors
+/// Fails if the store cannot be read.
 pub fn table(store: &Store, group: GroupId) -> Result<Table, StateError> {
     state_table(store, group, current_generation(store, group)?)
 }
 
-/// Reads the checkpoints of `group` into memory, as a start does. Returns the number of images in the usable ones,
-/// and what was read: freeing it takes time, too.
+/// Loads the checkpoints of `group` into memory, as a node does at startup.
+///
+/// Returns the number of images in the usable checkpoints, and the loaded indexes. Freeing these is slow, so a caller
+/// that measures the load time should drop them afterwards.
+///
+/// # Errors
+/// Fails if the store cannot be read. Unusable checkpoints are skipped.
 pub fn read_checkpoints(store: &Store, group: GroupId) -> Result<(usize, impl Sized + use<>), StateError> {
     let generation = current_generation(store, group)?;
-    let found = preload::read(
-        &checkpoint_dir(store.path(), group, generation),
-        generation,
-        &ImagesConfig::default(),
-    );
-    Ok((
-        found.values().map(|collection| collection.covered.lock().count).sum(),
-        found,
-    ))
+    let folder = checkpoint_dir(store.path(), group, generation);
+    let loaded = preload::read(&folder, generation, &ImagesConfig::default());
+
+    let image_count = loaded.values().map(|indexes| indexes.covered.lock().count).sum();
+    Ok((image_count, loaded))
 }

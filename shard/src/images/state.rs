@@ -1,4 +1,4 @@
-//! The image state of one replica: opens it, and reports its counters.
+//! [`ImageState`], the handle to one replica's images, and the statistics that it reports.
 
 use std::any::Any;
 use std::collections::HashMap;
@@ -21,51 +21,54 @@ use super::store::{digest, keys};
 use crate::group::state_machine::StateError;
 use crate::store::Store;
 
-/// The images of one replica. Clones share them.
+/// A handle to the images of one replica. Clones share the same state; the last one stops the maintenance thread.
 #[derive(Clone)]
 pub struct ImageState {
     pub(super) replica: Arc<Replica>,
     _maintenance: Arc<Maintenance>,
 }
 
-/// Counters of a replica's state.
+/// Statistics of a replica's state.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct StateStats {
-    /// Log index of the newest entry that is applied.
+    /// Log index of the last applied entry.
     pub applied: u64,
-    /// Live images, over all collections.
+    /// Number of live images in all collections.
     pub images: u64,
-    /// Size of their thumbnails.
+    /// Total size of all thumbnails, in bytes.
     pub thumbnail_bytes: u64,
     /// Digest of all records.
     pub digest: Vec<u8>,
     /// The slot move in which the group takes part, if any.
     pub slot_move: Option<StoredSlotMove>,
-    /// Images in HNSW graphs, including tombstones.
+    /// Number of images in HNSW graphs, including tombstones.
     pub graph: u64,
-    /// Images not yet in a graph.
+    /// Number of images not yet in a graph.
     pub unindexed: u64,
-    /// Removed images that are still in graphs.
+    /// Number of removed images that are still in graphs.
     pub tombstones: u64,
     /// Log index up to which every collection has a checkpoint.
     pub checkpoint: u64,
     /// Live collections.
     pub collections: Vec<StoredCollection>,
-    /// Images added to graphs since the newest checkpoints.
+    /// Number of images added to graphs since the latest checkpoints.
     pub unsaved: u64,
     /// Time since this process last wrote a checkpoint.
     pub checkpoint_age: Option<Duration>,
-    /// Records received so far of the snapshot that is being installed; 0 if none is.
+    /// Number of records received so far from the snapshot that is being installed; 0 if there is none.
     pub received: u64,
 }
 
 impl ImageState {
     /// Opens the state of `group` in `store`, or creates an empty one, and starts its maintenance thread.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read or is corrupt, or if the thread cannot be started.
     pub fn open(store: Store, group: GroupId, config: &ImagesConfig) -> Result<Self, StateError> {
         Self::open_with(store, group, config, Preloaded::new())
     }
 
-    /// As [`ImageState::open`], with checkpoints that are in memory already.
+    /// Opens the state like [`ImageState::open`], using checkpoints that are already loaded.
     pub(crate) fn open_with(
         store: Store,
         group: GroupId,
@@ -81,6 +84,9 @@ impl ImageState {
     }
 
     /// Durably removes everything stored for `group`. Its state must not be in use.
+    ///
+    /// # Errors
+    /// Fails if a table or a checkpoint cannot be removed.
     pub fn remove(store: &Store, group: GroupId) -> Result<(), StateError> {
         generations::remove_all(store, group)
     }
@@ -89,16 +95,17 @@ impl ImageState {
         self.replica.data()
     }
 
-    /// A reference that tells whether clones of this state still exist, for example in running work.
+    /// Returns a weak reference that tells whether any clone of this state still exists, for example in a running request.
     pub fn downgrade(&self) -> Weak<dyn Any + Send + Sync> {
         let replica: Weak<Replica> = Arc::downgrade(&self.replica);
         replica
     }
 
-    /// Counters for status and limits, all from one moment. Blocks while entries are applied.
+    /// Returns statistics for status reports and limits. Blocks while entries are being applied.
     pub fn stats(&self) -> StateStats {
         let data = self.data();
-        // Stops apply, so that applied index, counts and digest match.
+
+        // The lock ensures that the applied index, the counts and the digest are consistent.
         let apply_lock = data.apply_lock.lock();
         let mut stats = StateStats {
             applied: data.applied(),
@@ -108,19 +115,21 @@ impl ImageState {
             ..StateStats::default()
         };
         drop(apply_lock);
-        stats.images = stats.collections.iter().map(|c| c.image_count).sum();
+
+        stats.images = stats.collections.iter().map(|collection| collection.image_count).sum();
         stats.thumbnail_bytes = stats
             .collections
             .iter()
-            .filter_map(|c| c.totals.get(&THUMBNAIL))
+            .filter_map(|collection| collection.totals.get(&THUMBNAIL))
             .map(|totals| totals.bytes)
             .sum();
         stats.received = self.replica.received.load(Ordering::Relaxed);
-        stats.checkpoint_age = self.replica.last_checkpoint_time.lock().map(|at| at.elapsed());
+        stats.checkpoint_age = self.replica.last_checkpoint_time.lock().map(|time| time.elapsed());
+
         let live = data.collections.all_live();
         stats.checkpoint = live
             .iter()
-            .map(|c| keys::index_of(c.covered.lock().watermark))
+            .map(|indexes| keys::index_of(indexes.covered.lock().watermark))
             .min()
             .unwrap_or(0);
         for collection in live {
@@ -133,10 +142,10 @@ impl ImageState {
         stats
     }
 
-    /// The digests at recent indexes and the current one, oldest first.
+    /// The digests at recent log indexes and at the current applied index, oldest first.
     pub fn digest_history(&self) -> Vec<DigestMark> {
         let data = self.data();
-        // Stops apply, so that index and digest match.
+        // The lock ensures that the digest belongs to the applied index.
         let _apply_lock = data.apply_lock.lock();
         let mut digests: Vec<DigestMark> = data.digest_history.lock().0.iter().cloned().collect();
         let digest = digest::to_bytes(data.collections.digest(&HashMap::new()));
@@ -147,7 +156,10 @@ impl ImageState {
         digests
     }
 
-    /// Whether the group remembers an outcome from log index `until` or before.
+    /// Whether the group still remembers a request outcome from log index `until` or earlier.
+    ///
+    /// # Errors
+    /// Fails if the table cannot be read.
     pub fn remembers_outcomes(&self, until: u64) -> Result<bool, StateError> {
         let data = self.data();
         let oldest = between(&data.table, data.forgotten.load(Ordering::Relaxed), until).next();
@@ -166,7 +178,7 @@ impl ImageState {
             .collections
             .all_live()
             .iter()
-            .map(|c| c.memory_bytes())
+            .map(|indexes| indexes.memory_bytes())
             .sum()
     }
 
@@ -178,14 +190,12 @@ impl ImageState {
             .map_or(0, |collection| collection.memory_bytes())
     }
 
-    /// The recall of each field of a collection whose index has measured that.
+    /// The measured recall of each vector index of a collection. Indexes without a measurement are omitted.
     pub(crate) fn recalls(&self, uid: u64) -> Vec<(FieldId, f32)> {
-        let vectors = self
-            .data()
-            .collections
-            .live(uid)
-            .map(|own| own.vectors.read().clone())
-            .unwrap_or_default();
+        let Some(indexes) = self.data().collections.live(uid) else {
+            return Vec::new();
+        };
+        let vectors = indexes.vectors.read().clone();
         vectors
             .iter()
             .filter_map(|(field, vector)| Some((*field, vector.index.recall()?)))
@@ -194,25 +204,26 @@ impl ImageState {
 
     /// Approximate size of the images and events of one collection in the store, in bytes.
     pub fn collection_disk_bytes(&self, uid: u64) -> u64 {
-        /// An image's id, its record and its keys.
-        const PER_IMAGE: u64 = 256;
-        self.collection(uid).map_or(0, |own| {
-            data_bytes(&own) + own.event_bytes + own.image_count * PER_IMAGE
+        /// Approximate size of an image's id, record and keys.
+        const OVERHEAD_BYTES_PER_IMAGE: u64 = 256;
+
+        self.collection(uid).map_or(0, |collection| {
+            data_bytes(&collection) + collection.event_bytes + collection.image_count * OVERHEAD_BYTES_PER_IMAGE
         })
     }
 
-    /// Most images of a collection that one of its graphs waits for.
+    /// The indexing backlog of a collection: the largest number of unindexed images in any of its vector indexes.
     pub fn backlog(&self, uid: u64) -> usize {
         let vectors = self
             .data()
             .collections
             .live(uid)
-            .map(|c| c.all_vectors())
+            .map(|indexes| indexes.all_vectors())
             .unwrap_or_default();
         vectors.iter().map(|vector| vector.index.unindexed()).max().unwrap_or(0)
     }
 
-    /// Whether changes of a collection wait in memory for a slow read of it, or for the drop of a field.
+    /// Whether updates to a collection's attribute index are queued in memory, behind a slow read or the drop of a field.
     pub(crate) fn has_deferred(&self, uid: u64) -> bool {
         let data = self.data();
         data.collections.live(uid).is_some_and(|indexes| {
@@ -220,23 +231,23 @@ impl ImageState {
         })
     }
 
-    /// Makes those changes, unless a read is in the way. Blocks.
+    /// Applies the deferred updates to a collection's attribute index, unless a read holds its lock. Blocks.
     pub(crate) fn try_catch_up(&self, uid: u64) -> Result<(), StateError> {
         let data = self.data();
-        data.collections
-            .live(uid)
-            .map_or(Ok(()), |indexes| indexes.try_catch_up(data.applied()).map(drop))
+        if let Some(indexes) = data.collections.live(uid) {
+            indexes.try_catch_up(data.applied())?;
+        }
+        Ok(())
     }
 
-    /// Says whose a collection is, so that tenants take turns at the graphs.
+    /// Sets the tenant that owns a collection, so that indexing time is shared fairly between tenants.
     pub(crate) fn set_tenant(&self, uid: u64, tenant: u64) {
-        self.data()
-            .collections
-            .live(uid)
-            .inspect(|indexes| indexes.tenant.store(tenant, Ordering::Relaxed));
+        if let Some(indexes) = self.data().collections.live(uid) {
+            indexes.tenant.store(tenant, Ordering::Relaxed);
+        }
     }
 
-    /// A collection's schema and counts; `None` if this group's log has never named it.
+    /// A collection's schema and counts, or `None` if this group has never seen it.
     pub fn collection(&self, uid: u64) -> Option<Arc<StoredCollection>> {
         self.data().collections.stored(uid)
     }

@@ -1,4 +1,4 @@
-//! Connects the images to their Raft group.
+//! Implements the Raft [`StateMachine`] trait for [`ImageState`].
 
 use bytes::Bytes;
 
@@ -15,7 +15,7 @@ impl StateMachine for ImageState {
     }
 
     fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
-        // The maintenance may be busy for minutes.
+        // The maintenance thread also does this, but it may be busy for minutes.
         self.replica.backups.drop_idle();
         apply(&self.data(), &entries, &raft)
     }

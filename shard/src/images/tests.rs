@@ -1,5 +1,7 @@
-//! Compares the whole state machine with a plain map: random commands and restarts. Seeds are printed; set `OMMA_SEED`
-//! to repeat one.
+//! Tests of the whole image state machine, and the helpers that they share.
+//!
+//! The tests in this file apply random commands and restarts, and compare the result with a plain map. Each test prints
+//! its seed; set `OMMA_SEED` to repeat a run.
 
 mod codes;
 mod comparing;
@@ -40,6 +42,7 @@ use crate::store::Store;
 pub(crate) const DIMENSION: usize = 16;
 pub(crate) const UID: u64 = 7;
 
+/// Returns and prints the seed in `OMMA_SEED`, or a random one.
 pub(crate) fn seed() -> u64 {
     let seed = std::env::var("OMMA_SEED")
         .ok()
@@ -49,6 +52,7 @@ pub(crate) fn seed() -> u64 {
     seed
 }
 
+/// Opens or creates the state of group 1 in `dir`.
 pub(crate) fn open(dir: &TempDir) -> ImageState {
     let store = Store::open(dir.path(), 64 << 20).unwrap();
     let config = ImagesConfig {
@@ -59,29 +63,38 @@ pub(crate) fn open(dir: &TempDir) -> ImageState {
     ImageState::open(store, 1, &config).unwrap()
 }
 
+/// A random vector of unit length.
 pub(crate) fn unit(rng: &mut StdRng) -> Vec<f32> {
-    let mut v: Vec<f32> = (0..DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect();
-    omma_common::vector::normalise(&mut v, DIMENSION).unwrap();
-    v
+    let mut embedding: Vec<f32> = (0..DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect();
+    omma_common::vector::normalise(&mut embedding, DIMENSION).unwrap();
+    embedding
 }
 
-/// Some images have none.
+/// The thumbnail size that the tests derive from an embedding. It is 0, meaning no thumbnail, for about half of the images.
 fn thumbnail_bytes(embedding: &[f32]) -> usize {
     (embedding[0] * 100.0).max(0.0) as usize
 }
 
+/// A command that upserts each `(id, embedding)` with a thumbnail.
 pub(super) fn put(items: &[(String, Vec<f32>)]) -> Command {
-    let record = |(id, v): &(String, Vec<f32>)| with_value(embedded(id, v), THUMBNAIL, vec![1u8; thumbnail_bytes(v)]);
+    let record = |(id, embedding): &(String, Vec<f32>)| {
+        with_value(
+            embedded(id, embedding),
+            THUMBNAIL,
+            vec![1u8; thumbnail_bytes(embedding)],
+        )
+    };
     put_in(one_vector(DIMENSION), items.iter().map(record).collect())
 }
 
+/// Applies one command to the collection [`UID`] at log `index`, and returns its outcome.
 pub(crate) fn apply(state: &ImageState, index: u64, command: Command) -> ImageOutcome {
     let command = Some(encode("", UID, command));
     let raft = Bytes::from(index.to_le_bytes().to_vec());
     decode_outcome(&state.apply(vec![CommittedEntry { index, command }], raft).unwrap()[0])
 }
 
-/// A random history and the expected state.
+/// Generates a random sequence of commands, and tracks the state that they should produce.
 struct History {
     rng: StdRng,
     index: u64,
@@ -97,13 +110,16 @@ impl History {
         }
     }
 
+    /// Generates the next upsert or delete, applies it to the model, and returns it with its log index.
     fn next(&mut self) -> (u64, Command) {
         self.index += 1;
         let ids: Vec<String> = (0..self.rng.random_range(1..8))
             .map(|_| format!("i{}", self.rng.random_range(0..300)))
             .collect();
         if self.rng.random_bool(0.25) {
-            ids.iter().for_each(|id| drop(self.model.remove(id)));
+            for id in &ids {
+                self.model.remove(id);
+            }
             return (
                 self.index,
                 Command::Delete(DeleteRecords {
@@ -112,26 +128,30 @@ impl History {
                 }),
             );
         }
+
         let items: Vec<_> = ids.into_iter().map(|id| (id, unit(&mut self.rng))).collect();
         self.model.extend(items.iter().cloned());
         (self.index, put(&items))
     }
 
+    /// Applies `steps` random commands to `state`, and returns them with their log indexes.
     fn run(&mut self, state: &ImageState, steps: usize) -> Vec<(u64, Command)> {
         let log: Vec<_> = (0..steps).map(|_| self.next()).collect();
-        log.iter()
-            .for_each(|(index, command)| drop(apply(state, *index, command.clone())));
+        for (index, command) in &log {
+            apply(state, *index, command.clone());
+        }
         log
     }
 
-    /// The state must equal the model: by id and by count, and each image must be nearest to itself.
+    /// Asserts that `state` matches the model: the same counts and embeddings, and each image is its own nearest neighbor.
     fn check(&self, state: &ImageState) {
-        let thumbnails: usize = self.model.values().map(|v| thumbnail_bytes(v)).sum();
+        let thumbnails: usize = self.model.values().map(|embedding| thumbnail_bytes(embedding)).sum();
         let stats = state.stats();
         assert_eq!(
             (stats.images, stats.thumbnail_bytes),
             (self.model.len() as u64, thumbnails as u64)
         );
+
         let ids: Vec<String> = (0..300).map(|i| format!("i{i}")).collect();
         let found: Vec<_> = ids
             .iter()
@@ -139,16 +159,17 @@ impl History {
             .collect();
         assert_eq!(found.len(), self.model.len());
         for (id, embedding) in found {
-            let want = &self.model[id];
-            assert_eq!(&embedding, want);
-            let hits = state.search(want, 3).unwrap();
+            let expected = &self.model[id];
+            assert_eq!(&embedding, expected);
+            let hits = state.search(expected, 3).unwrap();
             assert_eq!(hits[0].id, *id);
-            assert_eq!(hits[0].score, dot(want, want).min(1.0));
-            assert!(hits.iter().all(|h| self.model.contains_key(&h.id)));
+            assert_eq!(hits[0].score, dot(expected, expected).min(1.0));
+            assert!(hits.iter().all(|hit| self.model.contains_key(&hit.id)));
         }
     }
 }
 
+/// Polls until `holds` returns true. Panics with the message `what` after two minutes.
 pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(120);
     while !holds() {
@@ -158,7 +179,7 @@ pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 #[test]
-fn equals_a_map_also_after_restarts() {
+fn the_state_matches_a_model_across_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let mut history = History::new(seed());
     for _ in 0..4 {
@@ -183,10 +204,11 @@ fn a_dropped_collection_leaves_nothing_behind() {
     assert_eq!(state.stats().images, 0);
     assert!(matches!(state.search(&[1.0; DIMENSION], 3), Err(StateError::Dropped)));
     assert!(matches!(state.get(UID, "i1", &[FIRST]), Err(StateError::Dropped)));
+
     let stored = || {
         keys::contents(UID)
             .iter()
-            .map(|p| state.data().table.prefix(p).count())
+            .map(|prefix| state.data().table.prefix(prefix).count())
             .sum::<usize>()
     };
     until("its records are removed", || {
@@ -194,7 +216,8 @@ fn a_dropped_collection_leaves_nothing_behind() {
     });
     assert_eq!(stored(), 0);
     drop(state);
-    // Without maintenance, which would clean up at once.
+
+    // Reopen without the maintenance thread, which would clean up immediately.
     let store = Store::open(dir.path(), 64 << 20).unwrap();
     let data = Replica::open(store.clone(), 1, &ImagesConfig::default(), Default::default())
         .unwrap()
@@ -205,13 +228,18 @@ fn a_dropped_collection_leaves_nothing_behind() {
     );
     drop((data, store));
 
+    // The drop also survives a snapshot.
     let other = tempfile::tempdir().unwrap();
-    let (state, follower) = (open(&dir), open(&other));
+    let state = open(&dir);
+    let follower = open(&other);
     let (raft, chunks) = state.snapshot().unwrap();
     follower.install(raft, chunks).unwrap();
     for replica in [state, follower] {
         let outcome = apply(&replica, 102, put(&[("i1".to_owned(), unit(&mut history.rng))]));
-        assert!(outcome.effects.is_empty() && outcome.refusal != 0, "a late write");
+        assert!(
+            outcome.effects.is_empty() && outcome.refusal != 0,
+            "a write after the drop is rejected"
+        );
     }
 }
 
@@ -227,6 +255,7 @@ fn searches_find_an_image_once_while_it_is_replaced() {
         1,
         put(&[("target".to_owned(), target.clone()), ("opposite".to_owned(), opposite)]),
     );
+
     let stop = std::sync::atomic::AtomicBool::new(false);
     std::thread::scope(|threads| {
         for _ in 0..2 {
@@ -242,7 +271,7 @@ fn searches_find_an_image_once_while_it_is_replaced() {
             });
         }
         for index in 2..1500 {
-            // Slightly different each time, so that it is not "unchanged".
+            // Use a slightly different embedding each time, so that the effect is not `Unchanged`.
             let mut next = target.clone();
             next[0] += 1e-3 * (index % 7) as f32;
             omma_common::vector::normalise(&mut next, DIMENSION).unwrap();
@@ -251,7 +280,7 @@ fn searches_find_an_image_once_while_it_is_replaced() {
             assert_eq!(
                 state.search(&next, 1).unwrap()[0].score,
                 dot(&next, &next).min(1.0),
-                "the one before"
+                "the search returned the previous embedding"
             );
         }
         stop.store(true, std::sync::atomic::Ordering::Relaxed);
