@@ -1,7 +1,8 @@
-//! Backups: the images of a collection at one applied index, with the fields of that moment.
+//! Serves backups: a consistent copy of a collection's images at one applied index, read in pages.
 
 use std::collections::BTreeMap;
 
+use omma_common::ids::FieldId;
 use omma_common::schema::Schema;
 use omma_common::schema::image::timestamp;
 use omma_proto::internal::v1::{BeginGroupBackupResponse, GroupRequestHeader, ReadGroupBackupResponse, StoredRecord};
@@ -16,8 +17,12 @@ use crate::images::store::documents::Images;
 use crate::images::{Document, schema_of};
 
 impl ImageState {
-    /// Takes a backup snapshot of the fields that a header has. The caller adds the node id. Fails if the group knows of a later
-    /// change of the fields.
+    /// Opens a snapshot for a backup of the fields listed in `header`. The caller fills in the node id of the response.
+    ///
+    /// # Errors
+    /// - [`StateError::Dropped`] if the collection is dropped.
+    /// - [`StateError::FieldDropped`] if the group has seen a schema change that `header` lacks.
+    /// - [`StateError::TooManyBackups`] if `tenant` has too many open snapshots.
     pub fn backup_snapshot(
         &self,
         header: &GroupRequestHeader,
@@ -29,20 +34,20 @@ impl ImageState {
             collection,
             ..
         } = self.data().view(header.collection_uid)?;
-        let (names, own): (BTreeMap<_, _>, _) = (
-            Schema::from(header)
-                .all()
-                .map(|field| (field.id, field.name.clone()))
-                .collect(),
-            schema_of(&collection),
-        );
-        if own.last_id > header.last_field_id
-            || names
-                .keys()
-                .any(|id| *id <= own.last_id && !own.fields.contains_key(id))
-        {
+        let names: BTreeMap<_, _> = Schema::from(header)
+            .all()
+            .map(|field| (field.id, field.name.clone()))
+            .collect();
+
+        let schema = schema_of(&collection);
+        let lacks_new_field = schema.last_id > header.last_field_id;
+        let has_dropped_field = names
+            .keys()
+            .any(|id| *id <= schema.last_id && !schema.fields.contains_key(id));
+        if lacks_new_field || has_dropped_field {
             return Err(StateError::FieldDropped);
         }
+
         let image_count = collection.image_count;
         let snapshot = BackupSnapshot {
             table: table.pinned(),
@@ -61,7 +66,12 @@ impl ImageState {
         })
     }
 
-    /// Reads the documents after `after`, in order: about `budget` bytes, but at least one if any is left.
+    /// Reads the page of backup `id` that follows the document `after`.
+    ///
+    /// A page holds up to `budget` bytes, but at least one image if any is left. `last_doc` is 0 on the last page.
+    ///
+    /// # Errors
+    /// Fails if the collection is dropped, the snapshot has expired, or the table cannot be read.
     pub fn read_group_backup(
         &self,
         id: u64,
@@ -69,41 +79,22 @@ impl ImageState {
         after: u64,
         budget: usize,
     ) -> Result<ReadGroupBackupResponse, StateError> {
-        // A deleted collection can no longer be read.
+        // Fails if the collection was dropped after the snapshot was opened.
         self.data().view(uid)?;
         let BackupSnapshot {
             table,
             collection,
             names,
         } = &*self.replica.backups.get(id, uid)?;
-        let (mut page, mut bytes) = (ReadGroupBackupResponse::default(), 0);
-        for document in
-            (Images { table, collection }).scan(after.saturating_add(1), &Vec::from_iter(names.keys().copied()))
-        {
-            let Document {
-                doc,
-                record:
-                    StoredRecord {
-                        id,
-                        content_digest,
-                        create_micros,
-                    },
-                values,
-                ..
-            } = document?;
-            let values = values
-                .into_iter()
-                .map(|(field, value)| BackupValue {
-                    field: names[&field].clone(),
-                    value,
-                })
-                .collect();
-            let image = BackupImage {
-                id,
-                content_digest: content_digest.into(),
-                create_time: Some(timestamp(create_micros)),
-                values,
-            };
+        let images = Images { table, collection };
+        let fields: Vec<_> = names.keys().copied().collect();
+
+        let mut page = ReadGroupBackupResponse::default();
+        let mut bytes = 0;
+        for document in images.scan(after.saturating_add(1), &fields) {
+            let document = document?;
+            let doc = document.doc;
+            let image = backup_image(document, names);
             bytes += image.encoded_len();
             if bytes > budget && !page.images.is_empty() {
                 return Ok(page);
@@ -111,18 +102,42 @@ impl ImageState {
             page.images.push(image);
             page.last_doc = doc;
         }
+
         self.replica.backups.finish(id);
         Ok(ReadGroupBackupResponse { last_doc: 0, ..page })
     }
 
-    /// The disk space that would be free without the running backups of a collection.
+    /// Disk space in bytes that only the running backups of a collection keep in use.
     pub(crate) fn backup_disk_bytes(&self, uid: u64) -> u64 {
         self.replica.backups.replaced_bytes(uid)
     }
 
-    /// Lets the running backups of a collection expire.
+    /// Drops the snapshots of a collection's running backups, whose next read then fails as expired.
     pub(crate) fn end_backups(&self, uid: u64) {
         self.replica.backups.end(uid);
+    }
+}
+
+/// Converts a document to the backup format, which identifies fields by name.
+fn backup_image(document: Document, names: &BTreeMap<FieldId, String>) -> BackupImage {
+    let StoredRecord {
+        id,
+        content_digest,
+        create_micros,
+    } = document.record;
+    let values = document
+        .values
+        .into_iter()
+        .map(|(field, value)| BackupValue {
+            field: names[&field].clone(),
+            value,
+        })
+        .collect();
+    BackupImage {
+        id,
+        content_digest: content_digest.into(),
+        create_time: Some(timestamp(create_micros)),
+        values,
     }
 }
 
@@ -148,14 +163,16 @@ mod tests {
         state.backup_snapshot(&header(DIMENSION, FIRST, &[FIRST]), 0)
     }
 
+    /// Reads all pages of a backup.
     fn read_all(
         state: &ImageState,
-        taken: &BeginGroupBackupResponse,
+        backup: &BeginGroupBackupResponse,
         budget: usize,
     ) -> Result<Vec<BackupImage>, StateError> {
-        let (mut all, mut after) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut after = 0;
         loop {
-            let page = state.read_group_backup(taken.backup_id, UID, after, budget)?;
+            let page = state.read_group_backup(backup.backup_id, UID, after, budget)?;
             after = page.last_doc;
             all.extend(page.images);
             if after == 0 {
@@ -170,10 +187,14 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_stays_the_same_while_everything_changes() {
-        let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    fn a_snapshot_is_unaffected_by_concurrent_writes() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut rng = StdRng::seed_from_u64(seed());
         let state = open(&dir);
-        (1..400).for_each(|i| apply_one(&state, i, put(&mut rng, i % 300)));
+        for index in 1..400 {
+            apply(&state, index, put(&mut rng, index % 300));
+        }
+
         let before = sorted(read_all(&state, &begin(&state).unwrap(), 1 << 20).unwrap());
         let backup_snapshot = begin(&state).unwrap();
         assert_eq!(
@@ -185,28 +206,24 @@ mod tests {
                 .iter()
                 .all(|image| image.values.iter().map(|value| &value.field).eq(["first"]))
         );
+
         let stop = AtomicBool::new(false);
         std::thread::scope(|threads| {
             threads.spawn(|| {
-                for i in 400.. {
+                for index in 400.. {
                     if stop.load(Ordering::Relaxed) {
                         break;
                     }
                     let n = rng.random_range(0..350);
-                    match rng.random_bool(0.5) {
-                        true => apply_one(&state, i, put(&mut rng, n)),
-                        false => {
-                            let ids = vec![format!("i{n}")];
-                            apply_one(
-                                &state,
-                                i,
-                                Command::Delete(DeleteRecords {
-                                    ids,
-                                    ..Default::default()
-                                }),
-                            );
-                        }
-                    }
+                    let command = if rng.random_bool(0.5) {
+                        put(&mut rng, n)
+                    } else {
+                        Command::Delete(DeleteRecords {
+                            ids: vec![format!("i{n}")],
+                            ..Default::default()
+                        })
+                    };
+                    apply(&state, index, command);
                 }
             });
             for _ in 0..20 {
@@ -221,19 +238,16 @@ mod tests {
         });
     }
 
-    fn apply_one(state: &ImageState, index: u64, command: Command) {
-        apply(state, index, command);
-    }
-
     #[test]
-    fn finished_snapshots_make_room_and_others_stay() {
-        let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    fn only_finished_snapshots_are_dropped_to_make_room() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut rng = StdRng::seed_from_u64(seed());
         let state = open(&dir);
         apply(&state, 1, put(&mut rng, 1));
         let unread = begin(&state).unwrap();
         for _ in 0..2 * MAX_SNAPSHOTS {
             let snapshot = begin(&state).unwrap();
-            // The second time is a retry.
+            // The second read acts as a retry after a lost response.
             assert_eq!(
                 read_all(&state, &snapshot, 10).unwrap(),
                 read_all(&state, &snapshot, 10).unwrap()
@@ -244,13 +258,14 @@ mod tests {
 
     #[test]
     fn snapshots_are_limited_and_expire() {
-        let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+        let dir = tempfile::tempdir().unwrap();
+        let mut rng = StdRng::seed_from_u64(seed());
         let state = open(&dir);
         apply(&state, 1, put(&mut rng, 1));
         let backup_snapshots: Vec<_> = (0..MAX_SNAPSHOTS / 2).map(|_| begin(&state).unwrap()).collect();
         assert!(matches!(begin(&state), Err(StateError::TooManyBackups(MAX_SNAPSHOTS))));
-        let of_another = state.read_group_backup(backup_snapshots[0].backup_id, UID + 1, 0, 1);
-        assert!(matches!(of_another, Err(StateError::BackupExpired)));
+        let wrong_collection = state.read_group_backup(backup_snapshots[0].backup_id, UID + 1, 0, 1);
+        assert!(matches!(wrong_collection, Err(StateError::BackupExpired)));
         apply(
             &state,
             2,
@@ -260,6 +275,7 @@ mod tests {
             }),
         );
         assert_eq!(read_all(&state, &backup_snapshots[1], 10).unwrap().len(), 1);
+
         state.replica.backups.let_all_expire();
         assert_eq!(begin(&state).unwrap().image_count, 0);
         assert!(matches!(
@@ -272,10 +288,13 @@ mod tests {
 
     #[test]
     fn a_snapshot_is_charged_with_the_files_that_only_it_keeps() {
-        let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+        let dir = tempfile::tempdir().unwrap();
+        let mut rng = StdRng::seed_from_u64(seed());
         let state = open(&dir);
         let mut write_all = |first: u64| {
-            (0..50).for_each(|n| apply_one(&state, first + n, put(&mut rng, n)));
+            for n in 0..50 {
+                apply(&state, first + n, put(&mut rng, n));
+            }
             state.data().table.compact().unwrap();
         };
         write_all(1);
@@ -294,8 +313,11 @@ mod tests {
     fn a_snapshot_keeps_no_later_writes_in_memory() {
         let dir = tempfile::tempdir().unwrap();
         let state = open(&dir);
-        let (snapshot, other) = (begin(&state).unwrap(), state.replica.store.table("other").unwrap());
-        (0..20).for_each(|_| other.release_old_versions().unwrap());
+        let snapshot = begin(&state).unwrap();
+        let other = state.replica.store.table("other").unwrap();
+        for _ in 0..20 {
+            other.release_old_versions().unwrap();
+        }
         assert!(crate::store::tests::max_retained_versions(state.replica.store.path()) < 10);
         assert!(read_all(&state, &snapshot, 10).is_ok());
     }

@@ -1,8 +1,12 @@
-//! Reads the changes of slots that move to another group, in batches, and finds the images to remove here afterwards.
+//! The source side of a slot move: exports the moving slots in batches, and afterwards finds the images to delete.
 //!
-//! Document ids grow with the log, changed and removed images are recorded while slots move away, and stored outcomes have log indexes. So
-//! "all changes between two log indexes" are ranges. Each batch contains its start and end, and the importing group
-//! stores the end with the records. So the process that copies the batches needs no state.
+//! The export runs in *passes*. Each pass covers the changes between two log indexes, which are contiguous key ranges:
+//! document ids grow with the log, updates and removals are logged by version during the move, and request outcomes are
+//! keyed by log index. For each collection in turn, a pass reads the change log and then the new documents. It ends
+//! with the outcomes.
+//!
+//! Each batch carries its start and end [`SlotCursor`], and the target stores the end cursor atomically with the data.
+//! The task that copies the batches therefore needs no state of its own, and can resume after any failure.
 
 use omma_common::slot::{SlotSet, slot_of};
 use omma_proto::internal::v1::{ExportSlotsResponse, ImportRecords, SlotCursor, SlotState, StoredCollection};
@@ -19,18 +23,22 @@ use crate::images::store::{keys, outcomes};
 use crate::images::{DocId, Document};
 use crate::store::TableView;
 
-/// Most entries of a batch: removals, records and outcomes together.
+/// Maximum total number of removals, records and outcomes in a batch.
 const MAX_ENTRIES: usize = 512;
-/// Approximate limit for the bytes of a batch.
+/// Approximate maximum size of a batch.
 const MAX_BYTES: usize = 1 << 20;
-/// Most records, or outcomes, that are scanned for one batch.
+/// Maximum number of records or outcomes that one scan examines for a batch.
 const MAX_SCANNED: usize = 20_000;
-/// The cursor's collection uid while outcomes are read, which come after all collections.
+/// The collection uid in a cursor that points into the outcomes, which come after all collections.
 const OUTCOMES_UID: u64 = u64::MAX;
 
 impl ImageState {
-    /// Returns the changes after `cursor` in the slots that move away in `move_id`, as a command for the other group.
-    /// If there are none, the batch only has a cursor, whose `until` is 0.
+    /// Returns the next batch of changes after `cursor` for the move `move_id`, as a command for the target group.
+    ///
+    /// If there are no changes, the batch has only its cursors, and `until` is 0 in the end cursor.
+    ///
+    /// # Errors
+    /// Returns [`StateError::SlotsMoved`] if this group is not exporting slots in that move. Fails if the table cannot be read.
     pub fn export(&self, move_id: u64, cursor: SlotCursor) -> Result<ExportSlotsResponse, StateError> {
         let data = self.data();
         let leaving = moving_slots(&data, move_id, &[SlotState::Leaving, SlotState::Frozen])?;
@@ -42,14 +50,14 @@ impl ImageState {
         let mut reader = ChangeReader {
             data: &data,
             leaving,
-            at: cursor,
+            cursor,
             uid: 0,
             batch,
             bytes: 0,
         };
         reader.read()?;
         let batch = ImportRecords {
-            to: Some(reader.at),
+            to: Some(reader.cursor),
             ..reader.batch
         };
         Ok(ExportSlotsResponse {
@@ -58,35 +66,37 @@ impl ImageState {
         })
     }
 
-    /// Returns images of the slots that were released in `move_id`: some images of the first collection from `uid` on,
-    /// starting at `key`. `None` if no collection is left. Released slots get no new images, so that one pass finds
-    /// them all.
+    /// Finds the next images to delete from the slots that were released in the move `move_id`.
+    ///
+    /// The scan starts at document `key` of the collection `uid`, or at the start of the next live collection. Returns
+    /// `None` if no collection is left. Released slots get no new images, so a single pass finds them all.
+    ///
+    /// # Errors
+    /// Returns [`StateError::SlotsMoved`] if the slots of that move are not released. Fails if the table cannot be read.
     pub fn next_purge(&self, move_id: u64, uid: u64, key: DocId) -> Result<Option<Purge>, StateError> {
         let data = self.data();
-        let gone = moving_slots(&data, move_id, &[SlotState::Gone])?;
+        let released = moving_slots(&data, move_id, &[SlotState::Gone])?;
         let Some(collection) = data.collections.live_stored().into_iter().find(|live| live.uid >= uid) else {
             return Ok(None);
         };
-        let (first, images) = (
-            collection.uid,
-            Images {
-                table: &*data.table,
-                collection: &collection,
-            },
-        );
-        let mut purge = Purge {
-            uid: first,
-            ids: Vec::new(),
-            next: (first + 1, 0),
+
+        let images = Images {
+            table: &*data.table,
+            collection: &collection,
         };
-        let from = if first == uid { key } else { 0 };
-        for (scanned, entry) in images.scan(from, &[]).enumerate() {
-            let Document { doc: key, record, .. } = entry?;
+        let mut purge = Purge {
+            uid: collection.uid,
+            ids: Vec::new(),
+            next: (collection.uid + 1, 0),
+        };
+        let first_doc = if collection.uid == uid { key } else { 0 };
+        for (scanned, document) in images.scan(first_doc, &[]).enumerate() {
+            let Document { doc, record, .. } = document?;
             if scanned == MAX_SCANNED || purge.ids.len() == MAX_ENTRIES {
-                purge.next = (first, key);
+                purge.next = (collection.uid, doc);
                 break;
             }
-            if gone.contains(slot_of(&record.id)) {
+            if released.contains(slot_of(&record.id)) {
                 purge.ids.push(record.id);
             }
         }
@@ -94,66 +104,82 @@ impl ImageState {
     }
 }
 
-/// The slots of a move that is in one of `states`.
+/// The slots of the move `move_id`. Fails unless that move is current and in one of `states`.
 fn moving_slots(data: &ReplicaData, move_id: u64, states: &[SlotState]) -> Result<SlotSet, StateError> {
     let slots = data.slots();
-    let current_move = slots
-        .current_move
-        .as_ref()
-        .filter(|m| m.move_id == move_id && states.contains(&m.state()));
-    current_move.map(|m| slot_set(&m.slots)).ok_or(StateError::SlotsMoved)
+    match &slots.current_move {
+        Some(current) if current.move_id == move_id && states.contains(&current.state()) => {
+            Ok(slot_set(&current.slots))
+        }
+        _ => Err(StateError::SlotsMoved),
+    }
 }
 
-/// Images to remove.
+/// A batch of images to delete from the source group after their slots have moved.
 #[derive(Debug)]
 pub struct Purge {
-    /// Their collection.
+    /// The collection of the images.
     pub uid: u64,
-    /// Their ids; may be empty.
+    /// The ids of the images. May be empty even if the scan is not finished.
     pub ids: Vec<String>,
-    /// Collection and key at which to continue.
+    /// The collection uid and document id at which to continue.
     pub next: (u64, DocId),
 }
 
+/// Fills one export batch.
 struct ChangeReader<'a> {
     data: &'a ReplicaData,
+    /// The slots that are being exported.
     leaving: SlotSet,
-    at: SlotCursor,
-    /// The collection of the batch; 0 while it has no records and removals.
+    /// The position up to which the batch is filled.
+    cursor: SlotCursor,
+    /// The collection of the batch, or 0 while the batch has no records or removals.
     uid: u64,
     batch: ImportRecords,
-    /// Bytes in the batch so far.
+    /// Approximate size of the batch so far.
     bytes: usize,
 }
 
 impl ChangeReader<'_> {
+    /// Fills the batch until it is full or the pass ends. Starts a new pass if none is in progress.
     fn read(&mut self) -> Result<(), StateError> {
-        // Read before the collections, so that they include everything applied up to this index.
+        // Read the index before the collections, so that they include everything applied up to this index.
         let until = self.data.applied();
         let collections = self.data.collections.all_stored();
-        if self.at.until == 0 {
-            if until <= self.at.index {
+        if self.cursor.until == 0 {
+            if until <= self.cursor.index {
                 return Ok(());
             }
-            self.at = SlotCursor {
-                index: self.at.index,
+            self.cursor = SlotCursor {
+                index: self.cursor.index,
                 until,
                 ..SlotCursor::default()
             };
-            self.batch.dropped_uids = collections.iter().filter(|c| c.dropped).map(|c| c.uid).collect();
+            self.batch.dropped_uids = collections
+                .iter()
+                .filter(|collection| collection.dropped)
+                .map(|collection| collection.uid)
+                .collect();
         }
-        let first = self.at.collection_uid;
-        for collection in collections.iter().filter(|c| !c.dropped && c.uid >= first) {
-            if !self.collection(collection)? {
+
+        let first = self.cursor.collection_uid;
+        for collection in collections
+            .iter()
+            .filter(|collection| !collection.dropped && collection.uid >= first)
+        {
+            if !self.read_collection(collection)? {
                 return Ok(());
             }
         }
-        if self.at.collection_uid != OUTCOMES_UID {
-            (self.at.collection_uid, self.at.records, self.at.key) = (OUTCOMES_UID, false, self.at.index);
+
+        if self.cursor.collection_uid != OUTCOMES_UID {
+            self.cursor.collection_uid = OUTCOMES_UID;
+            self.cursor.records = false;
+            self.cursor.key = self.cursor.index;
         }
-        if self.outcomes()? {
-            self.at = SlotCursor {
-                index: self.at.until,
+        if self.read_outcomes()? {
+            self.cursor = SlotCursor {
+                index: self.cursor.until,
                 ..SlotCursor::default()
             };
         }
@@ -170,51 +196,60 @@ impl ChangeReader<'_> {
         self.bytes >= MAX_BYTES || removed_ids.len() + records.len() + outcomes.len() >= MAX_ENTRIES
     }
 
-    /// Reads a collection. Returns whether its end was reached.
-    fn collection(&mut self, collection: &StoredCollection) -> Result<bool, StateError> {
+    /// Reads a collection's change log, and then its new documents. Returns whether both were read to the end.
+    fn read_collection(&mut self, collection: &StoredCollection) -> Result<bool, StateError> {
         let uid = collection.uid;
         // A batch has records of one collection only.
         if self.uid != 0 && self.uid != uid {
             return Ok(false);
         }
-        let start = first_key(self.at.index) - 1;
-        if self.at.collection_uid != uid {
-            (self.at.collection_uid, self.at.records, self.at.key) = (uid, false, start);
+        let start = first_version_after(self.cursor.index) - 1;
+        if self.cursor.collection_uid != uid {
+            self.cursor.collection_uid = uid;
+            self.cursor.records = false;
+            self.cursor.key = start;
         }
-        let moment = match self.data.view(uid) {
-            // The next pass says so.
+
+        let view = match self.data.view(uid) {
+            // The next pass reports the drop to the target.
             Err(StateError::Dropped) => None,
-            moment => Some(moment?),
+            view => Some(view?),
         };
-        let images = moment.as_ref().map(|moment| Images {
-            table: &moment.table,
-            collection: &moment.collection,
+        let images = view.as_ref().map(|view| Images {
+            table: &view.table,
+            collection: &view.collection,
         });
-        if !self.at.records {
-            if !images.as_ref().map_or(Ok(true), |images| self.changes(images))? {
+
+        if !self.cursor.records {
+            if !images.as_ref().map_or(Ok(true), |images| self.read_changes(images))? {
                 return Ok(false);
             }
-            (self.at.records, self.at.key) = (true, start);
+            self.cursor.records = true;
+            self.cursor.key = start;
         }
-        let done = images.map_or(Ok(true), |images| self.documents(&images))?;
+
+        let done = images.map_or(Ok(true), |images| self.read_documents(&images))?;
         if done {
-            self.at = SlotCursor {
+            self.cursor = SlotCursor {
                 collection_uid: uid + 1,
                 records: false,
                 key: start,
-                ..self.at
+                ..self.cursor
             };
         }
         Ok(done)
     }
 
-    /// Reads the images that were changed or removed. Each is removed in the other group, and sent again if it still exists.
-    fn changes(&mut self, images: &Images<TableView>) -> Result<bool, StateError> {
-        let (uid, move_id) = (images.collection.uid, self.batch.move_id);
+    /// Reads the change log, and returns whether it was read to the end.
+    ///
+    /// Each changed image is sent as a removal, followed by its current state if it still exists.
+    fn read_changes(&mut self, images: &Images<TableView>) -> Result<bool, StateError> {
+        let uid = images.collection.uid;
+        let move_id = self.batch.move_id;
         let bound = |key| keys::moving_change(move_id, uid, key);
         for entry in images
             .table
-            .range(bound(self.at.key + 1)..bound(first_key(self.at.until)))
+            .range(bound(self.cursor.key + 1)..bound(first_version_after(self.cursor.until)))
         {
             if self.is_full() {
                 return Ok(false);
@@ -222,35 +257,35 @@ impl ChangeReader<'_> {
             let (table_key, value) = entry?;
             let id = String::from_utf8_lossy(open("change", &value)?).into_owned();
             if let Some(document) = images.find(&id, images.all_fields())? {
-                self.add(images, document);
+                self.add_document(images, document);
             }
             self.bytes += id.len();
             self.uid = uid;
             self.batch.removed_ids.push(id);
-            self.at.key = keys::trailing_key(&table_key)?;
+            self.cursor.key = keys::trailing_key(&table_key)?;
         }
         Ok(true)
     }
 
-    /// Reads the new documents.
-    fn documents(&mut self, images: &Images<TableView>) -> Result<bool, StateError> {
-        for (scanned, document) in images.scan(self.at.key + 1, &[]).enumerate() {
+    /// Reads the documents created during the pass, and returns whether they were read to the end.
+    fn read_documents(&mut self, images: &Images<TableView>) -> Result<bool, StateError> {
+        for (scanned, document) in images.scan(self.cursor.key + 1, &[]).enumerate() {
             let Document { doc, record, .. } = document?;
-            if keys::index_of(doc) > self.at.until {
+            if keys::index_of(doc) > self.cursor.until {
                 break;
             }
             if self.is_full() || scanned == MAX_SCANNED {
                 return Ok(false);
             }
             if self.leaving.contains(slot_of(&record.id)) {
-                self.add(images, images.with_values(doc, record, images.all_fields())?);
+                self.add_document(images, images.with_values(doc, record, images.all_fields())?);
             }
-            self.at.key = doc;
+            self.cursor.key = doc;
         }
         Ok(true)
     }
 
-    fn add(&mut self, images: &Images<TableView>, document: Document) {
+    fn add_document(&mut self, images: &Images<TableView>, document: Document) {
         let record = document.into_put();
         self.bytes += record.encoded_len();
         self.uid = images.collection.uid;
@@ -258,14 +293,14 @@ impl ChangeReader<'_> {
         self.batch.records.push(record);
     }
 
-    /// Reads stored outcomes, and returns whether the end was reached. Outcomes of one log entry stay together.
-    fn outcomes(&mut self) -> Result<bool, StateError> {
-        for (scanned, stored) in outcomes::between(&self.data.table, self.at.key, self.at.until).enumerate() {
+    /// Reads the request outcomes, and returns whether they were read to the end. A batch never splits those of one log entry.
+    fn read_outcomes(&mut self) -> Result<bool, StateError> {
+        for (scanned, stored) in outcomes::between(&self.data.table, self.cursor.key, self.cursor.until).enumerate() {
             let stored = stored?;
-            if stored.index != self.at.key && (self.is_full() || scanned >= MAX_SCANNED) {
+            if stored.index != self.cursor.key && (self.is_full() || scanned >= MAX_SCANNED) {
                 return Ok(false);
             }
-            self.at.key = stored.index;
+            self.cursor.key = stored.index;
             if stored
                 .parts
                 .iter()
@@ -280,6 +315,6 @@ impl ChangeReader<'_> {
 }
 
 /// The first version after log `index`.
-fn first_key(index: u64) -> DocId {
+fn first_version_after(index: u64) -> DocId {
     keys::version(index + 1, 0)
 }

@@ -1,4 +1,5 @@
-//! Moves images elsewhere: an [`export`] to another group, a [`snapshot`] to another replica, a [`backup`] to a client.
+//! Copies images out of a replica: an [`export`] to another group during a slot move, a Raft [`snapshot`] to another
+//! replica of the same group, and a [`backup`] to a client.
 
 mod backup;
 mod export;

@@ -1,31 +1,37 @@
-//! The order of the steps that move slots from one group to another. Pure; `node/slots.rs` takes the steps.
+//! Decides the next step of a slot move from the states of its source and target groups.
+//!
+//! This module does no I/O. The leader that drives the move calls [`next_action`] and executes the result.
 
 use omma_proto::internal::v1::{SlotAction, SlotCursor, SlotMove, SlotState, StepSlotsResponse};
 
+/// One of the two groups in a slot move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MoveSide {
     Source,
     Target,
 }
 
-/// What to do next in a move.
+/// The next thing to do in a slot move.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum MoveAction {
+    /// Propose a step to one of the groups.
     Step(MoveSide, SlotAction),
-    /// Copy changes from this cursor on.
+    /// Copy the next batch of changes, starting at this cursor.
     Copy(SlotCursor),
-    /// Give the slots to the target in the map. The target accepted them at this index.
+    /// Assign the slots to the target in the cluster map. Holds the log index at which the target accepted them.
     Switch(u64),
-    /// Let the source remove what is left.
+    /// Delete the moved images from the source.
     Purge,
+    /// Both groups have finished the move.
     End,
     /// Do nothing for now.
     Wait,
 }
 
-/// The group's state in the move `id`; `None` if it has not begun, `finished` if it has finished. A finished group has no
-/// move any more, but knows the last id.
-fn stage(id: u64, report: &StepSlotsResponse, finished: SlotState) -> Option<SlotState> {
+/// A group's state in the move `id`: `None` if it has not started the move, and `finished` if it has completed it.
+///
+/// A group that has completed a move no longer reports it, but still reports its id as `last_move_id`.
+fn state_in_move(id: u64, report: &StepSlotsResponse, finished: SlotState) -> Option<SlotState> {
     match &report.r#move {
         Some(current) if current.move_id == id => Some(current.state()),
         _ if report.last_move_id >= id => Some(finished),
@@ -33,9 +39,13 @@ fn stage(id: u64, report: &StepSlotsResponse, finished: SlotState) -> Option<Slo
     }
 }
 
-/// Decides what to do next from the reports of both groups. Once writes are held back, the move ignores a pause until they
-/// are accepted again. Reads are served all the time: the target serves them before the map assigns the slots to it, and the
-/// source until after that.
+/// Decides the next action from the states that both groups report.
+///
+/// `caught_up` says that the target has copied nearly everything, and `purged` that the source has deleted the moved
+/// images. `paused` is ignored while writes to the slots are blocked, so a pause never prolongs that period.
+///
+/// Reads are available throughout. The target serves them before the cluster map assigns the slots to it, and the source
+/// serves them until after that.
 pub(crate) fn next_action(
     moving: &SlotMove,
     paused: bool,
@@ -45,31 +55,38 @@ pub(crate) fn next_action(
     target: &StepSlotsResponse,
 ) -> MoveAction {
     use SlotState::{Accepted, Arriving, Frozen, Gone, Leaving, Owned};
-    let source_finished = source.r#move.as_ref().is_none_or(|m| m.move_id != moving.move_id);
-    let cursor = target.r#move.as_ref().and_then(|m| m.cursor).unwrap_or_default();
-    let index = |report: &StepSlotsResponse| report.r#move.as_ref().map_or(0, |m| m.step_index);
-    match (
-        stage(moving.move_id, source, Gone),
-        stage(moving.move_id, target, Owned),
-    ) {
+    let source_finished = source
+        .r#move
+        .as_ref()
+        .is_none_or(|current| current.move_id != moving.move_id);
+    let cursor = target
+        .r#move
+        .as_ref()
+        .and_then(|current| current.cursor)
+        .unwrap_or_default();
+    let step_index = |report: &StepSlotsResponse| report.r#move.as_ref().map_or(0, |current| current.step_index);
+
+    let source_state = state_in_move(moving.move_id, source, Gone);
+    let target_state = state_in_move(moving.move_id, target, Owned);
+    match (source_state, target_state) {
         (None, _) if paused => MoveAction::Wait,
         (None, _) => MoveAction::Step(MoveSide::Source, SlotAction::Leave),
         (Some(Leaving), _) if paused => MoveAction::Wait,
         (Some(_), None) => MoveAction::Step(MoveSide::Target, SlotAction::Arrive),
         (Some(Leaving), Some(Arriving)) if caught_up => MoveAction::Step(MoveSide::Source, SlotAction::Freeze),
         (Some(Leaving), Some(Arriving)) => MoveAction::Copy(cursor),
-        (Some(Frozen), Some(Arriving)) if cursor.until == 0 && cursor.index >= index(source) => {
+        (Some(Frozen), Some(Arriving)) if cursor.until == 0 && cursor.index >= step_index(source) => {
             MoveAction::Step(MoveSide::Target, SlotAction::Accept)
         }
         (Some(Frozen), Some(Arriving)) => MoveAction::Copy(cursor),
-        (Some(Frozen), Some(Accepted)) if !moving.switched => MoveAction::Switch(index(target)),
+        (Some(Frozen), Some(Accepted)) if !moving.switched => MoveAction::Switch(step_index(target)),
         (Some(Frozen), Some(Accepted)) => MoveAction::Step(MoveSide::Source, SlotAction::Release),
         (Some(Gone), Some(Accepted)) => MoveAction::Step(MoveSide::Target, SlotAction::Open),
         (Some(Gone), Some(Owned)) if source_finished => MoveAction::End,
         (Some(Gone), Some(Owned)) if paused => MoveAction::Wait,
         (Some(Gone), Some(Owned)) if purged => MoveAction::Step(MoveSide::Source, SlotAction::Forget),
         (Some(Gone), Some(Owned)) => MoveAction::Purge,
-        // No sequence of steps leads here, but two reports from different times can look like it.
+        // No sequence of steps leads to another combination, but the two reports may be from different times.
         _ => MoveAction::Wait,
     }
 }
@@ -79,7 +96,8 @@ mod tests {
     use super::*;
     use omma_proto::internal::v1::StoredSlotMove;
 
-    fn at(state: SlotState, step_index: u64, index: u64) -> StepSlotsResponse {
+    /// The report of a group that entered `state` at `step_index`, and has imported up to the source's log `index`.
+    fn report(state: SlotState, step_index: u64, index: u64) -> StepSlotsResponse {
         let cursor = Some(SlotCursor {
             index,
             ..SlotCursor::default()
@@ -97,6 +115,7 @@ mod tests {
         }
     }
 
+    /// The report of a group that has completed the move.
     fn done() -> StepSlotsResponse {
         StepSlotsResponse {
             r#move: None,
@@ -107,7 +126,7 @@ mod tests {
     #[test]
     fn every_state_has_its_next_step() {
         use SlotState::{Accepted, Arriving, Frozen, Gone, Leaving};
-        let new = StepSlotsResponse {
+        let not_started = StepSlotsResponse {
             r#move: None,
             last_move_id: 6,
         };
@@ -116,11 +135,17 @@ mod tests {
             switched,
             ..SlotMove::default()
         };
-        let go = |switched, source: &_, target: &_| next_action(&moving(switched), false, false, false, source, target);
-        let (source, target) = (MoveSide::Source, MoveSide::Target);
-        assert_eq!(go(false, &new, &new), MoveAction::Step(source, SlotAction::Leave));
+        let next =
+            |switched, source: &_, target: &_| next_action(&moving(switched), false, false, false, source, target);
+        let source = MoveSide::Source;
+        let target = MoveSide::Target;
+
         assert_eq!(
-            go(false, &at(Leaving, 9, 0), &new),
+            next(false, &not_started, &not_started),
+            MoveAction::Step(source, SlotAction::Leave)
+        );
+        assert_eq!(
+            next(false, &report(Leaving, 9, 0), &not_started),
             MoveAction::Step(target, SlotAction::Arrive)
         );
         let copy = |index| {
@@ -129,41 +154,41 @@ mod tests {
                 ..SlotCursor::default()
             })
         };
-        assert_eq!(go(false, &at(Leaving, 9, 0), &at(Arriving, 3, 8)), copy(8));
+        assert_eq!(next(false, &report(Leaving, 9, 0), &report(Arriving, 3, 8)), copy(8));
         let caught_up = next_action(
             &moving(false),
             false,
             true,
             false,
-            &at(Leaving, 9, 0),
-            &at(Arriving, 3, 8),
+            &report(Leaving, 9, 0),
+            &report(Arriving, 3, 8),
         );
         assert_eq!(caught_up, MoveAction::Step(source, SlotAction::Freeze));
-        assert_eq!(go(false, &at(Frozen, 12, 0), &at(Arriving, 3, 11)), copy(11));
+        assert_eq!(next(false, &report(Frozen, 12, 0), &report(Arriving, 3, 11)), copy(11));
         assert_eq!(
-            go(false, &at(Frozen, 12, 0), &at(Arriving, 3, 12)),
+            next(false, &report(Frozen, 12, 0), &report(Arriving, 3, 12)),
             MoveAction::Step(target, SlotAction::Accept)
         );
         assert_eq!(
-            go(false, &at(Frozen, 12, 0), &at(Accepted, 5, 12)),
+            next(false, &report(Frozen, 12, 0), &report(Accepted, 5, 12)),
             MoveAction::Switch(5)
         );
         assert_eq!(
-            go(true, &at(Frozen, 12, 0), &at(Accepted, 5, 12)),
+            next(true, &report(Frozen, 12, 0), &report(Accepted, 5, 12)),
             MoveAction::Step(source, SlotAction::Release)
         );
         assert_eq!(
-            go(true, &at(Gone, 14, 0), &at(Accepted, 5, 12)),
+            next(true, &report(Gone, 14, 0), &report(Accepted, 5, 12)),
             MoveAction::Step(target, SlotAction::Open)
         );
-        assert_eq!(go(true, &at(Gone, 14, 0), &done()), MoveAction::Purge);
-        let purged = next_action(&moving(true), false, false, true, &at(Gone, 14, 0), &done());
+        assert_eq!(next(true, &report(Gone, 14, 0), &done()), MoveAction::Purge);
+        let purged = next_action(&moving(true), false, false, true, &report(Gone, 14, 0), &done());
         assert_eq!(purged, MoveAction::Step(source, SlotAction::Forget));
-        assert_eq!(go(true, &done(), &done()), MoveAction::End);
+        assert_eq!(next(true, &done(), &done()), MoveAction::End);
     }
 
     #[test]
-    fn a_pause_never_holds_writes_back() {
+    fn a_pause_is_ignored_while_writes_are_blocked() {
         use SlotState::{Accepted, Arriving, Frozen, Gone, Leaving};
         let moving = SlotMove {
             move_id: 7,
@@ -171,14 +196,17 @@ mod tests {
             ..SlotMove::default()
         };
         let paused = |source: &_, target: &_| next_action(&moving, true, true, false, source, target);
-        assert_eq!(paused(&at(Leaving, 9, 0), &at(Arriving, 3, 8)), MoveAction::Wait);
+        assert_eq!(
+            paused(&report(Leaving, 9, 0), &report(Arriving, 3, 8)),
+            MoveAction::Wait
+        );
         for (source, target) in [(Frozen, Arriving), (Frozen, Accepted), (Gone, Accepted)] {
             assert_ne!(
-                paused(&at(source, 12, 0), &at(target, 5, 0)),
+                paused(&report(source, 12, 0), &report(target, 5, 0)),
                 MoveAction::Wait,
                 "{source:?} {target:?}"
             );
         }
-        assert_eq!(paused(&at(Gone, 14, 0), &done()), MoveAction::Wait);
+        assert_eq!(paused(&report(Gone, 14, 0), &done()), MoveAction::Wait);
     }
 }

@@ -1,6 +1,8 @@
-//! Raft snapshots: the whole state, for a replica that is new or too far behind.
+//! Raft snapshots: a copy of the whole state, for a replica that is new or too far behind to catch up from the log.
 //!
-//! A snapshot is read from a view of the store, while more entries are applied.
+//! A snapshot is a stream of length-delimited [`SnapshotItem`]s, in this order: a start item, the request outcomes, the
+//! change log of a slot move, the events and records of each collection, and an end item. It is read from a view of the
+//! store, so the sender continues to apply entries. Indexes are not sent; the receiver rebuilds them.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,60 +27,61 @@ use crate::images::store::writes::{write_record, write_value};
 use crate::images::store::{keys, outcomes};
 use crate::store::{Batch, Table, TableView};
 
+/// Version of the snapshot format.
 const FORMAT: u32 = 5;
-/// Approximate size of a chunk, which has whole items. It is smaller in tests, so that little data still makes many chunks.
+/// Approximate size of a chunk, which always holds whole items. Tests use a small size to get many chunks from little data.
 const CHUNK_BYTES: usize = if cfg!(test) { 512 } else { 512 << 10 };
-/// Each record takes two entries, and one for each value.
+/// Number of table entries that the receiver writes at once. A record takes two entries, plus one for each value.
 const ENTRIES_PER_BATCH: usize = 768;
 
 fn damaged(reason: impl Into<String>) -> StateError {
     crate::format::damaged("snapshot", reason)
 }
 
-/// Returns the snapshot of the state, as chunks. Must be called while nothing is applied; the chunks may be read later.
+/// Takes a snapshot, and returns it as lazily encoded chunks.
+///
+/// No entries may be applied during this call. They may be applied while the chunks are read.
 pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
     let table = data.table.view().pinned();
-    let (collections, slots) = (data.collections.all_stored(), data.slots());
-    let live: Vec<_> = collections.iter().filter(|c| !c.dropped).cloned().collect();
+    let collections = data.collections.all_stored();
+    let slots = data.slots();
+    let live: Vec<_> = collections
+        .iter()
+        .filter(|collection| !collection.dropped)
+        .cloned()
+        .collect();
+
     let remembered = outcomes::between(&table, data.forgotten.load(Ordering::Relaxed), u64::MAX);
     let outcomes = remembered.map(|outcome| outcome.map(Item::Outcome));
     let changes = slots
         .current_move
         .as_ref()
-        .map(|m| changes(&table, m.move_id))
+        .map(|current| changes(&table, current.move_id))
         .into_iter()
         .flatten();
-    let (applied_index, slots) = (data.applied(), Some(slots.to_stored()));
     let start = Item::Start(SnapshotStart {
         format: FORMAT,
-        applied_index,
+        applied_index: data.applied(),
         collections,
-        slots,
+        slots: Some(slots.to_stored()),
     });
-    let records = live.into_iter().flat_map(move |collection| {
-        let (collection_uid, images) = (
-            collection.uid,
-            Images {
-                table: &table,
-                collection: &collection,
-            },
-        );
-        let records = images
-            .scan(0, &Vec::from_iter(images.all_fields()))
-            .map(move |document| {
-                let document = document?;
-                let values = document.stored_values().collect();
-                Ok(Item::Record(SnapshotRecord {
-                    collection_uid,
-                    doc: document.doc,
-                    record: Some(document.record),
-                    values,
-                }))
-            });
-        events(&table, collection_uid).chain(records)
+    let contents = live.into_iter().flat_map(move |collection| {
+        let records = records(&table, &collection);
+        events(&table, collection.uid).chain(records)
     });
-    let mut items = std::iter::once(Ok(start)).chain(outcomes).chain(changes).chain(records);
-    let (mut sent, mut ended) = (0, false);
+
+    encode_chunks(
+        std::iter::once(Ok(start))
+            .chain(outcomes)
+            .chain(changes)
+            .chain(contents),
+    )
+}
+
+/// Packs `items` into chunks, and appends an end item with the number of records.
+fn encode_chunks(mut items: impl Iterator<Item = Result<Item, StateError>> + Send + 'static) -> SnapshotChunks {
+    let mut record_count = 0;
+    let mut ended = false;
     Box::new(std::iter::from_fn(move || {
         let mut chunk = BytesMut::new();
         while chunk.len() < CHUNK_BYTES && !ended {
@@ -87,17 +90,40 @@ pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
                 Some(Err(error)) => return Some(Err(error)),
                 None => {
                     ended = true;
-                    Item::End(SnapshotEnd { records: sent })
+                    Item::End(SnapshotEnd { records: record_count })
                 }
             };
-            sent += u64::from(matches!(item, Item::Record(_)));
-            // The buffer grows as needed, so that this cannot fail.
+            if matches!(item, Item::Record(_)) {
+                record_count += 1;
+            }
+            // Encoding cannot fail, because the buffer grows as needed.
             let _ = SnapshotItem { item: Some(item) }.encode_length_delimited(&mut chunk);
         }
         (!chunk.is_empty()).then(|| Ok(chunk.freeze()))
     }))
 }
 
+/// The documents of a collection with all their values, as snapshot items.
+fn records(
+    table: &TableView,
+    collection: &StoredCollection,
+) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
+    let collection_uid = collection.uid;
+    let images = Images { table, collection };
+    let fields: Vec<_> = images.all_fields().collect();
+    images.scan(0, &fields).map(move |document| {
+        let document = document?;
+        let values = document.stored_values().collect();
+        Ok(Item::Record(SnapshotRecord {
+            collection_uid,
+            doc: document.doc,
+            record: Some(document.record),
+            values,
+        }))
+    })
+}
+
+/// The subscription events and log heads of a collection, as snapshot items.
 fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
     let item = move |event| {
         Item::Event(SnapshotEvent {
@@ -108,10 +134,11 @@ fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result
     events_between(table, collection_uid, EventPlace::default(), END).map(move |event| event.map(item))
 }
 
-/// Images that were changed or removed in slots that are moving away.
+/// The change log of a slot move, as snapshot items: the images that were changed or removed during the export.
 fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
     table.prefix(&keys::moving_changes(move_id)).map(|entry| {
         let (table_key, value) = entry?;
+        // After its prefix, the key holds the move id, the collection uid and the version.
         let ([_, uid, key], []) = table_key[1..].as_chunks::<8>() else {
             return Err(damaged("a change's key is truncated"));
         };
@@ -125,8 +152,9 @@ fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item,
     })
 }
 
-/// Writes a snapshot into an empty table, which is complete but not flushed when this returns. `progress` counts the
-/// records.
+/// Writes a received snapshot into an empty table, and stores the number of records so far in `progress`.
+///
+/// On success the table is complete, but not flushed.
 pub(in crate::images) fn write(
     table: &Table,
     raft: &Bytes,
@@ -137,14 +165,15 @@ pub(in crate::images) fn write(
     for chunk in chunks {
         let mut chunk = chunk?;
         while !chunk.is_empty() {
-            let item = SnapshotItem::decode_length_delimited(&mut chunk).map_err(|e| damaged(e.to_string()))?;
-            receiver.item(item.item.ok_or_else(|| damaged("an item is empty"))?)?;
+            let item = SnapshotItem::decode_length_delimited(&mut chunk).map_err(|error| damaged(error.to_string()))?;
+            receiver.receive(item.item.ok_or_else(|| damaged("an item is empty"))?)?;
             if receiver.batch.len() >= ENTRIES_PER_BATCH {
                 table.apply(std::mem::take(&mut receiver.batch))?;
             }
         }
         progress.store(receiver.received, Ordering::Relaxed);
     }
+
     let Receiver {
         mut batch,
         collections,
@@ -161,21 +190,25 @@ pub(in crate::images) fn write(
     Ok(table.apply(batch)?)
 }
 
-/// Turns items into entries of the table. Counts and digests are computed from the records that arrive.
+/// Converts snapshot items to table entries.
+///
+/// Counts and digests are recomputed from the received data rather than copied, so they describe what is really stored.
 #[derive(Default)]
 struct Receiver {
     batch: Batch,
     collections: HashMap<u64, StoredCollection>,
+    /// Number of records received so far.
     received: u64,
+    /// Whether the end item has arrived with the correct record count.
     ended: bool,
     /// The slot move to which the changes belong.
     move_id: u64,
 }
 
 impl Receiver {
-    fn item(&mut self, item: Item) -> Result<(), StateError> {
+    fn receive(&mut self, item: Item) -> Result<(), StateError> {
         match item {
-            Item::Start(start) => return self.start(start),
+            Item::Start(start) => return self.receive_start(start),
             Item::Outcome(outcome) => {
                 self.batch.insert(
                     keys::outcome(outcome.index, outcome.position),
@@ -199,44 +232,44 @@ impl Receiver {
                     .ok_or_else(|| damaged("an event belongs to no collection"))?;
                 write_event(&mut self.batch, collection, &event);
             }
-            Item::Record(record) => return self.record(record),
+            Item::Record(record) => return self.receive_record(record),
             Item::End(end) if end.records == self.received => self.ended = true,
             Item::End(end) => return Err(damaged(format!("it has {} records of {}", self.received, end.records))),
         }
         Ok(())
     }
 
-    fn start(&mut self, start: SnapshotStart) -> Result<(), StateError> {
+    fn receive_start(&mut self, start: SnapshotStart) -> Result<(), StateError> {
         if start.format != FORMAT {
             return Err(damaged(format!(
                 "it has format {}; this version reads format {FORMAT}",
                 start.format
             )));
         }
+
         self.batch
             .insert(keys::APPLIED, with_checksum(&start.applied_index.to_be_bytes()));
         if let Some(slots) = &start.slots {
-            self.move_id = slots.r#move.as_ref().map_or(0, |m| m.move_id);
+            self.move_id = slots.r#move.as_ref().map_or(0, |current| current.move_id);
             self.batch.insert(keys::SLOTS, message_with_checksum(slots));
         }
-        let emptied = |StoredCollection {
-                           uid,
-                           schema,
-                           dropped,
-                           last_subscription_id,
-                           ..
-                       }| StoredCollection {
-            uid,
-            schema,
-            dropped,
-            last_subscription_id,
+
+        let without_totals = |collection: StoredCollection| StoredCollection {
+            uid: collection.uid,
+            schema: collection.schema,
+            dropped: collection.dropped,
+            last_subscription_id: collection.last_subscription_id,
             ..Default::default()
         };
-        self.collections = start.collections.into_iter().map(|c| (c.uid, emptied(c))).collect();
+        self.collections = start
+            .collections
+            .into_iter()
+            .map(|collection| (collection.uid, without_totals(collection)))
+            .collect();
         Ok(())
     }
 
-    fn record(&mut self, item: SnapshotRecord) -> Result<(), StateError> {
+    fn receive_record(&mut self, item: SnapshotRecord) -> Result<(), StateError> {
         let SnapshotRecord {
             collection_uid: uid,
             doc,
@@ -248,20 +281,22 @@ impl Receiver {
             .get_mut(&uid)
             .ok_or_else(|| damaged("a record belongs to no collection"))?;
         let record = record.ok_or_else(|| damaged("a record is empty"))?;
-        let fits = |(id, value): (&FieldId, &StoredValue)| {
+
+        let is_valid = |(id, value): (&FieldId, &StoredValue)| {
             value.version >= doc
                 && schema_of(collection)
                     .fields
                     .get(id)
                     .is_some_and(|field| values::fits(field, &value.bytes))
         };
-        if !values.iter().all(fits) {
+        if !values.iter().all(is_valid) {
             return Err(damaged("a value does not fit its field"));
         }
+
         write_record(&mut self.batch, collection, doc, &record);
-        values
-            .iter()
-            .for_each(|(field, value)| write_value(&mut self.batch, collection, *field, doc, value));
+        for (field, value) in &values {
+            write_value(&mut self.batch, collection, *field, doc, value);
+        }
         self.received += 1;
         Ok(())
     }
