@@ -39,7 +39,7 @@ impl Goals {
     }
 
     /// That of a collection in a group.
-    pub(in crate::images) fn of(&self, uid: u64, group: GroupId) -> Goal {
+    pub(in crate::images) fn get(&self, uid: u64, group: GroupId) -> Goal {
         let known = self.0.read();
         let recall = known.recalls.get(&uid).copied().unwrap_or(DEFAULT_TARGET_RECALL) as f32;
         Goal {

@@ -1,27 +1,37 @@
-//! When an index may get its embeddings back, if it only has codes because memory was short for a while, or because it once was large.
+//! Limits how soon a quantized index may be dequantized.
+//!
+//! An index is quantized to compact codes when it is large or memory is low. After that condition ends, it can load its
+//! full embeddings again.
 
 use std::time::{Duration, Instant};
 
-const MIN_PAUSE: Duration = Duration::from_secs(5);
-const MAX_PAUSE: Duration = Duration::from_secs(600);
+const MIN_BACKOFF: Duration = Duration::from_secs(5);
+const MAX_BACKOFF: Duration = Duration::from_secs(600);
 
-/// The wait after a changeover to codes. It doubles if they keep coming, so that memory which comes and goes does not have
-/// indexes converted all the time.
+/// The wait between quantizing an index and dequantizing one.
+///
+/// The wait doubles when quantization recurs, so that fluctuating memory use does not convert indexes back and forth.
 #[derive(Default)]
-pub(super) struct Pause(Option<(Instant, Duration)>);
+pub(super) struct Backoff {
+    /// When the most recent wait ends, or `None` if there has been none.
+    end: Option<Instant>,
+    /// The length of the most recent wait.
+    length: Duration,
+}
 
-impl Pause {
+impl Backoff {
+    /// Starts a wait at `now`.
     pub(super) fn begin(&mut self, now: Instant) {
-        let length = match self.0 {
-            Some((end, length)) if now < end => length,
-            Some((end, length)) if now < end + MAX_PAUSE => MAX_PAUSE.min(2 * length),
-            _ => MIN_PAUSE,
+        self.length = match self.end {
+            Some(end) if now < end => self.length,
+            Some(end) if now < end + MAX_BACKOFF => MAX_BACKOFF.min(2 * self.length),
+            _ => MIN_BACKOFF,
         };
-        self.0 = Some((now + length, length));
+        self.end = Some(now + self.length);
     }
 
     pub(super) fn is_over(&self, now: Instant) -> bool {
-        self.0.is_none_or(|(end, _)| end <= now)
+        self.end.is_none_or(|end| end <= now)
     }
 }
 
@@ -30,13 +40,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pause_grows_only_while_changeovers_keep_coming() {
-        let (mut pause, start) = (Pause::default(), Instant::now());
+    fn the_backoff_grows_only_while_quantization_recurs() {
+        let mut backoff = Backoff::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
-        assert!(pause.is_over(start));
+        assert!(backoff.is_over(start));
         for (begin, end) in [(0, 5), (1, 6), (10, 20), (30, 50), (5_000, 5_005)] {
-            pause.begin(at(begin));
-            assert!(!pause.is_over(at(end - 1)) && pause.is_over(at(end)), "from {begin}");
+            backoff.begin(at(begin));
+            assert!(
+                !backoff.is_over(at(end - 1)) && backoff.is_over(at(end)),
+                "from {begin}"
+            );
         }
     }
 }

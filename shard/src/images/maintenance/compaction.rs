@@ -1,5 +1,6 @@
-//! Reclaims the disk space of removed images. The store does this itself while it is written to. After writes have stopped,
-//! this module starts a compaction.
+//! Reclaims the disk space of removed images.
+//!
+//! The store compacts itself only while it receives writes. This module starts a compaction after writes have stopped.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,60 +12,80 @@ use crate::images::store::keys;
 use crate::images::store::writes::data_bytes;
 use crate::store::StoreError;
 
-/// A compaction needs at least this many removed bytes.
+/// Minimum number of removed bytes that justifies a compaction.
 const MIN_REMOVED: u64 = 1 << 20;
-/// A group in which no entry was applied for this long is idle. Only then does a compaction start.
+/// A group is idle if it has applied no entry for this long. Compactions start only in idle groups.
 pub(super) const IDLE_TIME: Duration = Duration::from_secs(5);
 
-/// Whether a compaction runs in this process. Several at once would need too much free disk space.
+/// Whether a compaction is running in this process. Several at once would need too much free disk space.
 static RUNNING: AtomicBool = AtomicBool::new(false);
 
-/// Whether a compaction is due: a third of the table's bytes were removed since the last one. So an idle table takes at most
-/// one and a half times the space of its contents.
-fn is_due(removed: u64, table: u64) -> bool {
-    removed >= (table / 3).max(MIN_REMOVED)
+/// The applied index that the maintenance thread last saw, and when it first saw it. Used to detect an idle group.
+pub(super) struct LastApplied {
+    pub(super) index: u64,
+    pub(super) time: Instant,
 }
 
-/// Subtracts `reclaimed` from the removed bytes.
-fn subtract(data: &ReplicaData, reclaimed: u64) -> Result<(), StoreError> {
+/// Whether a compaction is due, which it is after a third of the table has been removed. An idle table therefore takes at
+/// most 1.5 times the space of its contents.
+fn is_due(removed_bytes: u64, table_bytes: u64) -> bool {
+    removed_bytes >= (table_bytes / 3).max(MIN_REMOVED)
+}
+
+/// Subtracts `reclaimed` from the count of removed bytes, in memory and in the table.
+fn subtract_removed_bytes(data: &ReplicaData, reclaimed: u64) -> Result<(), StoreError> {
     let _apply_lock = data.apply_lock.lock();
     let left = data.removed_bytes.fetch_sub(reclaimed, Ordering::Relaxed) - reclaimed;
     data.table.insert(keys::REMOVED, with_checksum(&left.to_be_bytes()))
 }
 
-/// Starts a compaction if enough was removed, nothing is being applied, and the disk has room for the new files. Does
-/// not wait for its end. Keeps in `last_applied` the applied index, and the time of its last change.
-pub(super) fn compact_if_worthwhile(data: &Arc<ReplicaData>, last_applied: &mut (u64, Instant)) {
-    if last_applied.0 != data.applied() {
-        *last_applied = (data.applied(), Instant::now());
+/// Updates `last_applied`, and starts a compaction in the background if the group is idle, enough data was removed, and
+/// the disk has room for the new files.
+pub(super) fn compact_if_worthwhile(data: &Arc<ReplicaData>, last_applied: &mut LastApplied) {
+    if last_applied.index != data.applied() {
+        *last_applied = LastApplied {
+            index: data.applied(),
+            time: Instant::now(),
+        };
     }
-    let (removed, bytes) = (data.removed_bytes.load(Ordering::Relaxed), data.table.disk_bytes());
-    // The store may have freed the space of some removed images already.
-    let live = || data.collections.live_stored().iter().map(data_bytes).sum::<u64>();
-    if last_applied.1.elapsed() < IDLE_TIME
-        || !is_due(removed, bytes)
-        || data
-            .config
-            .disk_space
-            .check_for_file(live().max(bytes.saturating_sub(removed)))
-            .is_err()
-        || RUNNING.swap(true, Ordering::Relaxed)
-    {
+
+    let removed_bytes = data.removed_bytes.load(Ordering::Relaxed);
+    let table_bytes = data.table.disk_bytes();
+    if last_applied.time.elapsed() < IDLE_TIME || !is_due(removed_bytes, table_bytes) {
         return;
     }
-    // A snapshot that is installed meanwhile replaces the data.
-    let (table, data) = (data.table.clone(), Arc::downgrade(data));
+
+    // The store may already have freed some of the removed data, so the difference alone can be too low.
+    let live_bytes: u64 = data.collections.live_stored().iter().map(data_bytes).sum();
+    let compacted_bytes = live_bytes.max(table_bytes.saturating_sub(removed_bytes));
+    if data.config.disk_space.check_for_file(compacted_bytes).is_err() {
+        return;
+    }
+
+    let was_running = RUNNING.swap(true, Ordering::Relaxed);
+    if !was_running {
+        spawn_compaction(data, removed_bytes);
+    }
+}
+
+/// Compacts the table on a new thread, and clears [`RUNNING`] when done.
+fn spawn_compaction(data: &Arc<ReplicaData>, removed_bytes: u64) {
+    let table = data.table.clone();
+    // A weak reference, because installing a snapshot may replace the data in the meantime.
+    let data = Arc::downgrade(data);
     let compact = move || {
-        let begun = Instant::now();
-        match table
-            .compact()
-            .and_then(|()| data.upgrade().map_or(Ok(()), |data| subtract(&data, removed)))
-        {
-            Ok(()) => tracing::info!(took = ?begun.elapsed(), "reclaimed the disk space of removed images"),
+        let started = Instant::now();
+        let result = table.compact().and_then(|()| match data.upgrade() {
+            Some(data) => subtract_removed_bytes(&data, removed_bytes),
+            None => Ok(()),
+        });
+        match result {
+            Ok(()) => tracing::info!(took = ?started.elapsed(), "reclaimed the disk space of removed images"),
             Err(error) => tracing::error!(%error, "cannot reclaim the disk space of removed images"),
         }
         RUNNING.store(false, Ordering::Relaxed);
     };
+
     if let Err(error) = std::thread::Builder::new().name("compaction".to_owned()).spawn(compact) {
         RUNNING.store(false, Ordering::Relaxed);
         tracing::error!(%error, "cannot start a thread");
@@ -89,8 +110,9 @@ mod tests {
     }
 
     #[test]
-    fn removed_images_count_until_a_compaction_also_after_a_restart() {
-        let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    fn removed_bytes_survive_a_restart_and_are_reset_by_a_compaction() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut rng = StdRng::seed_from_u64(seed());
         let mut images = |count: usize| -> Vec<_> { (0..count).map(|i| (format!("i{i}"), unit(&mut rng))).collect() };
         let state = open(&dir);
         let removed = |state: &ImageState| state.data().removed_bytes.load(Ordering::Relaxed);
@@ -99,6 +121,8 @@ mod tests {
             ids: vec!["i9".to_owned()],
             ..Default::default()
         });
+
+        // Each command, with the number of images that it removes.
         let commands = [
             (put(&images(10)), 0),
             (put(&images(4)), 4),
@@ -108,10 +132,10 @@ mod tests {
         for (index, (command, images)) in (1..).zip(commands) {
             let before = removed(&state);
             apply(&state, index, command);
-            // An embedding, a small record and thumbnail, and the keys of these.
-            let each = 4 * DIMENSION as u64;
+            // Each removed image counts its embedding, plus up to 240 bytes for its record, thumbnail and keys.
+            let embedding_bytes = 4 * DIMENSION as u64;
             assert!(
-                (images * each..=images * (each + 240)).contains(&(removed(&state) - before)),
+                (images * embedding_bytes..=images * (embedding_bytes + 240)).contains(&(removed(&state) - before)),
                 "{index}"
             );
         }
@@ -122,8 +146,12 @@ mod tests {
         let data = state.data();
         assert_eq!(data.removed_bytes.fetch_add(MIN_REMOVED, Ordering::Relaxed), before);
         until("the removed images are forgotten", || {
-            // Another test may be running one.
-            compact_if_worthwhile(&data, &mut (data.applied(), Instant::now() - IDLE_TIME));
+            // Retry, because another test may be running a compaction.
+            let mut last_applied = LastApplied {
+                index: data.applied(),
+                time: Instant::now() - IDLE_TIME,
+            };
+            compact_if_worthwhile(&data, &mut last_applied);
             removed(&state) == 0
         });
     }

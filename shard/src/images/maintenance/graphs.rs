@@ -1,5 +1,7 @@
-//! What the maintenance thread gives the indexes, and their checkpoints. Also deletes the tombstones and recorded changes that no restart needs
-//! any more.
+//! Schedules indexing across collections, and writes and invalidates checkpoints.
+//!
+//! A restart loads the latest checkpoint, and replays the tombstones and change lists in the table. After a new
+//! checkpoint is written, the entries that it makes obsolete are deleted.
 
 use std::collections::{BTreeMap, HashSet};
 use std::io::Write;
@@ -23,116 +25,131 @@ use crate::images::store::keys::{self, Version};
 use crate::metrics::CHECKPOINT_SECONDS;
 use crate::store::{Batch, Value};
 
-/// Reads the embeddings of a field by their versions, as they are now.
-pub(super) fn stored<'a>(
+/// Returns a function that reads the embeddings of `field` with a given version from the live table.
+///
+/// The function returns no embeddings if that version has been replaced or removed.
+pub(super) fn embedding_reader<'a>(
     data: &'a ReplicaData,
     uid: u64,
-    (field, vector): (FieldId, &'a VectorIndex),
+    field: FieldId,
+    vector: &'a VectorIndex,
 ) -> impl Fn(Version) -> Result<Vec<Vec<f32>>, StateError> + 'a {
     let collection = data.collections.stored(uid).unwrap_or_default();
     move |version| {
-        let value = Images {
+        let images = Images {
             table: &*data.table,
             collection: &collection,
-        }
-        .value(field, vector.doc_of(version))?;
+        };
+        let value = images.value(field, vector.doc_of(version))?;
         let Some(value) = value.filter(|value| value.version == version) else {
             return Ok(Vec::new());
         };
-        Ok(open_embeddings(&value.bytes)?
-            .iter()
-            .map(|(_, numbers)| numbers.to_vec())
-            .collect())
+
+        let embeddings = open_embeddings(&value.bytes)?;
+        Ok(embeddings.iter().map(|(_, embedding)| embedding.to_vec()).collect())
     }
 }
 
-/// What long work calls often. It lets the graphs go on, for about half of the time, and returns whether the work `is_needed`.
-pub(super) fn amid_work(data: &ReplicaData, is_needed: impl Fn() -> bool) -> impl FnMut() -> bool {
-    let mut next = Instant::now();
+/// Returns a callback for long-running work to call frequently.
+///
+/// The callback indexes new images for up to about half of the elapsed time, so that the backlog does not grow
+/// unchecked. It returns the result of `is_needed`, which tells the work whether to continue.
+pub(super) fn interleave_indexing(data: &ReplicaData, is_needed: impl Fn() -> bool) -> impl FnMut() -> bool {
+    let mut next_indexing = Instant::now();
     move || {
-        let begun = Instant::now();
-        if begun >= next {
-            link_all(data);
-            next = Instant::now() + begun.elapsed().max(MIN_IDLE_WAIT);
+        let started = Instant::now();
+        if started >= next_indexing {
+            index_next_batches(data);
+            next_indexing = Instant::now() + started.elapsed().max(MIN_IDLE_WAIT);
         }
         is_needed()
     }
 }
 
-/// Gives all indexes some new images. If that fails, it fails again in the next round, which reports it.
-fn link_all(data: &ReplicaData) {
-    drop(in_turns(data, |collection| {
+/// Adds a batch of new images to the graphs. Errors are ignored here; the next round hits them again and reports them.
+fn index_next_batches(data: &ReplicaData) {
+    let _ = for_each_collection_fairly(data, |collection| {
         collection.try_catch_up(data.applied())?;
-        Ok(collection
-            .all_vectors()
-            .iter()
-            .filter(|vector| vector.index.link(BATCH_SIZE) == Ok(true))
-            .count()
-            > 0)
-    }));
+        let mut has_more = false;
+        for vector in collection.all_vectors() {
+            has_more |= vector.index.link(BATCH_SIZE) == Ok(true);
+        }
+        Ok(has_more)
+    });
 }
 
-/// Does `work` on the collections in random order. Once it says that one has more to do, the others of that tenant wait for the
-/// next call. Returns whether any has.
-pub(super) fn in_turns(
+/// Runs `work` on the collections in random order, and returns whether any of them has more work.
+///
+/// `work` returns whether its collection has more work. If it does, the tenant's other collections are skipped in this
+/// call, so that a tenant with many collections gets no more time than others.
+pub(super) fn for_each_collection_fairly(
     data: &ReplicaData,
     mut work: impl FnMut(&Indexes) -> Result<bool, StateError>,
 ) -> Result<bool, StateError> {
-    let (mut all, mut busy) = (data.collections.all_live(), HashSet::new());
-    all.shuffle(&mut rand::rng());
-    for collection in all {
+    let mut collections = data.collections.all_live();
+    collections.shuffle(&mut rand::rng());
+
+    let mut busy_tenants = HashSet::new();
+    for collection in collections {
         let tenant = collection.tenant.load(Ordering::Relaxed);
-        if !busy.contains(&tenant) && work(&collection)? {
-            busy.insert(tenant);
+        if !busy_tenants.contains(&tenant) && work(&collection)? {
+            busy_tenants.insert(tenant);
         }
     }
-    Ok(!busy.is_empty())
+    Ok(!busy_tenants.is_empty())
 }
 
-/// Has the checkpoint replaced, because it contains embeddings that the graphs no longer know of.
-pub(super) fn outdate_checkpoint(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
+/// Marks the checkpoint of a collection as outdated, for example because it contains embeddings that were since removed
+/// from the graphs. A large collection then gets a new checkpoint. A small collection loses its checkpoint.
+pub(super) fn invalidate_checkpoint(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
     collection.covered.lock().count = 0;
     let stats = collection.stats();
     if stats.graph + stats.unindexed >= checkpoint::MIN_NEW_IMAGES {
         return Ok(());
     }
-    // So few images get no new one. What is recorded goes last, because a restart needs it as long as it finds the old one.
+
+    // The collection is too small to get a new checkpoint. Delete the change lists last: a restart needs them for as long
+    // as the old checkpoint exists.
     checkpoint::remove(&data.checkpoints, collection.uid)?;
     *collection.covered.lock() = checkpoint::CheckpointExtent::default();
     Obsolete::find(data, collection)?.delete(data, collection)
 }
 
-pub(super) fn write_checkpoint(state: &Replica, data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
-    // Found before the export: whatever changes from now on stays recorded, and a restart repeats it.
-    let (started, obsolete) = (Instant::now(), Obsolete::find(data, collection)?);
+/// Writes a checkpoint of a collection's indexes, and deletes the table entries that it makes obsolete.
+pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
+    let started = Instant::now();
+    // Collect these before the export. Later changes then stay in the table, and a restart replays them.
+    let obsolete = Obsolete::find(data, collection)?;
     let Some(stored) = data.collections.stored(collection.uid) else {
         return Ok(());
     };
-    let indexes: BTreeMap<_, _> = schema_of(&stored)
+
+    let vectors: BTreeMap<_, _> = schema_of(&stored)
         .fields
         .keys()
         .filter_map(|id| Some((*id, collection.vector(*id)?)))
         .collect();
-    let attributes = |out: &mut dyn Write| {
+    let fields: Vec<_> = vectors.keys().copied().collect();
+    let write_graph = |field, out: &mut dyn Write| vectors[&field].index.export(out);
+    let write_attributes = |out: &mut dyn Write| {
+        // Apply any deferred updates first.
         drop(
             collection
                 .attributes_as_of(data.applied())
                 .map_err(std::io::Error::other)?,
         );
         attributes::export(&collection.attributes, out)?;
-        // The indexes must not contain records that a crash can still lose.
-        state.store.flush().map_err(std::io::Error::other)
+        // The checkpoint must not contain records that a crash could still lose.
+        replica.store.flush().map_err(std::io::Error::other)
     };
-    let (ids, export) = (Vec::from_iter(indexes.keys().copied()), |id, out: &mut dyn Write| {
-        indexes[&id].index.export(out)
-    });
-    let covered = checkpoint::write(&data.checkpoints, &stored, &ids, export, attributes)?;
+    let covered = checkpoint::write(&data.checkpoints, &stored, &fields, write_graph, write_attributes)?;
+
     *collection.covered.lock() = covered;
-    *state.last_checkpoint_time.lock() = Some(Instant::now());
+    *replica.last_checkpoint_time.lock() = Some(Instant::now());
     CHECKPOINT_SECONDS.observe_duration(started.elapsed());
     obsolete.delete(data, collection)?;
     tracing::info!(
-        group = state.group,
+        group = replica.group,
         collection_uid = collection.uid,
         images = covered.count,
         memory = collection.memory_bytes(),
@@ -142,52 +159,62 @@ pub(super) fn write_checkpoint(state: &Replica, data: &ReplicaData, collection: 
     Ok(())
 }
 
-/// Has the checkpoint replaced once far more changes are recorded than there are images. That writes all graphs again, which a
-/// single change of each image is not worth.
+/// Bounds the change lists in the table, by invalidating the checkpoint when they hold far more entries than there are
+/// images. A new checkpoint rewrites all graphs, so one change for each image does not justify it.
 pub(super) fn limit_changes(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
     const MIN_CHANGES: u64 = 10_000;
     const CHANGES_PER_IMAGE: u64 = 4;
-    let most = MIN_CHANGES.max(CHANGES_PER_IMAGE * collection.attributes.read().len() as u64);
-    if collection.changed.load(Ordering::Relaxed) > most {
-        outdate_checkpoint(data, collection)
+
+    let max_changes = MIN_CHANGES.max(CHANGES_PER_IMAGE * collection.attributes.read().len() as u64);
+    if collection.changed.load(Ordering::Relaxed) > max_changes {
+        invalidate_checkpoint(data, collection)
     } else {
         Ok(())
     }
 }
 
-/// The entries of the table that a checkpoint from now on does not need.
+/// The table entries that a restart no longer needs once the next checkpoint is written.
 struct Obsolete {
     table_keys: Vec<Value>,
-    /// See [`Indexes::changed`].
+    /// The value of [`Indexes::changed`] when the entries were collected.
     changed: u64,
 }
 
 impl Obsolete {
     fn find(data: &ReplicaData, collection: &Indexes) -> Result<Self, StateError> {
-        // Applying entries holds this lock from before it stores something until the indexes know of it.
+        // The lock ensures that every entry in the view has already been passed to the indexes.
         let apply_lock = data.apply_lock.lock();
-        let (table, changed) = (data.table.view(), collection.changed.load(Ordering::Relaxed));
+        let table = data.table.view();
+        let changed = collection.changed.load(Ordering::Relaxed);
         drop(apply_lock);
-        let (uid, vectors) = (collection.uid, collection.vectors.read().clone());
-        let recorded = table.range(keys::changed_documents(uid, 0)..=keys::changed_documents(uid, u64::MAX));
-        let mut table_keys = recorded
+
+        let uid = collection.uid;
+        let vectors = collection.vectors.read().clone();
+        let change_lists = table.range(keys::changed_documents(uid, 0)..=keys::changed_documents(uid, u64::MAX));
+        let mut table_keys = change_lists
             .map(|entry| Ok(entry?.0))
             .collect::<Result<Vec<_>, StateError>>()?;
         for (field, vector) in vectors {
             for entry in table.range(keys::tombstone(uid, field, 0)..=keys::tombstone(uid, field, Version::MAX)) {
                 let key = entry?.0;
-                table_keys.extend((!vector.holds_removed(keys::trailing_key(&key)?)).then_some(key));
+                // A tombstone is still needed if the next checkpoint may contain its embeddings.
+                if !vector.holds_removed(keys::trailing_key(&key)?) {
+                    table_keys.push(key);
+                }
             }
         }
         Ok(Self { table_keys, changed })
     }
 
     fn delete(self, data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
-        /// Writes wait while this many are removed.
-        const BATCH: usize = 1_000;
-        for table_keys in self.table_keys.chunks(BATCH) {
+        /// Number of entries deleted at once. Writes are blocked meanwhile.
+        const KEYS_PER_BATCH: usize = 1_000;
+
+        for table_keys in self.table_keys.chunks(KEYS_PER_BATCH) {
             let mut batch = Batch::default();
-            table_keys.iter().for_each(|key| batch.remove(key));
+            for key in table_keys {
+                batch.remove(key);
+            }
             data.table.apply(batch)?;
         }
         collection.changed.fetch_sub(self.changed, Ordering::Relaxed);

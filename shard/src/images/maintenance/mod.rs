@@ -1,5 +1,8 @@
-//! A replica's background thread. It adds new embeddings to the graphs, writes checkpoints, rebuilds and tunes indexes, and removes
-//! what is left of dropped collections, dropped fields and forgotten outcomes.
+//! The background maintenance thread of a replica.
+//!
+//! The thread works in rounds. Each round adds new embeddings to the HNSW graphs, rebuilds and tunes indexes, writes
+//! checkpoints, and removes the data of dropped collections, dropped fields and forgotten request outcomes. Reads never
+//! depend on it for correctness: they search unindexed embeddings exactly.
 
 mod codes;
 mod compaction;
@@ -15,9 +18,9 @@ use std::time::{Duration, Instant};
 
 use omma_common::ids::{FieldId, GroupId};
 use omma_index::attributes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
-use self::compaction::IDLE_TIME;
+use self::compaction::{IDLE_TIME, LastApplied};
 use super::indexes::checkpoint;
 use super::indexes::collection::Indexes;
 use super::indexes::vector::VectorIndex;
@@ -28,61 +31,36 @@ use crate::group::state_machine::StateError;
 use crate::metrics::REBUILDS;
 use crate::store::Batch;
 
-/// Images that are added to a graph before the thread turns to the next collection.
+/// Number of images added to a graph before the thread moves on to the next collection.
 pub(super) const BATCH_SIZE: usize = 256;
-/// Wait when there was nothing to do. It doubles each time, up to `MAX_IDLE_WAIT`. Meanwhile searches compare new images
-/// exactly, so results do not suffer.
+/// The wait after a round with no work. It doubles with each idle round, up to [`MAX_IDLE_WAIT`]. New images are searched
+/// exactly until they are indexed, so waiting does not reduce recall.
 const MIN_IDLE_WAIT: Duration = Duration::from_millis(50);
 const MAX_IDLE_WAIT: Duration = Duration::from_secs(1);
-/// Wait after a failure, so that a full disk is not retried all the time.
+/// The wait after a failure, which avoids retrying in a tight loop on a full disk.
 const RETRY_WAIT: Duration = Duration::from_secs(5);
-/// While memory is full, the store is asked so often to free what it can.
+/// Minimum interval between attempts to free memory while the node is at its memory limit.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(10);
-/// Rebuilds that take more memory run one at a time in a process, and so do such checkpoints: all groups of a node gain and lose
-/// their images at the same time.
+/// Memory threshold above which a process runs only one rebuild, and one checkpoint, at a time. All groups of a node tend
+/// to gain and lose images together, so they would otherwise all start at once.
 const SMALL_WORK_BYTES: usize = 16 << 20;
 static LARGE_REBUILD: Mutex<()> = Mutex::new(());
 static LARGE_CHECKPOINT: Mutex<()> = Mutex::new(());
 
-/// The maintenance thread, which ends when this is dropped.
+/// A handle to the maintenance thread. Dropping it stops the thread, and waits for it.
 pub(in crate::images) struct Maintenance {
-    /// The thread ends once this is dropped.
+    /// Dropping this sender tells the thread to stop.
     running: Option<mpsc::Sender<()>>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
 impl Maintenance {
-    pub(in crate::images) fn start(state: Arc<Replica>) -> Result<Self, StateError> {
+    /// Starts the maintenance thread of `replica`.
+    pub(in crate::images) fn start(replica: Arc<Replica>) -> Result<Self, StateError> {
         let (running, stopped) = mpsc::channel::<()>();
         let thread = std::thread::Builder::new()
-            .name(format!("images-{}", state.group))
-            .spawn(move || {
-                let mut schedule = Schedule {
-                    stopped,
-                    upkeep: Instant::now(),
-                    released: Instant::now(),
-                    waiting: HashSet::new(),
-                    removed_outcomes: 0,
-                    codes_pause: codes::Pause::default(),
-                    last_applied: (0, Instant::now()),
-                };
-                let mut wait = Duration::ZERO;
-                while let Err(RecvTimeoutError::Timeout) = schedule.stopped.recv_timeout(wait) {
-                    // A panic poisons no locks, and its unfinished work is discarded, so trying again is safe.
-                    wait = match catch_unwind(AssertUnwindSafe(|| round(&state, &mut schedule))) {
-                        Ok(Ok(true)) => Duration::ZERO,
-                        Ok(Ok(false)) => (2 * wait).clamp(MIN_IDLE_WAIT, MAX_IDLE_WAIT),
-                        Ok(Err(error)) => {
-                            tracing::error!(group = state.group, %error, "maintenance failed; trying again");
-                            RETRY_WAIT
-                        }
-                        Err(_) => {
-                            tracing::error!(group = state.group, "maintenance panicked; trying again");
-                            RETRY_WAIT
-                        }
-                    };
-                }
-            })?;
+            .name(format!("images-{}", replica.group))
+            .spawn(move || run(&replica, stopped))?;
         Ok(Self {
             running: Some(running),
             thread: Some(thread),
@@ -93,45 +71,80 @@ impl Maintenance {
 impl Drop for Maintenance {
     fn drop(&mut self) {
         drop(self.running.take());
-        let _ = self.thread.take().map(std::thread::JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
     }
 }
 
-/// What the thread remembers between rounds.
+/// Runs maintenance rounds until the sender of `stopped` is dropped.
+fn run(replica: &Replica, stopped: mpsc::Receiver<()>) {
+    let mut schedule = Schedule {
+        stopped,
+        next_upkeep: Instant::now(),
+        last_memory_release: Instant::now(),
+        waiting: HashSet::new(),
+        removed_outcomes: 0,
+        dequantize_backoff: codes::Backoff::default(),
+        last_applied: LastApplied {
+            index: 0,
+            time: Instant::now(),
+        },
+    };
+
+    let mut wait = Duration::ZERO;
+    while let Err(RecvTimeoutError::Timeout) = schedule.stopped.recv_timeout(wait) {
+        // A panic poisons no locks, and its unfinished work is discarded, so trying again is safe.
+        wait = match catch_unwind(AssertUnwindSafe(|| run_round(replica, &mut schedule))) {
+            Ok(Ok(true)) => Duration::ZERO,
+            Ok(Ok(false)) => (2 * wait).clamp(MIN_IDLE_WAIT, MAX_IDLE_WAIT),
+            Ok(Err(error)) => {
+                tracing::error!(group = replica.group, %error, "maintenance failed; trying again");
+                RETRY_WAIT
+            }
+            Err(_) => {
+                tracing::error!(group = replica.group, "maintenance panicked; trying again");
+                RETRY_WAIT
+            }
+        };
+    }
+}
+
+/// The state that the thread keeps between rounds.
 struct Schedule {
-    /// Disconnected once the thread must end.
+    /// Disconnects when the thread must stop.
     stopped: mpsc::Receiver<()>,
-    /// The next check for rebuilds and checkpoints. It is delayed after one failed or the disk was full, because checking
-    /// takes longer for a larger graph.
-    upkeep: Instant,
-    /// See [`release_memory_if_full`].
-    released: Instant,
-    /// The kinds of work that wait for disk space or memory.
+    /// When to check again whether a rebuild or checkpoint is due. The check is expensive for a large graph, so it is
+    /// postponed after a failure, or if the node has no room for the work.
+    next_upkeep: Instant,
+    /// When [`release_memory_if_full`] last freed memory.
+    last_memory_release: Instant,
+    /// The kinds of work that are waiting for disk space or memory.
     waiting: HashSet<&'static str>,
-    /// No forgotten outcome is left up to this log index.
+    /// The log index up to which all forgotten outcomes have been removed.
     removed_outcomes: u64,
-    codes_pause: codes::Pause,
-    /// The applied index, and the time of its last change.
-    last_applied: (u64, Instant),
+    dequantize_backoff: codes::Backoff,
+    last_applied: LastApplied,
 }
 
 impl Schedule {
-    /// Whether to go on with work on an index, which may take minutes. A stopped replica, an installed snapshot and what is dropped
-    /// need none.
-    fn is_needed(&self, state: &Replica, data: &Arc<ReplicaData>, uid: u64, vector: &Arc<VectorIndex>) -> bool {
-        let has_vector = |live: Arc<Indexes>| live.all_vectors().iter().any(|own| Arc::ptr_eq(own, vector));
+    /// Whether long-running work on `vector` should continue.
+    ///
+    /// It should not if the replica has stopped, a snapshot has replaced `data`, or the collection or field was dropped.
+    fn is_needed(&self, replica: &Replica, data: &Arc<ReplicaData>, uid: u64, vector: &Arc<VectorIndex>) -> bool {
+        let has_vector = |live: Arc<Indexes>| live.all_vectors().iter().any(|current| Arc::ptr_eq(current, vector));
         self.stopped.try_recv() == Err(TryRecvError::Empty)
-            && Arc::ptr_eq(data, &state.data())
+            && Arc::ptr_eq(data, &replica.data())
             && data.collections.live(uid).is_some_and(has_vector)
     }
 
-    /// Whether `work` must wait because there is no `room`. Warns when it begins to.
+    /// Whether `work` must wait because the resource check `room` has failed. Logs a warning when it starts to wait.
     fn waits(&mut self, work: &'static str, group: GroupId, room: Result<(), impl Display>) -> bool {
         let Err(why) = room else {
             self.waiting.remove(work);
             return false;
         };
-        self.upkeep = Instant::now() + RETRY_WAIT;
+        self.next_upkeep = Instant::now() + RETRY_WAIT;
         if self.waiting.insert(work) {
             tracing::warn!(group, %why, "no {work} until the node has room for them");
         }
@@ -139,32 +152,28 @@ impl Schedule {
     }
 }
 
-/// One round over all collections. Returns whether more work can be done immediately.
-fn round(state: &Replica, schedule: &mut Schedule) -> Result<bool, StateError> {
-    state.backups.drop_idle();
-    let data = state.data();
+/// Runs one round over all collections. Returns whether more work can be done immediately.
+fn run_round(replica: &Replica, schedule: &mut Schedule) -> Result<bool, StateError> {
+    replica.backups.drop_idle();
+    let data = replica.data();
     data.remove_retired();
-    let mut busy = graphs::in_turns(&data, |collection| maintain(state, &data, collection, schedule))?;
-    for uid in data.collections.awaiting_cleanup() {
-        for prefix in keys::contents(uid) {
-            remove_prefix(&data, &prefix)?;
-        }
-        checkpoint::remove(&data.checkpoints, uid)?;
-        // Otherwise each restart would look for the records of every collection that was ever dropped.
-        data.table.insert(keys::cleared(uid), [])?;
-        data.collections.cleared(uid);
-    }
+    let mut busy =
+        graphs::for_each_collection_fairly(&data, |collection| maintain(replica, &data, collection, schedule))?;
+
+    clear_dropped_collections(&data)?;
     clear_dropped_fields(&data)?;
     delete_old_changes(&data)?;
     busy |= outcomes::remove_forgotten(&data, &mut schedule.removed_outcomes)?;
     compaction::compact_if_worthwhile(&data, &mut schedule.last_applied);
-    release_memory_if_full(&data, &mut schedule.released)?;
+    release_memory_if_full(&data, &mut schedule.last_memory_release)?;
     Ok(busy)
 }
 
-/// Gives the graphs of a collection some new images, and does what else is due. Returns whether the graphs have more work.
+/// Adds a batch of new images to each graph of a collection, and does any other work on its indexes that is due.
+///
+/// Returns whether the graphs have more images to add.
 fn maintain(
-    state: &Replica,
+    replica: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
     schedule: &mut Schedule,
@@ -172,38 +181,45 @@ fn maintain(
     let mut is_busy = false;
     for vector in collection.all_vectors() {
         if vector.shorten_if_due(&data.config.memory) {
-            schedule.codes_pause.begin(Instant::now());
-            graphs::outdate_checkpoint(data, collection)?;
+            schedule.dequantize_backoff.begin(Instant::now());
+            graphs::invalidate_checkpoint(data, collection)?;
         }
         is_busy |= vector.index.link(BATCH_SIZE)?;
     }
-    // The rest would wait for the same slow read.
+
+    // If a slow read holds the attribute index, the remaining steps would block on it.
     if !collection.try_catch_up(data.applied())? {
         return Ok(is_busy);
     }
     graphs::limit_changes(data, collection)?;
     attributes::compact(&collection.attributes);
-    // New images are added to the graph even if this fails.
-    if schedule.upkeep <= Instant::now()
-        && let Err(error) = rebuild_and_checkpoint(state, data, collection, schedule, is_busy)
+
+    // A failure here is only logged, so that new images continue to be indexed.
+    if schedule.next_upkeep <= Instant::now()
+        && let Err(error) = rebuild_and_checkpoint(replica, data, collection, schedule, is_busy)
     {
-        schedule.upkeep = Instant::now() + RETRY_WAIT;
-        let (group, collection_uid) = (state.group, collection.uid);
-        tracing::error!(group, collection_uid, %error, "cannot update a graph; trying again");
+        schedule.next_upkeep = Instant::now() + RETRY_WAIT;
+        tracing::error!(group = replica.group, collection_uid = collection.uid, %error, "cannot update a graph; trying again");
     }
     Ok(is_busy)
 }
 
-/// Removes what is left of something that was dropped. That may take minutes, so the graphs go on meanwhile.
+/// Removes all entries with a key prefix. This can take minutes, so indexing is interleaved with it.
 fn remove_prefix(data: &ReplicaData, prefix: &[u8]) -> Result<(), StateError> {
-    let mut link = graphs::amid_work(data, || true);
-    Ok(data.table.remove_prefix(prefix, || _ = link()).map(drop)?)
+    let mut keep_indexing = graphs::interleave_indexing(data, || true);
+    data.table.remove_prefix(prefix, || {
+        keep_indexing();
+    })?;
+    Ok(())
 }
 
-/// Frees memory that would otherwise keep a full node full. The store holds what was written during a long read
-/// until further writes come, and a full node refuses those. The allocator holds what deleted collections have freed.
+/// Frees memory that would otherwise keep a node at its memory limit.
+///
+/// The store retains what was written during a long read until more writes arrive, but a full node rejects writes. The
+/// allocator also retains the memory of deleted collections.
 fn release_memory_if_full(data: &ReplicaData, last: &mut Instant) -> Result<(), StateError> {
-    let (memory, disk) = (&data.config.memory, &data.config.disk_space);
+    let memory = &data.config.memory;
+    let disk = &data.config.disk_space;
     if last.elapsed() >= RELEASE_INTERVAL && memory.check_for_images().is_err() && disk.check_for_log().is_ok() {
         *last = Instant::now();
         data.table.release_old_versions()?;
@@ -212,67 +228,86 @@ fn release_memory_if_full(data: &ReplicaData, last: &mut Instant) -> Result<(), 
     Ok(())
 }
 
-/// Gives the index of a field its embeddings back, rebuilds it and tunes it, as far as that is due. Returns `false` if the index is no
-/// longer needed.
-fn renew(
-    state: &Replica,
+/// Dequantizes, rebuilds and tunes a vector index, as far as each is due. Returns `false` if the index is no longer needed.
+fn optimize_index(
+    replica: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
     (field, vector): (FieldId, &Arc<VectorIndex>),
     schedule: &mut Schedule,
     is_busy: bool,
 ) -> Result<bool, StateError> {
-    let (uid, index, memory) = (collection.uid, &vector.index, &data.config.memory);
-    let stored = graphs::stored(data, uid, (field, vector));
+    let uid = collection.uid;
+    let index = &vector.index;
+    let memory = &data.config.memory;
+    let read_embeddings = graphs::embedding_reader(data, uid, field, vector);
+
+    // Dequantize: load the full embeddings again if the index no longer needs to save memory.
     if let Some(bytes) = index.bytes_without_needless_codes()
-        && schedule.codes_pause.is_over(Instant::now())
+        && schedule.dequantize_backoff.is_over(Instant::now())
         && memory.has_plenty_for(bytes)
-        && let Some(_turn) = LARGE_REBUILD.try_lock()
+        && let Some(_permit) = LARGE_REBUILD.try_lock()
     {
-        let is_needed = || schedule.is_needed(state, data, uid, vector) && !memory.is_half_full();
-        if index.lengthen(&stored, graphs::amid_work(data, is_needed))? {
+        let is_needed = || schedule.is_needed(replica, data, uid, vector) && !memory.is_half_full();
+        if index.lengthen(&read_embeddings, graphs::interleave_indexing(data, is_needed))? {
             tracing::info!(
                 collection_uid = uid,
                 field,
                 "an index keeps its embeddings in memory again"
             );
-            graphs::outdate_checkpoint(data, collection)?;
+            graphs::invalidate_checkpoint(data, collection)?;
         } else {
-            schedule.codes_pause.begin(Instant::now());
+            schedule.dequantize_backoff.begin(Instant::now());
         }
     }
+
+    // Rebuild the graph to get rid of its tombstones.
     if let Some(bytes) = index.rebuild_bytes()
-        && let Some(_turn) = if bytes > SMALL_WORK_BYTES {
-            LARGE_REBUILD.try_lock().map(Some)
-        } else {
-            Some(None)
-        }
-        && !schedule.waits("rebuilds", state.group, memory.check_for_work(bytes))
+        && let Some(_permit) = try_acquire(&LARGE_REBUILD, bytes)
+        && !schedule.waits("rebuilds", replica.group, memory.check_for_work(bytes))
     {
         tracing::info!(collection_uid = uid, "rebuilding the graph without removed images");
-        if !index.rebuild(
-            &stored,
-            graphs::amid_work(data, || schedule.is_needed(state, data, uid, vector)),
-        )? {
+        let is_needed = || schedule.is_needed(replica, data, uid, vector);
+        if !index.rebuild(&read_embeddings, graphs::interleave_indexing(data, is_needed))? {
             return Ok(false);
         }
         REBUILDS.inc();
-        graphs::outdate_checkpoint(data, collection)?;
+        graphs::invalidate_checkpoint(data, collection)?;
     }
-    let is_needed = || schedule.is_needed(state, data, uid, vector);
+
+    // Tune the search parameters for the target recall.
+    let is_needed = || schedule.is_needed(replica, data, uid, vector);
     let is_idle = !is_busy && index.rebuild_bytes().is_none();
+    let goal = data.config.goals.get(uid, replica.group);
     index.tune(
-        data.config.goals.of(uid, state.group),
+        goal,
         is_idle,
-        &stored,
-        graphs::amid_work(data, is_needed),
+        &read_embeddings,
+        graphs::interleave_indexing(data, is_needed),
     )?;
     Ok(is_needed())
 }
 
-/// Rebuilds graphs and writes a checkpoint, if they are due. Both wait while there is no room for them.
+/// Permission to run memory-intensive work, which lasts until it is dropped.
+struct WorkPermit {
+    /// `None` for small work, which is not limited.
+    _guard: Option<MutexGuard<'static, ()>>,
+}
+
+/// Returns a permit for work that needs `bytes` of memory, or `None` if the work is large and `lock` is taken.
+fn try_acquire(lock: &'static Mutex<()>, bytes: usize) -> Option<WorkPermit> {
+    let guard = if bytes > SMALL_WORK_BYTES {
+        Some(lock.try_lock()?)
+    } else {
+        None
+    };
+    Some(WorkPermit { _guard: guard })
+}
+
+/// Optimizes the vector indexes of a collection, and writes a checkpoint if one is due. Work is postponed if the node
+/// lacks the memory or disk space for it.
 fn rebuild_and_checkpoint(
-    state: &Replica,
+    replica: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
     schedule: &mut Schedule,
@@ -280,56 +315,76 @@ fn rebuild_and_checkpoint(
 ) -> Result<(), StateError> {
     let vectors = collection.vectors.read().clone();
     for (field, vector) in &vectors {
-        if !renew(state, data, collection, (*field, vector), schedule, is_busy)? {
+        if !optimize_index(replica, data, collection, (*field, vector), schedule, is_busy)? {
             return Ok(());
         }
     }
+
     let stats = collection.stats();
-    // Images that are not checked yet would all be checked again after a restart.
-    let is_idle = !is_busy && stats.unindexed == 0 && schedule.last_applied.1.elapsed() >= IDLE_TIME;
+    // The lower threshold for idle groups applies only after all images are indexed, or a restart would redo that work.
+    let is_idle = !is_busy && stats.unindexed == 0 && schedule.last_applied.time.elapsed() >= IDLE_TIME;
     if !checkpoint::is_due(*collection.covered.lock(), stats.graph, is_idle) {
         return Ok(());
     }
-    // A graph takes more memory than disk space.
+
+    // A graph is larger in memory than on disk, so its memory size is an upper bound for the file.
     let disk_space = data
         .config
         .disk_space
         .check_for_file(collection.memory_bytes())
-        .map_err(|why| why.to_string());
+        .map_err(|reason| reason.to_string());
     let bytes = collection.checkpoint_bytes();
-    let turn = (bytes > SMALL_WORK_BYTES).then(|| LARGE_CHECKPOINT.try_lock());
-    let memory = data.config.memory.check_for_work(bytes).map_err(|why| why.to_string());
-    if matches!(turn, Some(None)) || schedule.waits("checkpoints", state.group, disk_space.and(memory)) {
+    let permit = try_acquire(&LARGE_CHECKPOINT, bytes);
+    let memory = data
+        .config
+        .memory
+        .check_for_work(bytes)
+        .map_err(|reason| reason.to_string());
+    if permit.is_none() || schedule.waits("checkpoints", replica.group, disk_space.and(memory)) {
         return Ok(());
     }
-    graphs::write_checkpoint(state, data, collection)
+    graphs::write_checkpoint(replica, data, collection)
 }
 
-/// Removes the values of dropped fields, and the checkpoints that have their graphs.
+/// Removes the data and the checkpoints of dropped collections.
+fn clear_dropped_collections(data: &ReplicaData) -> Result<(), StateError> {
+    for uid in data.collections.awaiting_cleanup() {
+        for prefix in keys::contents(uid) {
+            remove_prefix(data, &prefix)?;
+        }
+        checkpoint::remove(&data.checkpoints, uid)?;
+        // Without this marker, each restart would look for the records of every collection that was ever dropped.
+        data.table.insert(keys::cleared(uid), [])?;
+        data.collections.cleared(uid);
+    }
+    Ok(())
+}
+
+/// Removes the values of dropped fields, and invalidates the checkpoints that contain their graphs.
 fn clear_dropped_fields(data: &ReplicaData) -> Result<(), StateError> {
     for entry in data.table.prefix(keys::DROPPED_FIELDS) {
         let marker = entry?.0;
         let (uid, field) = keys::open_dropped_field(&marker)?;
-        // Waits until the entries that dropped it are applied to the indexes, too.
+        // Wait until the batch that dropped the field has also been applied to the indexes.
         drop(data.apply_lock.lock());
         for prefix in keys::field_contents(uid, field) {
             remove_prefix(data, &prefix)?;
         }
         if let Some(collection) = data.collections.live(uid) {
-            graphs::outdate_checkpoint(data, &collection)?;
+            graphs::invalidate_checkpoint(data, &collection)?;
         }
         data.table.remove(marker)?;
     }
     Ok(())
 }
 
-/// Removes the records of changes during slot moves that have ended. Move ids grow.
+/// Removes a batch of change log entries of finished slot moves. Move ids increase, so these form one key range.
 fn delete_old_changes(data: &ReplicaData) -> Result<(), StateError> {
     let slots = data.slots();
     let first_needed = slots
         .current_move
         .as_ref()
-        .map_or(slots.last_move_id + 1, |m| m.move_id);
+        .map_or(slots.last_move_id + 1, |current| current.move_id);
     let mut batch = Batch::default();
     for entry in data
         .table

@@ -1,4 +1,4 @@
-//! Removes the outcomes of requests that are forgotten.
+//! Removes the stored outcomes of requests whose retry window has passed.
 
 use std::sync::atomic::Ordering;
 
@@ -10,28 +10,36 @@ use crate::images::store::keys;
 use crate::images::store::outcomes::{between, find_by_request, scope_of};
 use crate::store::Batch;
 
-/// Most outcomes that are removed at once. Writes wait meanwhile.
-const BATCH: usize = 256;
+/// Maximum number of outcomes removed at once. Writes are blocked meanwhile.
+const BATCH_SIZE: usize = 256;
 
-/// Removes some forgotten outcomes from the table; returns whether more are left. None is left up to log index `removed`,
-/// which this raises: a search from the beginning would pass over all that were removed before.
+/// Removes a batch of forgotten outcomes from the table, and returns whether more may be left.
+///
+/// `removed` is the log index up to which all outcomes have been removed, and is advanced by this call. Scanning from the
+/// start instead would have to skip the tombstones of all earlier removals.
 pub(super) fn remove_forgotten(data: &ReplicaData, removed: &mut u64) -> Result<bool, StateError> {
     let _apply_lock = data.apply_lock.lock();
-    let (forgotten, mut batch) = (data.forgotten.load(Ordering::Relaxed), Batch::default());
-    let found: Vec<_> = between(&data.table, *removed, forgotten)
-        .take(BATCH)
+    let forgotten = data.forgotten.load(Ordering::Relaxed);
+    let expired: Vec<_> = between(&data.table, *removed, forgotten)
+        .take(BATCH_SIZE)
         .collect::<Result<_, _>>()?;
-    for outcome @ StoredOutcome { request_id, .. } in &found {
+
+    let mut batch = Batch::default();
+    for outcome in &expired {
         batch.remove(keys::outcome(outcome.index, outcome.position));
-        if find_by_request(&*data.table, forgotten, scope_of(outcome), request_id)?.is_empty() {
-            batch.remove(keys::request(scope_of(outcome), request_id));
+        // Keep the entry for the request id if the request also has a newer outcome.
+        let scope = scope_of(outcome);
+        if find_by_request(&*data.table, forgotten, scope, &outcome.request_id)?.is_empty() {
+            batch.remove(keys::request(scope, &outcome.request_id));
         }
     }
-    if !found.is_empty() {
-        data.apply_removing(batch, found.iter().map(stored_bytes).sum())?;
+    if !expired.is_empty() {
+        data.apply_removing(batch, expired.iter().map(stored_bytes).sum())?;
     }
-    *removed = found.get(BATCH - 1).map_or(forgotten, |last| last.index - 1);
-    Ok(found.len() == BATCH)
+
+    // A full batch may end in the middle of the outcomes of one log entry.
+    *removed = expired.get(BATCH_SIZE - 1).map_or(forgotten, |last| last.index - 1);
+    Ok(expired.len() == BATCH_SIZE)
 }
 
 /// Approximate size of an outcome and of the entry under its request id.
