@@ -48,10 +48,6 @@ impl Accounts {
             .map(read)
     }
 
-    pub(crate) fn feature_level(&self) -> u32 {
-        self.metadata.current().feature_level
-    }
-
     /// The client as which work on a collection waits in queues.
     pub(crate) fn client_of(&self, uid: u64) -> u64 {
         self.with_collection(uid, |entry| tenant::id(tenant::of(entry)))

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
-use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::retain_kept;
 use omma_proto::internal::v1::{PutImagesRequest, PutImagesResponse, PutRecord, PutRecords};
 use omma_proto::v1::AttributeUpdate;
@@ -10,7 +9,6 @@ use prost::Message;
 
 use super::put_result::{failure, result};
 use super::shard_api::{ApiResult, ShardApi};
-use crate::metadata::feature_level::WEIGHED_FILE_ATTRIBUTES;
 use crate::node::propose::put_of;
 use crate::node::put::Put;
 
@@ -59,18 +57,6 @@ impl ShardApi {
     ) -> ApiResult<PutImagesResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         self.node.check_has_space(&shard)?;
-        let is_of_file = |record: &PutRecord| {
-            record
-                .update
-                .as_ref()
-                .is_some_and(|update| !update.file_attributes.is_empty())
-        };
-        if self.node.accounts.feature_level() < WEIGHED_FILE_ATTRIBUTES && records.iter().any(is_of_file) {
-            return Err(ApiError::new(
-                Reason::ClusterForming,
-                "file attributes can be updated once all nodes are upgraded",
-            ));
-        }
         let outlines = Vec::from_iter(records.iter().map(outline));
         let command = PutRecords {
             limits: request.limits,

@@ -10,7 +10,6 @@ use omma_proto::internal::v1::{
 use omma_proto::v1::{Collection, JobState};
 
 use super::effect::{Applied, done, live_collection, position};
-use super::feature_level;
 use super::{aliases, fields, jobs, subscriptions};
 
 /// Creates a collection whose fields have their states. The first job of one that is backfilling is the caller's to start.
@@ -23,11 +22,6 @@ pub(super) fn create(metadata: &mut Metadata, new: Option<Collection>) -> Applie
         Ok(_) => return Err(MetadataRefusal::CollectionExists),
     };
     aliases::check_free(metadata, &new.name)?;
-    let has_texts = !new.text_attributes.is_empty() || Schema::from(&new).added().any(|field| field.is_text());
-    feature_level::require(metadata, feature_level::TEXTS, has_texts)?;
-    let describes = Schema::from(&new).added().any(|field| field.describes_its_input());
-    feature_level::require(metadata, feature_level::DESCRIPTIONS, describes)?;
-    feature_level::require(metadata, feature_level::TARGET_RECALL, new.target_recall.is_some())?;
     // The coordinator adds counts and digest when it answers.
     let (uid, (image_count, thumbnail_bytes, memory_bytes, digest, recalls)) =
         (metadata.next_collection_uid, Default::default());
@@ -99,8 +93,6 @@ pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> Ap
 }
 
 pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Applied {
-    feature_level::require(metadata, feature_level::TEXTS, update.text_attributes.is_some())?;
-    feature_level::require(metadata, feature_level::TARGET_RECALL, update.target_recall.is_some())?;
     let entry = live_entry(metadata, &update.name)?;
     let before = entry.clone();
     if let Some(name) = update.default_field {

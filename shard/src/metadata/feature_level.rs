@@ -1,52 +1,43 @@
-//! Feature levels: which effect metadata commands have.
+//! Feature levels, which version the effect of metadata commands.
 //!
-//! All replicas must get the same result from the same log, even while some run an older version. So the effect of a command
-//! changes only from a certain level on, which is replicated with the metadata. The metadata leader raises it by a command
-//! once every node reports that it knows the new level. A replica that reads an unknown level stops rather than diverge.
-//! Older versions drop new fields of the metadata, so commands write such fields only at levels that these do not know.
+//! All replicas must compute the same state from the same log, even during a rolling upgrade. A change to the effect of a
+//! command therefore applies only from a new feature level on, and the level is replicated with the metadata. The metadata
+//! leader raises it with a command once every node reports that it supports the new level. A replica that encounters an
+//! unknown level stops instead of diverging.
+//!
+//! Older versions drop the fields of the metadata that they do not know, so a command may write a new field only at a level
+//! that those versions do not support.
+//!
+//! There is currently one level.
 
-use omma_proto::internal::v1::{Metadata, MetadataRefusal};
+use omma_proto::internal::v1::Metadata;
 
 use crate::group::state_machine::StateError;
 
-/// The lowest level that this version knows. Versions that know only lower ones read the log differently, and must never be
-/// in one cluster with this one.
-pub(crate) const OLDEST: u32 = 9;
-/// The highest level that this version knows. Below it, coordinators propose nothing that older nodes would refuse.
-pub(crate) const NEWEST: u32 = DESCRIPTIONS;
-/// From this level on, fields other than projections may be computed from embeddings.
-pub(super) const DESCRIPTIONS: u32 = 14;
-/// From this level on, collections may have a target for their recall.
-pub(super) const TARGET_RECALL: u32 = 13;
-/// From this level on, collections may have text attributes, and fields of text.
-pub(super) const TEXTS: u32 = 12;
-/// From this level on, a delete may be applied in several commands.
-pub(crate) const PARTIAL_DELETES: u32 = 11;
-/// From this level on, updates of file attributes weigh the sources of times, and remove flags.
-pub(crate) const WEIGHED_FILE_ATTRIBUTES: u32 = 11;
+/// The highest level that this version supports.
+pub(crate) const NEWEST: u32 = 14;
+/// The lowest level that this version supports. Versions that support only lower levels interpret the log differently, and
+/// must never be in the same cluster as this one.
+pub(crate) const OLDEST: u32 = NEWEST;
+/// The level of a cluster that has not been formed yet.
+const UNFORMED: u32 = 0;
 
-/// Raises the level to `to`, and returns whether anything changed. It is never lowered.
-pub(super) fn raise(metadata: &mut Metadata, to: u32) -> bool {
-    let raised = to > metadata.feature_level;
-    metadata.feature_level = metadata.feature_level.max(to);
-    raised
-}
-
-/// Refuses a command that `uses` what came with a `level`, while some node may not know that.
-pub(super) fn require(metadata: &Metadata, level: u32, uses: bool) -> Result<(), MetadataRefusal> {
-    let is_early = uses && (OLDEST..level).contains(&metadata.feature_level);
-    if is_early {
-        Err(MetadataRefusal::Invalid)
-    } else {
-        Ok(())
+/// Raises the cluster's level to `level`, and returns whether it changed. The level is never lowered.
+pub(super) fn raise(metadata: &mut Metadata, level: u32) -> bool {
+    let is_higher = level > metadata.feature_level;
+    if is_higher {
+        metadata.feature_level = level;
     }
+    is_higher
 }
 
-/// Fails if this version does not know the level of `metadata`. A cluster that is not formed yet has level 0.
+/// Checks that this version supports the level of `metadata`.
+///
+/// # Errors
+/// [`StateError::UnknownFeatureLevel`] if it does not.
 pub(super) fn check(metadata: &Metadata) -> Result<(), StateError> {
     let level = metadata.feature_level;
-    let known = level == 0 || (OLDEST..=NEWEST).contains(&level);
-    if known {
+    if level == UNFORMED || (OLDEST..=NEWEST).contains(&level) {
         Ok(())
     } else {
         Err(StateError::UnknownFeatureLevel(level))

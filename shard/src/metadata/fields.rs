@@ -10,7 +10,7 @@ use omma_proto::internal::v1::{AddField, CollectionEntry, DropField, JobEntry, M
 use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Projection};
 
 use super::effect::{Applied, Effect, live_entry};
-use super::{feature_level, jobs, models, subscriptions};
+use super::{jobs, models, subscriptions};
 
 /// Adds a field to the collection of `entry`, or finds that it has this one. Returns its id.
 pub(super) fn insert(entry: &mut CollectionEntry, models: &[Model], new: Field) -> Result<FieldId, MetadataRefusal> {
@@ -128,8 +128,6 @@ pub(super) fn add(metadata: &mut Metadata, add: AddField) -> Applied {
         Field { id: 0, ..new.clone() },
     );
     let view = Schema::from(&*entry.collection.get_or_insert_default()).view(&unnumbered);
-    feature_level::require(metadata, feature_level::TEXTS, view.is_text())?;
-    feature_level::require(metadata, feature_level::DESCRIPTIONS, view.describes_its_input())?;
     let is_computed = view.is_computed();
     new.set_state(if is_computed {
         FieldState::Backfilling

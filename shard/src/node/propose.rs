@@ -15,7 +15,6 @@ use super::{LocalReplica, blocking};
 use crate::accounts::write_cost;
 use crate::group::state_machine::StateError;
 use crate::images::command;
-use crate::metadata::feature_level::PARTIAL_DELETES;
 
 /// How often a write looks whether a slow read has ended.
 const DEFERRED_POLL: Duration = Duration::from_millis(10);
@@ -98,9 +97,7 @@ impl LocalReplica {
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
         match request.command.take() {
-            Some(Command::Delete(delete)) if self.accounts.feature_level() >= PARTIAL_DELETES => {
-                self.propose_delete(request, delete, deadline).await
-            }
+            Some(Command::Delete(delete)) => self.propose_delete(request, delete, deadline).await,
             command => self.propose_whole(ImageCommand { command, ..request }, deadline).await,
         }
     }
