@@ -1,4 +1,4 @@
-//! HTTP server of the admin port. Connections are few, short and take one GET request each.
+//! The HTTP server of the admin port. It allows a few short-lived connections, each for a single GET or HEAD request.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -20,116 +20,122 @@ use tokio::time::{Instant, MissedTickBehavior};
 use super::Probes;
 use crate::metrics::{self, Scrape};
 
-/// Most open connections.
-const CONNECTIONS: usize = 16;
-/// Longest time until the head of a request has arrived.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
-/// Longest time of a connection.
+/// Maximum number of open connections.
+const MAX_CONNECTIONS: usize = 16;
+/// Timeout for receiving the request headers.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum lifetime of a connection.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
-/// Most bytes of a request.
+/// Maximum size of a request.
 const MAX_REQUEST_BYTES: usize = 8 << 10;
 /// Pause after a connection could not be accepted, for example for lack of file descriptors.
-const AFTER_FAILURE: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// An open connection.
 struct OpenConnection {
     task: AbortHandle,
     /// Whether its request has arrived.
-    asked: Arc<AtomicBool>,
+    has_request: Arc<AtomicBool>,
 }
 
-/// Serves until it is dropped. If there are too many connections, it closes the oldest one without a request, or else the
-/// oldest one. So idle connections cannot keep probes out.
+/// Serves requests until the future is dropped. At the connection limit, it closes the oldest connection that has not
+/// sent a request, or else the oldest of all, so that idle connections cannot block probes.
 pub(super) async fn serve(listener: TcpListener, probes: Vec<Probes>) {
-    let (probes, mut open) = (Arc::new(probes), VecDeque::<OpenConnection>::new());
+    let probes = Arc::new(probes);
+    let mut open = VecDeque::<OpenConnection>::new();
     loop {
-        match listener.accept().await {
-            Ok((stream, _)) => {
-                open.retain(|connection| !connection.task.is_finished());
-                if open.len() >= CONNECTIONS {
-                    let silent = open
-                        .iter()
-                        .position(|connection| !connection.asked.load(Ordering::Relaxed));
-                    if let Some(oldest) = open.remove(silent.unwrap_or(0)) {
-                        oldest.task.abort();
-                    }
-                }
-                let (probes, asked) = (probes.clone(), Arc::new(AtomicBool::new(false)));
-                let answered = answer(stream, probes, asked.clone());
-                let task = tokio::spawn(async move {
-                    // A client that is too slow loses its connection.
-                    let _ = tokio::time::timeout(CONNECTION_TIMEOUT, answered).await;
-                });
-                open.push_back(OpenConnection {
-                    task: task.abort_handle(),
-                    asked,
-                });
-            }
+        let stream = match listener.accept().await {
+            Ok((stream, _)) => stream,
             Err(error) => {
                 tracing::warn!(%error, "the admin port cannot take a connection");
-                tokio::time::sleep(AFTER_FAILURE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+                continue;
+            }
+        };
+
+        open.retain(|connection| !connection.task.is_finished());
+        if open.len() >= MAX_CONNECTIONS {
+            let oldest_idle = open
+                .iter()
+                .position(|connection| !connection.has_request.load(Ordering::Relaxed));
+            if let Some(evicted) = open.remove(oldest_idle.unwrap_or(0)) {
+                evicted.task.abort();
             }
         }
+
+        let has_request = Arc::new(AtomicBool::new(false));
+        let connection = serve_connection(stream, probes.clone(), has_request.clone());
+        let task = tokio::spawn(async move {
+            // A client that is too slow loses its connection.
+            let _ = tokio::time::timeout(CONNECTION_TIMEOUT, connection).await;
+        });
+        open.push_back(OpenConnection {
+            task: task.abort_handle(),
+            has_request,
+        });
     }
 }
 
-async fn answer(stream: TcpStream, probes: Arc<Vec<Probes>>, asked: Arc<AtomicBool>) {
+async fn serve_connection(stream: TcpStream, probes: Arc<Vec<Probes>>, has_request: Arc<AtomicBool>) {
     let service = service_fn(move |request: Request<Incoming>| {
-        asked.store(true, Ordering::Relaxed);
+        has_request.store(true, Ordering::Relaxed);
         let probes = probes.clone();
         async move { Ok::<_, Infallible>(respond(request.method(), request.uri().path(), &probes).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEAD_TIMEOUT)
+        .header_read_timeout(HEADER_TIMEOUT)
         .max_buf_size(MAX_REQUEST_BYTES)
         .keep_alive(false)
         .serve_connection(TokioIo::new(stream), service);
-    // Errors are the client's: it disconnected, or did not speak HTTP.
+    // Errors are caused by the client, which disconnected or did not speak HTTP.
     let _ = connection.await;
 }
 
 async fn respond(method: &Method, path: &str, probes: &Arc<Vec<Probes>>) -> Response<Full<Bytes>> {
     if method != Method::GET && method != Method::HEAD {
-        return text(StatusCode::METHOD_NOT_ALLOWED, "only GET\n".to_owned());
+        return text_response(StatusCode::METHOD_NOT_ALLOWED, "only GET\n".to_owned());
     }
+
     match path {
         "/metrics" => {
             let probes = probes.clone();
             let rendered = tokio::task::spawn_blocking(move || {
                 let mut scrape = Scrape::default();
-                probes.iter().for_each(|v| v.scrape(&mut scrape));
+                for server in probes.iter() {
+                    server.scrape(&mut scrape);
+                }
                 let help = "Always 1; the label has the version.";
                 scrape.gauge("omma_build_info", help, &[("version", env!("CARGO_PKG_VERSION"))], 1.0);
                 metrics::render(scrape)
             });
             match rendered.await {
-                Ok(body) => with_type(StatusCode::OK, metrics::TEXT_FORMAT, body),
-                Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
+                Ok(body) => build_response(StatusCode::OK, metrics::TEXT_FORMAT, body),
+                Err(error) => text_response(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
             }
         }
         "/startupz" => probe_response(probes.iter().find_map(Probes::startup_step)),
         "/readyz" => probe_response(probes.iter().find_map(Probes::not_ready_reason)),
         "/livez" => probe_response(None),
-        "/buildz" => text(StatusCode::OK, format!("omma {}\n", env!("CARGO_PKG_VERSION"))),
-        "/" => text(StatusCode::OK, "/metrics /startupz /livez /readyz /buildz\n".to_owned()),
-        _ => text(StatusCode::NOT_FOUND, "not found\n".to_owned()),
+        "/buildz" => text_response(StatusCode::OK, format!("omma {}\n", env!("CARGO_PKG_VERSION"))),
+        "/" => text_response(StatusCode::OK, "/metrics /startupz /livez /readyz /buildz\n".to_owned()),
+        _ => text_response(StatusCode::NOT_FOUND, "not found\n".to_owned()),
     }
 }
 
-/// 200, or 503 with the reason.
+/// Responds with 200 if there is no `problem`, and otherwise with 503 and its description.
 fn probe_response(problem: Option<String>) -> Response<Full<Bytes>> {
     match problem {
-        None => text(StatusCode::OK, "ok\n".to_owned()),
-        Some(problem) => text(StatusCode::SERVICE_UNAVAILABLE, format!("{problem}\n")),
+        None => text_response(StatusCode::OK, "ok\n".to_owned()),
+        Some(problem) => text_response(StatusCode::SERVICE_UNAVAILABLE, format!("{problem}\n")),
     }
 }
 
-fn text(status: StatusCode, body: String) -> Response<Full<Bytes>> {
-    with_type(status, "text/plain; charset=utf-8", body)
+fn text_response(status: StatusCode, body: String) -> Response<Full<Bytes>> {
+    build_response(status, "text/plain; charset=utf-8", body)
 }
 
-fn with_type(status: StatusCode, content_type: &'static str, body: String) -> Response<Full<Bytes>> {
+fn build_response(status: StatusCode, content_type: &'static str, body: String) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::from(body));
     *response.status_mut() = status;
     response
@@ -146,15 +152,15 @@ crate::metrics! {
     );
 }
 
-/// Measures the delay of the event loop, five times a second.
+/// Measures how late the event loop wakes a timer, five times per second.
 pub(super) async fn watch_event_loop() {
-    const EVERY: Duration = Duration::from_millis(200);
+    const INTERVAL: Duration = Duration::from_millis(200);
     init();
-    let mut ticks = tokio::time::interval(EVERY);
+    let mut ticks = tokio::time::interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        let asked = ticks.tick().await;
-        EVENT_LOOP_DELAY.observe_duration(Instant::now().saturating_duration_since(asked));
+        let scheduled = ticks.tick().await;
+        EVENT_LOOP_DELAY.observe_duration(Instant::now().saturating_duration_since(scheduled));
     }
 }
 
@@ -165,12 +171,12 @@ mod tests {
     use super::*;
     use crate::admin::Admin;
 
-    async fn get(admin: &Admin, request: &str) -> String {
+    async fn send(admin: &Admin, request: &str) -> String {
         let mut stream = TcpStream::connect(admin.address()).await.unwrap();
         stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        answer
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        response
     }
 
     #[tokio::test]
@@ -186,41 +192,41 @@ mod tests {
             ("/buildz", "200 OK", env!("CARGO_PKG_VERSION")),
             ("/x", "404 Not Found", "not found"),
         ] {
-            let answer = get(&admin, &format!("GET {path} HTTP/1.1\r\nhost: x\r\n\r\n")).await;
+            let response = send(&admin, &format!("GET {path} HTTP/1.1\r\nhost: x\r\n\r\n")).await;
             assert!(
-                answer.starts_with(&format!("HTTP/1.1 {status}")) && answer.contains(body),
-                "{path}: {answer}"
+                response.starts_with(&format!("HTTP/1.1 {status}")) && response.contains(body),
+                "{path}: {response}"
             );
         }
-        let answer = get(&admin, "POST /metrics HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\n\r\n").await;
-        assert!(answer.starts_with("HTTP/1.1 405"), "{answer}");
+        let response = send(&admin, "POST /metrics HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\n\r\n").await;
+        assert!(response.starts_with("HTTP/1.1 405"), "{response}");
     }
 
     #[tokio::test]
-    async fn a_too_large_request_is_refused() {
+    async fn an_oversized_request_is_rejected() {
         let admin = Admin::serve("127.0.0.1:0", vec![]).await.unwrap().unwrap();
-        let answer = get(
+        let response = send(
             &admin,
             &format!("GET /livez HTTP/1.1\r\nx: {}\r\n\r\n", "y".repeat(20_000)),
         )
         .await;
-        assert!(answer.starts_with("HTTP/1.1 431"), "{answer}");
+        assert!(response.starts_with("HTTP/1.1 431"), "{response}");
     }
 
     #[tokio::test]
     async fn idle_connections_do_not_block_probes() {
         let admin = Admin::serve("127.0.0.1:0", vec![]).await.unwrap().unwrap();
-        let mut silent = Vec::new();
-        for _ in 0..10 * CONNECTIONS {
-            silent.push(TcpStream::connect(admin.address()).await.unwrap());
+        let mut idle = Vec::new();
+        for _ in 0..10 * MAX_CONNECTIONS {
+            idle.push(TcpStream::connect(admin.address()).await.unwrap());
         }
-        let probe = get(&admin, "GET /livez HTTP/1.1\r\nhost: x\r\n\r\n");
-        let answer = tokio::time::timeout(HEAD_TIMEOUT / 2, probe).await.unwrap();
-        assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
+        let probe = send(&admin, "GET /livez HTTP/1.1\r\nhost: x\r\n\r\n");
+        let response = tokio::time::timeout(HEADER_TIMEOUT / 2, probe).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 200 OK"), "{response}");
     }
 
     #[tokio::test]
-    async fn the_admin_port_can_be_off() {
+    async fn the_admin_port_can_be_disabled() {
         assert!(Admin::serve("off", vec![]).await.unwrap().is_none());
         let error = Admin::serve("127.0.0.1:x", vec![]).await.unwrap_err();
         assert!(error.to_string().contains("--admin-listen"), "{error}");

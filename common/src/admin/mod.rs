@@ -3,8 +3,8 @@
 //! | path | 200 when |
 //! |---|---|
 //! | `/metrics` | always: Prometheus's text format |
-//! | `/startupz` | the start is complete: the data on disk is loaded and applied |
-//! | `/livez` | the event loop answers |
+//! | `/startupz` | startup is complete: the data on disk is loaded and applied |
+//! | `/livez` | the event loop responds |
 //! | `/readyz` | the process can serve or forward requests; independent of the rest of the cluster |
 //! | `/buildz` | always: the version |
 
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 
 pub use probes::{HealthSource, Probes};
 
-/// Value of `--admin-listen` for no admin port.
+/// The value of `--admin-listen` that disables the admin port.
 pub const OFF: &str = "off";
 
 /// The admin port cannot be opened.
@@ -35,18 +35,23 @@ pub struct Admin {
 }
 
 impl Admin {
-    /// Opens the admin port at `listen` with the probes and metrics of `probes`. Does nothing if `listen` is [`OFF`] or
-    /// empty. Port 0 takes a free port.
+    /// Serves the health checks and metrics of `probes` at the address `listen`. Port 0 selects a free port. Returns
+    /// `None` if `listen` is [`OFF`] or empty.
+    ///
+    /// # Errors
+    /// Fails if the address cannot be bound.
     pub async fn serve(listen: &str, probes: Vec<Probes>) -> Result<Option<Self>, AdminError> {
-        crate::metrics::note_start();
-        crate::tls::show_stale_files();
+        crate::metrics::record_start_time();
+        crate::tls::register_reload_metrics();
         if matches!(listen, OFF | "") {
             return Ok(None);
         }
-        let failed = |error| AdminError(listen.to_owned(), error);
-        let listener = TcpListener::bind(listen).await.map_err(failed)?;
-        let address = listener.local_addr().map_err(failed)?;
+
+        let bind_error = |error| AdminError(listen.to_owned(), error);
+        let listener = TcpListener::bind(listen).await.map_err(bind_error)?;
+        let address = listener.local_addr().map_err(bind_error)?;
         tracing::info!(%address, "admin port: /metrics, /startupz, /livez, /readyz, /buildz");
+
         let mut tasks = JoinSet::new();
         tasks.spawn(http::serve(listener, probes));
         tasks.spawn(http::watch_event_loop());

@@ -9,15 +9,16 @@ use crate::metrics::Scrape;
 
 /// A running server that reports its health.
 pub trait HealthSource: Send + Sync {
-    /// What the start is doing; `None` once it is complete.
+    /// Describes the current startup step, or returns `None` once startup is complete.
     fn startup_step(&self) -> Option<String>;
-    /// Why the server can neither serve nor forward requests; `None` if it can.
+    /// Returns why the server can neither serve nor forward requests, or `None` if it is ready.
     fn not_ready_reason(&self) -> Option<String>;
     /// Adds the server's metrics. May block for a moment.
     fn scrape(&self, out: &mut Scrape);
 }
 
-/// Health of one server on the admin port, from before the server exists. Clones share the same state.
+/// The health of one server, as the admin port reports it. It is created before the server, so that probes can report
+/// startup progress. Clones share their state.
 #[derive(Clone, Default)]
 pub struct Probes(Arc<Inner>);
 
@@ -39,17 +40,17 @@ impl std::fmt::Debug for Probes {
 }
 
 impl Probes {
-    /// Sets what the start is doing, before there is a source.
+    /// Sets the startup step to report until [`Probes::watch`] is called.
     pub fn step(&self, step: impl Into<String>) {
         *self.0.step.write() = step.into();
     }
 
-    /// From now on, `source` reports the health. It is not kept alive.
+    /// Delegates health reporting to `source`. Only a weak reference is kept.
     pub fn watch(&self, source: &Arc<dyn HealthSource>) {
         *self.0.source.write() = Some(Arc::downgrade(source));
     }
 
-    /// Marks the server as shutting down, and so as not ready.
+    /// Marks the server as shutting down, which fails the readiness probe.
     pub fn stopping(&self) {
         self.0.stopping.store(true, Ordering::Release);
     }
@@ -58,7 +59,7 @@ impl Probes {
         self.0.source.read().as_ref().and_then(Weak::upgrade)
     }
 
-    /// What the start is doing; `None` once it has been complete.
+    /// Describes the current startup step. Once startup has completed, this always returns `None`.
     pub fn startup_step(&self) -> Option<String> {
         if self.0.started.load(Ordering::Acquire) {
             return None;
@@ -66,6 +67,7 @@ impl Probes {
         let Some(source) = self.source() else {
             return Some(self.0.step.read().clone());
         };
+
         let starting = source.startup_step();
         if starting.is_none() {
             self.0.started.store(true, Ordering::Release);
@@ -73,7 +75,7 @@ impl Probes {
         starting
     }
 
-    /// Why the server can neither serve nor forward requests.
+    /// Returns why the server can neither serve nor forward requests, or `None` if it is ready.
     pub fn not_ready_reason(&self) -> Option<String> {
         if self.0.stopping.load(Ordering::Acquire) {
             return Some("shutting down".to_owned());
@@ -115,6 +117,7 @@ mod tests {
         let probes = Probes::default();
         probes.step("opening");
         assert_eq!(probes.startup_step().as_deref(), Some("opening"));
+
         let server = Arc::new(Server {
             starting: AtomicBool::new(true),
             ready: true,
@@ -122,10 +125,13 @@ mod tests {
         let source: Arc<dyn HealthSource> = server.clone();
         probes.watch(&source);
         assert_eq!(probes.not_ready_reason().as_deref(), Some("3 of 5"));
+
         server.starting.store(false, Ordering::Relaxed);
         assert_eq!((probes.startup_step(), probes.not_ready_reason()), (None, None));
+
         server.starting.store(true, Ordering::Relaxed);
-        assert_eq!(probes.startup_step(), None, "a completed start stays complete");
+        assert_eq!(probes.startup_step(), None, "a completed startup stays complete");
+
         probes.stopping();
         assert_eq!(
             (probes.startup_step(), probes.not_ready_reason().as_deref()),

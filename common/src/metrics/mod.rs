@@ -1,8 +1,8 @@
-//! Metrics for Prometheus. The only folder that names the metrics library.
+//! Prometheus metrics. This is the only module that depends on the `prometheus` crate.
 //!
-//! Events are counted where they happen, in statics that [`crate::metrics!`] declares; each costs an atomic addition.
-//! States, such as queue lengths and sizes, are read when Prometheus asks: see [`Scrape`]. Names begin with `omma_` and end
-//! in their unit. Labels have few values, never ids from users.
+//! Events are counted where they happen, in statics declared with [`crate::metrics!`], at the cost of an atomic
+//! addition. Current state, such as queue lengths and sizes, is read at scrape time: see [`Scrape`]. Metric names start
+//! with `omma_` and end with their unit. Labels have low cardinality and never contain IDs that users choose.
 
 mod process;
 mod scrape;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use prometheus::core::Collector;
 use prometheus::{HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
-pub(crate) use process::note_start;
+pub(crate) use process::record_start_time;
 pub use process::{ProcessUsage, process_usage};
 pub use scrape::Scrape;
 
@@ -27,22 +27,22 @@ pub const COUNTS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0,
 /// All metrics of this process.
 static REGISTRY: LazyLock<Registry> = LazyLock::new(Registry::new);
 
-/// Registers a metric. If its name is invalid or taken, which is a bug, the metric counts nothing.
-fn registered<M: Collector + Clone + 'static>(name: &str, made: prometheus::Result<M>) -> Option<M> {
-    let registered = made.and_then(|metric| REGISTRY.register(Box::new(metric.clone())).map(|()| metric));
+/// Registers a metric. An invalid or duplicate name is a bug: it is logged, and the metric becomes a no-op.
+fn register<M: Collector + Clone + 'static>(name: &str, created: prometheus::Result<M>) -> Option<M> {
+    let registered = created.and_then(|metric| REGISTRY.register(Box::new(metric.clone())).map(|()| metric));
     registered
         .inspect_err(|error| tracing::error!(name, %error, "a metric is not counted"))
         .ok()
 }
 
-/// A counter, which only grows.
+/// A monotonically increasing counter.
 #[derive(Debug, Clone)]
 pub struct Counter(Option<IntCounter>);
 
 impl Counter {
     /// Creates a counter. Its name must end in `_total`.
     pub fn new(name: &'static str, help: &'static str) -> Self {
-        Self(registered(name, IntCounter::new(name, help)))
+        Self(register(name, IntCounter::new(name, help)))
     }
 
     /// Adds one.
@@ -57,7 +57,7 @@ impl Counter {
         }
     }
 
-    /// Current value.
+    /// Returns the current value.
     pub fn get(&self) -> u64 {
         self.0.as_ref().map_or(0, IntCounter::get)
     }
@@ -68,21 +68,23 @@ impl Counter {
 pub struct Counters(Option<IntCounterVec>);
 
 impl Counters {
-    /// Creates a family.
+    /// Creates and registers a family with the label names `labels`.
     pub fn new(name: &'static str, help: &'static str, labels: &[&str]) -> Self {
-        Self(registered(name, IntCounterVec::new(Opts::new(name, help), labels)))
+        Self(register(name, IntCounterVec::new(Opts::new(name, help), labels)))
     }
 
-    /// Creates a family with one label and its known values. All of them are visible from the start, so that rates are right
-    /// from the first event on.
+    /// Creates a family with one label, and initializes the series for all `values` to zero, so that rates include the
+    /// first event.
     pub fn of(name: &'static str, help: &'static str, label: &str, values: &[&str]) -> Self {
         let family = Self::new(name, help, &[label]);
-        values.iter().for_each(|value| family.with(&[value]).add(0));
+        for value in values {
+            family.with(&[value]).add(0);
+        }
         family
     }
 
-    /// The counter with these values of the labels, in the family's order. Takes a lock: keep the result where it is needed
-    /// often.
+    /// Returns the counter for these label values, given in the order of the family's label names. This takes a lock,
+    /// so keep the result on hot paths.
     pub fn with(&self, labels: &[&str]) -> Counter {
         Counter(
             self.0
@@ -92,7 +94,7 @@ impl Counters {
     }
 }
 
-/// A gauge, which grows and shrinks.
+/// A value that can go up and down.
 #[derive(Debug, Clone)]
 pub struct Gauge(Option<IntGauge>);
 
@@ -111,7 +113,7 @@ impl Gauge {
         }
     }
 
-    /// Current value.
+    /// Returns the current value.
     pub fn get(&self) -> i64 {
         self.0.as_ref().map_or(0, IntGauge::get)
     }
@@ -122,19 +124,21 @@ impl Gauge {
 pub struct Gauges(Option<IntGaugeVec>);
 
 impl Gauges {
-    /// Creates a family.
+    /// Creates and registers a family with the label names `labels`.
     pub fn new(name: &'static str, help: &'static str, labels: &[&str]) -> Self {
-        Self(registered(name, IntGaugeVec::new(Opts::new(name, help), labels)))
+        Self(register(name, IntGaugeVec::new(Opts::new(name, help), labels)))
     }
 
-    /// Like [`Counters::of`].
+    /// Creates a family with one label, and initializes the series for all `values` to zero.
     pub fn of(name: &'static str, help: &'static str, label: &str, values: &[&str]) -> Self {
         let family = Self::new(name, help, &[label]);
-        values.iter().for_each(|value| family.with(&[value]).set(0));
+        for value in values {
+            family.with(&[value]).set(0);
+        }
         family
     }
 
-    /// Like [`Counters::with`].
+    /// Returns the gauge for these label values. Takes a lock, like [`Counters::with`].
     pub fn with(&self, labels: &[&str]) -> Gauge {
         Gauge(
             self.0
@@ -152,17 +156,17 @@ impl Histogram {
     /// Creates a histogram with these upper bounds, such as [`SECONDS`] or [`COUNTS`].
     pub fn new(name: &'static str, help: &'static str, bounds: &[f64]) -> Self {
         let options = HistogramOpts::new(name, help).buckets(bounds.to_vec());
-        Self(registered(name, prometheus::Histogram::with_opts(options)))
+        Self(register(name, prometheus::Histogram::with_opts(options)))
     }
 
-    /// Adds a value.
+    /// Records an observation.
     pub fn observe(&self, value: f64) {
         if let Some(histogram) = &self.0 {
             histogram.observe(value);
         }
     }
 
-    /// Adds a duration, as seconds.
+    /// Records a duration in seconds.
     pub fn observe_duration(&self, time: Duration) {
         self.observe(time.as_secs_f64());
     }
@@ -173,13 +177,13 @@ impl Histogram {
 pub struct Histograms(Option<HistogramVec>);
 
 impl Histograms {
-    /// Creates a family.
+    /// Creates and registers a family with the label names `labels`.
     pub fn new(name: &'static str, help: &'static str, labels: &[&str], bounds: &[f64]) -> Self {
         let options = HistogramOpts::new(name, help).buckets(bounds.to_vec());
-        Self(registered(name, HistogramVec::new(options, labels)))
+        Self(register(name, HistogramVec::new(options, labels)))
     }
 
-    /// Like [`Counters::with`].
+    /// Returns the histogram for these label values. Takes a lock, like [`Counters::with`].
     pub fn with(&self, labels: &[&str]) -> Histogram {
         Histogram(
             self.0
@@ -188,10 +192,10 @@ impl Histograms {
         )
     }
 
-    /// What a family with one label has counted so far, for each of its values, which are in order.
+    /// Returns a snapshot of each histogram, sorted by label value. Intended for families with a single label.
     pub fn distributions(&self) -> Vec<Distribution> {
         let families = self.0.iter().flat_map(Collector::collect).collect::<Vec<_>>();
-        let read = |metric: &prometheus::proto::Metric| {
+        let snapshot = |metric: &prometheus::proto::Metric| {
             let histogram = metric.get_histogram();
             Distribution {
                 label: metric
@@ -207,28 +211,30 @@ impl Histograms {
                     .collect(),
             }
         };
-        let mut all: Vec<_> = families
+
+        let mut distributions: Vec<_> = families
             .iter()
             .flat_map(|family| family.get_metric())
-            .map(read)
+            .map(snapshot)
             .collect();
-        all.sort_unstable_by(|a, b| a.label.cmp(&b.label));
-        all
+        distributions.sort_unstable_by(|a, b| a.label.cmp(&b.label));
+        distributions
     }
 }
 
-/// The values that a histogram has counted.
+/// A snapshot of a histogram.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Distribution {
-    /// The value of its label.
+    /// The value of the histogram's label.
     pub label: String,
-    /// Number of values.
+    /// The total number of observations.
     pub count: u64,
-    /// Upper bounds, each with the number of values up to it.
+    /// The upper bound and the cumulative count of each bucket.
     pub buckets: Vec<(f64, u64)>,
 }
 
-/// Declares metrics as statics, and `init`, which makes all of them visible before the first event:
+/// Declares metrics as statics, and a function `init` that registers them, so that they are exported before their first
+/// event:
 ///
 /// ```
 /// omma_common::metrics! {
@@ -244,7 +250,7 @@ macro_rules! metrics {
     ($($(#[$doc:meta])* $name:ident: $kind:ident = $make:expr;)*) => {
         use $crate::metrics::*;
         $($(#[$doc])* pub(crate) static $name: std::sync::LazyLock<$kind> = std::sync::LazyLock::new(|| $make);)*
-        /// Makes all of these metrics visible.
+        /// Registers all metrics of this module.
         #[allow(unreachable_pub)]
         pub fn init() {
             $(std::sync::LazyLock::force(&$name);)*
@@ -252,7 +258,7 @@ macro_rules! metrics {
     };
 }
 
-/// All metrics of this process and those of `scrape`, in Prometheus's text format.
+/// Renders the registered metrics, the process metrics and `scrape` in Prometheus's text format.
 pub(crate) fn render(mut scrape: Scrape) -> String {
     process::scrape(&mut scrape);
     let mut families = REGISTRY.gather();
@@ -282,6 +288,7 @@ mod tests {
         let mut scrape = Scrape::default();
         scrape.gauge("omma_test_now", "Now.", &[("group", "2")], 1.5);
         scrape.gauge("omma_test_now", "Now.", &[("group", "3")], 2.0);
+
         let text = render(scrape);
         for line in [
             "omma_test_things_total{kind=\"a\"} 3",
@@ -300,15 +307,16 @@ mod tests {
     #[test]
     fn a_distribution_can_be_read() {
         let family = Histograms::new("omma_test_read_seconds", "Time.", &["kind"], &[0.1, 1.0]);
-        [0.05, 0.5, 0.5, 5.0]
-            .into_iter()
-            .for_each(|seconds| family.with(&["a"]).observe(seconds));
-        let a = Distribution {
+        for seconds in [0.05, 0.5, 0.5, 5.0] {
+            family.with(&["a"]).observe(seconds);
+        }
+
+        let expected = Distribution {
             label: "a".into(),
             count: 4,
             buckets: vec![(0.1, 1), (1.0, 3)],
         };
-        assert_eq!(family.distributions(), [a]);
+        assert_eq!(family.distributions(), [expected]);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use super::Scrape;
 /// Linux counts CPU time in `/proc` in hundredths of a second, on every architecture.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-static STARTED: LazyLock<SystemTime> = LazyLock::new(SystemTime::now);
+static START_TIME: LazyLock<SystemTime> = LazyLock::new(SystemTime::now);
 
 /// Adds the metrics that the system provides.
 pub(super) fn scrape(out: &mut Scrape) {
@@ -19,8 +19,9 @@ pub(super) fn scrape(out: &mut Scrape) {
             out.gauge(name, help, &[], value);
         }
     };
+
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let resident = field(&status, "VmRSS:").map(|kib| kib * 1024.0);
+    let resident = parse_field(&status, "VmRSS:").map(|kib| kib * 1024.0);
     gauge(
         "omma_process_resident_memory_bytes",
         "Resident memory of the process.",
@@ -29,26 +30,33 @@ pub(super) fn scrape(out: &mut Scrape) {
     gauge(
         "omma_process_threads",
         "Threads of the process.",
-        field(&status, "Threads:"),
+        parse_field(&status, "Threads:"),
     );
-    let open = fs::read_dir("/proc/self/fd").ok().map(|all| all.count() as f64);
+
+    let open = fs::read_dir("/proc/self/fd").ok().map(|entries| entries.count() as f64);
     gauge(
         "omma_process_open_files",
         "Open file descriptors, including sockets.",
         open,
     );
+
     let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
     gauge(
         "omma_process_max_open_files",
         "Most file descriptors.",
-        field(&limits, "Max open files"),
+        parse_field(&limits, "Max open files"),
     );
-    let started = STARTED.duration_since(UNIX_EPOCH).ok().map(|t| t.as_secs_f64());
+
+    let started = START_TIME
+        .duration_since(UNIX_EPOCH)
+        .ok()
+        .map(|elapsed| elapsed.as_secs_f64());
     gauge(
         "omma_process_start_time_seconds",
         "When the process started, in seconds since 1970.",
         started,
     );
+
     if let Some(seconds) = fs::read_to_string("/proc/self/stat")
         .ok()
         .as_deref()
@@ -62,7 +70,7 @@ pub(super) fn scrape(out: &mut Scrape) {
 /// CPU time and memory of a process.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct ProcessUsage {
-    /// User and system time since its start.
+    /// User and system CPU time since the process started.
     pub cpu_seconds: f64,
     /// Current resident memory.
     pub resident_bytes: f64,
@@ -71,25 +79,27 @@ pub struct ProcessUsage {
 /// Reads CPU time and memory of the process `pid` on this machine.
 ///
 /// # Errors
-/// If there is no such process, or no `/proc`.
+/// Fails if the process does not exist or the system has no `/proc`.
 pub fn process_usage(pid: u32) -> io::Result<ProcessUsage> {
     let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}"));
-    let (stat, status) = (read("stat")?, read("status")?);
-    let odd = || io::Error::other("unexpected content of /proc");
-    let resident = field(&status, "VmRSS:").ok_or_else(odd)?;
+    let stat = read("stat")?;
+    let status = read("status")?;
+
+    let malformed = || io::Error::other("unexpected content of /proc");
+    let resident = parse_field(&status, "VmRSS:").ok_or_else(malformed)?;
     Ok(ProcessUsage {
-        cpu_seconds: cpu_seconds(&stat).ok_or_else(odd)?,
+        cpu_seconds: cpu_seconds(&stat).ok_or_else(malformed)?,
         resident_bytes: resident * 1024.0,
     })
 }
 
 /// Records the start time. Must be called early.
-pub(crate) fn note_start() {
-    LazyLock::force(&STARTED);
+pub(crate) fn record_start_time() {
+    LazyLock::force(&START_TIME);
 }
 
-/// The first number after `name`, on the line that begins with `name`.
-fn field(text: &str, name: &str) -> Option<f64> {
+/// Parses the number that follows `name` on the first line that starts with `name`.
+fn parse_field(text: &str, name: &str) -> Option<f64> {
     text.lines()
         .find_map(|line| line.strip_prefix(name))?
         .split_whitespace()
@@ -98,10 +108,12 @@ fn field(text: &str, name: &str) -> Option<f64> {
         .ok()
 }
 
-/// The sum of fields 14 and 15. Field 2 is in parentheses and may contain anything.
+/// Returns `utime + stime` (fields 14 and 15 of `/proc/<pid>/stat`) in seconds. Parsing starts after field 2, the
+/// command name, which is in parentheses and may contain any character.
 fn cpu_seconds(stat: &str) -> Option<f64> {
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
-    let (user, system): (f64, f64) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+    let user: f64 = fields.next()?.parse().ok()?;
+    let system: f64 = fields.next()?.parse().ok()?;
     Some((user + system) / TICKS_PER_SECOND)
 }
 
@@ -112,18 +124,18 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn reads_the_usage_of_a_process() {
-        let this = process_usage(std::process::id()).unwrap();
-        assert!(this.resident_bytes > 1e5 && this.cpu_seconds >= 0.0, "{this:?}");
+        let usage = process_usage(std::process::id()).unwrap();
+        assert!(usage.resident_bytes > 1e5 && usage.cpu_seconds >= 0.0, "{usage:?}");
         assert!(process_usage(u32::MAX).is_err());
     }
 
     #[test]
-    fn parses_files_of_proc() {
+    fn parses_proc_files() {
         let stat = "7 (a ) b) S 1 2 3 4 5 6 7 8 9 10 250 50 0 0";
         assert_eq!(cpu_seconds(stat), Some(3.0));
-        assert_eq!(field("Name:\tx\nVmRSS:\t  1234 kB\n", "VmRSS:"), Some(1234.0));
+        assert_eq!(parse_field("Name:\tx\nVmRSS:\t  1234 kB\n", "VmRSS:"), Some(1234.0));
         assert_eq!(
-            field(
+            parse_field(
                 "Max open files            1024                 524288               files",
                 "Max open files"
             ),

@@ -1,10 +1,10 @@
-//! Metrics that are only read when Prometheus asks for them.
+//! Metrics that are computed at scrape time.
 
 use std::collections::BTreeMap;
 
 use prometheus::proto::{Counter, Gauge, LabelPair, Metric, MetricFamily, MetricType};
 
-/// Collects the metrics of one request.
+/// Collects the samples for one Prometheus scrape.
 #[derive(Debug, Default)]
 pub struct Scrape(BTreeMap<&'static str, MetricFamily>);
 
@@ -13,16 +13,16 @@ impl Scrape {
     pub fn gauge(&mut self, name: &'static str, help: &'static str, labels: &[(&'static str, &str)], value: f64) {
         let mut gauge = Gauge::default();
         gauge.set_value(value);
-        let mut metric = labelled(labels);
+        let mut metric = metric_with_labels(labels);
         metric.set_gauge(gauge);
         self.add(name, help, MetricType::GAUGE, metric);
     }
 
-    /// Adds a counter that is kept elsewhere.
+    /// Adds the current value of a counter that is maintained elsewhere.
     pub fn counter(&mut self, name: &'static str, help: &'static str, labels: &[(&'static str, &str)], value: f64) {
         let mut counter = Counter::default();
         counter.set_value(value);
-        let mut metric = labelled(labels);
+        let mut metric = metric_with_labels(labels);
         metric.set_counter(counter);
         self.add(name, help, MetricType::COUNTER, metric);
     }
@@ -43,7 +43,7 @@ impl Scrape {
     }
 }
 
-fn labelled(labels: &[(&'static str, &str)]) -> Metric {
+fn metric_with_labels(labels: &[(&'static str, &str)]) -> Metric {
     let pair = |(name, value): &(&'static str, &str)| {
         let mut pair = LabelPair::default();
         pair.set_name((*name).to_owned());

@@ -1,4 +1,4 @@
-//! One connection of a server.
+//! An accepted connection that closes when it reaches its maximum age or is evicted.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -16,26 +16,26 @@ use super::connection_table::{RunningRequest, Usage};
 use super::limits::ConnectionLimits;
 use crate::tls::{MaybeTlsStream, PeerKind};
 
-/// Delay before streams end after the client was told to reconnect, so that they restart on the new connection.
-const AFTER_RETIREMENT: Duration = Duration::from_secs(1);
+/// Delay between telling the client to reconnect and ending its streams, so that they restart on the new connection.
+const DRAIN_DELAY: Duration = Duration::from_secs(1);
 
-/// Facts about the connection of a request. An extension of each request.
+/// Describes the connection on which a request arrived. Available as a request extension.
 #[derive(Debug, Clone)]
 pub struct ConnectInfo {
     /// Address of the client.
     pub address: SocketAddr,
-    /// Kind of process that the client's certificate names; `None` if the port asks for no certificates.
+    /// The role in the client's certificate, or `None` if the port does not require client certificates.
     pub kind: Option<PeerKind>,
-    /// Time from which the connection takes no new requests.
-    retires: Instant,
+    /// When the connection stops accepting new requests.
+    drains_at: Instant,
     usage: Arc<Usage>,
 }
 
 impl ConnectInfo {
-    /// Returns when the connection takes no new requests. Long-lived streams should then end, so that they restart on
+    /// Completes when the connection starts draining. Long-lived streams should then end, so that they restart on
     /// another connection before this one is closed.
     pub fn retired(&self) -> impl Future<Output = ()> + Send + 'static {
-        sleep_until(self.retires)
+        sleep_until(self.drains_at)
     }
 
     /// Marks a request as running, until the guard is dropped.
@@ -44,53 +44,60 @@ impl ConnectInfo {
     }
 }
 
-/// A connection that ends by itself when it is too old or is evicted.
+/// A connection that closes itself when it reaches its maximum age or is evicted.
 pub struct Connection {
-    wire: MaybeTlsStream,
+    stream: MaybeTlsStream,
     info: ConnectInfo,
-    end: Fuse<BoxFuture<'static, ()>>,
+    /// Completes when the connection reaches its hard maximum age or is evicted.
+    expiry: Fuse<BoxFuture<'static, ()>>,
 }
 
 impl Connection {
     pub(super) fn new(
-        wire: MaybeTlsStream,
+        stream: MaybeTlsStream,
         address: SocketAddr,
         kind: Option<PeerKind>,
         usage: Arc<Usage>,
         limits: &ConnectionLimits,
     ) -> Self {
-        let (now, used) = (Instant::now(), usage.clone());
-        let oldest = now + limits.end();
-        let end = async move {
+        let now = Instant::now();
+        let closes_at = now + limits.hard_max_age();
+        let eviction = usage.clone();
+        let expiry = async move {
             tokio::select! {
-                () = sleep_until(oldest) => {}
-                () = used.evicted.notified() => {}
+                () = sleep_until(closes_at) => {}
+                () = eviction.evicted.notified() => {}
             }
         };
+
         let info = ConnectInfo {
             address,
             kind,
-            retires: now + limits.age() + AFTER_RETIREMENT,
+            drains_at: now + limits.age() + DRAIN_DELAY,
             usage,
         };
         Self {
-            wire,
+            stream,
             info,
-            end: end.boxed().fuse(),
+            expiry: expiry.boxed().fuse(),
         }
     }
 
-    fn poll_ended(&mut self, cx: &mut Context<'_>) -> bool {
-        self.end.is_terminated() || self.end.poll_unpin(cx).is_ready()
+    fn poll_expired(&mut self, cx: &mut Context<'_>) -> bool {
+        self.expiry.is_terminated() || self.expiry.poll_unpin(cx).is_ready()
     }
 
-    /// The result of a write, or an error if the write waits on a connection that has ended. A client that does not read is
-    /// not read from either, so `poll_read` would not notice the end.
-    fn unless_ended<T>(&mut self, cx: &mut Context<'_>, written: Poll<std::io::Result<T>>) -> Poll<std::io::Result<T>> {
-        match written.is_pending() && self.poll_ended(cx) {
-            true => Poll::Ready(Err(std::io::ErrorKind::ConnectionAborted.into())),
-            false => written,
+    /// Returns `result`, or an error if the write is blocked and the connection has expired. The server stops reading
+    /// from a client that does not read, so `poll_read` alone would never notice the expiry.
+    fn abort_if_expired<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        result: Poll<std::io::Result<T>>,
+    ) -> Poll<std::io::Result<T>> {
+        if result.is_pending() && self.poll_expired(cx) {
+            return Poll::Ready(Err(std::io::ErrorKind::ConnectionAborted.into()));
         }
+        result
     }
 }
 
@@ -105,28 +112,28 @@ impl Connected for Connection {
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<std::io::Result<()>> {
         // Checked first: a client that always sends would otherwise never be closed.
-        if self.poll_ended(cx) {
-            // Looks like the end of the client's side.
+        if self.poll_expired(cx) {
+            // Report end of file, as if the client had closed the connection.
             return Poll::Ready(Ok(()));
         }
-        Pin::new(&mut self.wire).poll_read(cx, buf)
+        Pin::new(&mut self.stream).poll_read(cx, buf)
     }
 }
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<std::io::Result<usize>> {
-        let written = Pin::new(&mut self.wire).poll_write(cx, buf);
-        self.unless_ended(cx, written)
+        let result = Pin::new(&mut self.stream).poll_write(cx, buf);
+        self.abort_if_expired(cx, result)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        let flushed = Pin::new(&mut self.wire).poll_flush(cx);
-        self.unless_ended(cx, flushed)
+        let result = Pin::new(&mut self.stream).poll_flush(cx);
+        self.abort_if_expired(cx, result)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        let shut = Pin::new(&mut self.wire).poll_shutdown(cx);
-        self.unless_ended(cx, shut)
+        let result = Pin::new(&mut self.stream).poll_shutdown(cx);
+        self.abort_if_expired(cx, result)
     }
 
     fn poll_write_vectored(
@@ -134,12 +141,12 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bufs: &[std::io::IoSlice<'_>],
     ) -> Poll<std::io::Result<usize>> {
-        let written = Pin::new(&mut self.wire).poll_write_vectored(cx, bufs);
-        self.unless_ended(cx, written)
+        let result = Pin::new(&mut self.stream).poll_write_vectored(cx, bufs);
+        self.abort_if_expired(cx, result)
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.wire.is_write_vectored()
+        self.stream.is_write_vectored()
     }
 }
 
@@ -151,9 +158,9 @@ mod tests {
     use super::super::connection_table::ConnectionTable;
     use super::*;
 
-    async fn connected(table: &ConnectionTable) -> (TcpStream, Connection) {
+    async fn connect(table: &ConnectionTable) -> (TcpStream, Connection) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let other = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (tcp, address) = listener.accept().await.unwrap();
         let limits = ConnectionLimits {
             max_connections: 1,
@@ -161,23 +168,25 @@ mod tests {
             max_connection_age_seconds: 3600,
         };
         let usage = table.add(address.ip());
-        (other, Connection::new(Box::new(tcp), address, None, usage, &limits))
+        (client, Connection::new(Box::new(tcp), address, None, usage, &limits))
     }
 
     #[tokio::test]
     async fn an_evicted_connection_ends_even_if_it_is_busy() {
         let table = ConnectionTable::new(1);
-        // One end never reads, the other one always sends.
-        let (_silent, mut writes) = connected(&table).await;
-        let (mut talks, mut reads) = connected(&table).await;
-        let unread = async { while writes.write_all(&[7; 1 << 16]).await.is_ok() {} };
-        tokio::time::timeout(Duration::from_secs(10), unread)
+        // The first client never reads, and the second one never stops sending.
+        let (_idle_client, mut blocked_connection) = connect(&table).await;
+        let (mut busy_client, mut busy_connection) = connect(&table).await;
+
+        let write_until_error = async { while blocked_connection.write_all(&[7; 1 << 16]).await.is_ok() {} };
+        tokio::time::timeout(Duration::from_secs(10), write_until_error)
             .await
-            .expect("it ends, though something waits to be written");
-        let talking = tokio::spawn(async move { while talks.write_all(&[7; 1 << 10]).await.is_ok() {} });
-        assert!(reads.read(&mut [0; 8]).await.unwrap() > 0);
+            .expect("eviction should abort the blocked write");
+
+        let sender = tokio::spawn(async move { while busy_client.write_all(&[7; 1 << 10]).await.is_ok() {} });
+        assert!(busy_connection.read(&mut [0; 8]).await.unwrap() > 0);
         let _next = table.add([127, 0, 0, 1].into());
-        while reads.read(&mut [0; 8]).await.unwrap() > 0 {}
-        talking.abort();
+        while busy_connection.read(&mut [0; 8]).await.unwrap() > 0 {}
+        sender.abort();
     }
 }

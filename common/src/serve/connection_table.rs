@@ -1,4 +1,4 @@
-//! The open connections of a port. Decides which one to close if there are too many.
+//! Tracks the open connections of a port, and chooses which one to evict when the limit is exceeded.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// What a connection is used for.
+/// The client network and the request activity of one connection.
 #[derive(Debug)]
 pub(super) struct Usage {
     network: IpAddr,
@@ -17,15 +17,16 @@ pub(super) struct Usage {
     pub(super) evicted: Notify,
 }
 
-/// Ordered by importance: connections with running requests are the most important.
+/// Request activity, ordered by eviction priority: the connection with the fewest running requests is evicted first,
+/// and among those the least recently used.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Requests {
     running: usize,
-    /// When a request began or ended last.
-    last: Option<Instant>,
+    /// When a request last started or finished.
+    last_active: Option<Instant>,
 }
 
-/// A running request, until this is dropped.
+/// A guard that counts a request as running until it is dropped.
 #[derive(Debug)]
 pub struct RunningRequest(Arc<Usage>);
 
@@ -34,7 +35,7 @@ impl Usage {
         let mut requests = self.requests.lock();
         *requests = Requests {
             running: requests.running + 1,
-            last: Some(Instant::now()),
+            last_active: Some(Instant::now()),
         };
         RunningRequest(self.clone())
     }
@@ -45,13 +46,13 @@ impl Drop for RunningRequest {
         let mut requests = self.0.requests.lock();
         *requests = Requests {
             running: requests.running - 1,
-            last: Some(Instant::now()),
+            last_active: Some(Instant::now()),
         };
     }
 }
 
-/// The network of a client: an IPv4 address, or the first 64 bits of an IPv6 address, because providers give each
-/// customer all addresses with these bits.
+/// Returns the network that identifies a client: its IPv4 address, or the /64 prefix of its IPv6 address. Providers
+/// assign a whole /64 to each customer.
 pub fn client_network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() & !u128::from(u64::MAX)).into(),
@@ -74,19 +75,20 @@ impl ConnectionTable {
         }
     }
 
-    /// Adds a connection from `address`. If there are too many, another one is closed.
+    /// Adds a connection from `address`. If there are too many, another one is evicted.
     pub(super) fn add(&self, address: IpAddr) -> Arc<Usage> {
-        let (network, requests, evicted) = (client_network(address), Mutex::default(), Notify::new());
         let usage = Arc::new(Usage {
-            network,
-            requests,
-            evicted,
+            network: client_network(address),
+            requests: Mutex::default(),
+            evicted: Notify::new(),
         });
+
         let mut open = self.open.lock();
         open.retain(|connection| connection.strong_count() > 0);
         open.push(Arc::downgrade(&usage));
         let count = open.len();
         drop(open);
+
         if count > self.limit {
             self.evict_one();
         }
@@ -96,14 +98,16 @@ impl ConnectionTable {
     /// Closes the least used connection of the network with the most connections, but never the newest one.
     pub(super) fn evict_one(&self) {
         let mut open = self.open.lock();
-        let all: Vec<_> = open.iter().filter_map(Weak::upgrade).collect();
+        let connections: Vec<_> = open.iter().filter_map(Weak::upgrade).collect();
         let mut counts = HashMap::<_, usize>::new();
-        all.iter()
-            .for_each(|usage| *counts.entry(usage.network).or_default() += 1);
-        let others = all.iter().take(all.len().saturating_sub(1));
-        let most = others.clone().map(|usage| counts[&usage.network]).max();
-        let greedy = others.filter(|usage| Some(counts[&usage.network]) == most);
-        if let Some(victim) = greedy.min_by_key(|usage| *usage.requests.lock()) {
+        for usage in &connections {
+            *counts.entry(usage.network).or_default() += 1;
+        }
+
+        let candidates = connections.iter().take(connections.len().saturating_sub(1));
+        let max_count = candidates.clone().map(|usage| counts[&usage.network]).max();
+        let in_largest_network = candidates.filter(|usage| Some(counts[&usage.network]) == max_count);
+        if let Some(victim) = in_largest_network.min_by_key(|usage| *usage.requests.lock()) {
             victim.evicted.notify_one();
             open.retain(|connection| !std::ptr::eq(connection.as_ptr(), Arc::as_ptr(victim)));
         }
@@ -126,23 +130,23 @@ mod tests {
 
     #[test]
     fn addresses_of_one_customer_are_one_network() {
-        let of = |text: &str| client_network(text.parse().unwrap());
-        assert_eq!(of("2001:db8:1:2::1"), of("2001:db8:1:2:ffff::9"));
-        assert_ne!(of("2001:db8:1:2::1"), of("2001:db8:1:3::1"));
-        assert_eq!(of("::ffff:10.0.0.1"), of("10.0.0.1"));
-        assert_ne!(of("10.0.0.1"), of("10.0.0.2"));
+        let network = |text: &str| client_network(text.parse().unwrap());
+        assert_eq!(network("2001:db8:1:2::1"), network("2001:db8:1:2:ffff::9"));
+        assert_ne!(network("2001:db8:1:2::1"), network("2001:db8:1:3::1"));
+        assert_eq!(network("::ffff:10.0.0.1"), network("10.0.0.1"));
+        assert_ne!(network("10.0.0.1"), network("10.0.0.2"));
     }
 
     #[test]
     fn too_many_connections_of_a_client_evict_each_other() {
         let table = ConnectionTable::new(4);
-        let polite = add(&table, 1);
+        let bystander = add(&table, 1);
         let flood: Vec<_> = (0..20).map(|_| add(&table, 2)).collect();
-        assert!(!is_evicted(&polite));
+        assert!(!is_evicted(&bystander));
         assert_eq!(flood.iter().filter(|usage| is_evicted(usage)).count(), 17);
         let other = add(&table, 3);
         assert!(
-            !is_evicted(&polite) && !is_evicted(&other),
+            !is_evicted(&bystander) && !is_evicted(&other),
             "clients of other addresses can connect"
         );
     }
@@ -153,16 +157,18 @@ mod tests {
         let [busy, used, unused] = [(); 3].map(|()| add(&table, 1));
         let running = busy.begin_request();
         drop(used.begin_request());
-        let (first, second) = (add(&table, 1), add(&table, 1));
+        let first = add(&table, 1);
+        let second = add(&table, 1);
+
         assert!(
             is_evicted(&unused) && is_evicted(&first),
-            "those without a request first"
+            "connections without a request are evicted first"
         );
         assert!(!is_evicted(&used) && !is_evicted(&second));
         drop((used, second));
         assert!(
             table.open.lock().iter().filter_map(Weak::upgrade).count() == 1,
-            "closed ones are forgotten"
+            "closed connections leave the table"
         );
         drop(running);
     }

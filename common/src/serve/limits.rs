@@ -5,14 +5,15 @@ use std::time::Duration;
 /// Limits of a server's connections, and the flags that set them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
 pub struct ConnectionLimits {
-    /// Most open connections. Beyond that, the address with the most connections loses its least used one.
+    /// Maximum number of open connections. Above it, the least used connection of the client with the most connections
+    /// is closed.
     #[arg(long, value_name = "CONNECTIONS", default_value_t = 4096)]
     pub max_connections: usize,
-    /// Longest TLS handshake, in seconds.
+    /// Timeout for the TLS handshake, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 10,
         value_parser = |text: &str| text.parse::<u64>().map(|seconds| seconds.max(1)))]
     pub handshake_seconds: u64,
-    /// Stop taking requests on a connection after this many seconds, so that clients reconnect and see renewed certificates.
+    /// Stop accepting requests on a connection after this many seconds, so that clients reconnect and see renewed certificates.
     /// Running requests get 25 % more time, at least 60 s.
     #[arg(long, value_name = "SECONDS", default_value_t = 3600,
         value_parser = clap::value_parser!(u64).range(1..=31_536_000))]
@@ -20,14 +21,14 @@ pub struct ConnectionLimits {
 }
 
 impl ConnectionLimits {
-    /// Age at which a connection takes no new requests.
+    /// Returns the age at which a connection stops accepting new requests.
     pub fn age(&self) -> Duration {
         Duration::from_secs(self.max_connection_age_seconds)
     }
 
-    /// Age at which a connection is closed even if requests are running. Longer than any request may take, and long enough
-    /// to finish sending a snapshot.
-    pub(super) fn end(&self) -> Duration {
+    /// Returns the age at which a connection is closed even if requests are running. The grace period is longer than
+    /// any request may take, and long enough to finish sending a snapshot.
+    pub(super) fn hard_max_age(&self) -> Duration {
         self.age() + (self.age() / 4).max(Duration::from_secs(60))
     }
 }
@@ -45,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn a_handshake_always_has_some_time() {
+    fn the_handshake_timeout_is_at_least_one_second() {
         assert_eq!(
             Cli::parse_from(["x", "--handshake-seconds", "0"])
                 .limits

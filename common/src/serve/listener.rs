@@ -1,4 +1,4 @@
-//! Accepts connections: TCP, then TLS if it is on.
+//! Accepts TCP connections and performs the TLS handshake, if TLS is enabled.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,18 +19,18 @@ use super::limits::ConnectionLimits;
 use crate::log_limit::{LogLimit, LogPermit};
 use crate::tls::{MaybeTlsStream, PeerConfigs, PeerKind, Reloadable};
 
-/// Pause after a failed accept, mostly for lack of file descriptors. Connections that end meanwhile free some.
-const AFTER_FAILURE: Duration = Duration::from_millis(50);
-/// Accepted connections that wait for the server.
-const READY: usize = 64;
-/// Connections that the kernel queues until they are accepted. Tokio asks for 128, and a client beyond those waits a second.
+/// Delay after a failed accept. The usual cause is a lack of file descriptors, which closing connections will free.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Maximum number of established connections that wait for the server to pick them up.
+const READY_QUEUE_CAPACITY: usize = 64;
+/// Size of the kernel's accept queue. Tokio's default is 128, and a client that finds the queue full waits a second.
 const BACKLOG: i32 = 4096;
 /// The name of HTTP/1.1 in a TLS handshake (ALPN).
 const HTTP_1: &[u8] = b"http/1.1";
-/// macOS has no hard limit of open files, but may refuse a soft limit above this.
+/// macOS has no hard limit of open files, but may reject a soft limit above this.
 const MACOS_OPEN_MAX: u64 = 10_240;
-/// Limits log lines about failed handshakes.
-static FAILED: LogLimit = LogLimit::new();
+/// Rate limit for log lines about failed handshakes.
+static HANDSHAKE_FAILURE_LOG: LogLimit = LogLimit::new();
 
 /// How a port is protected. Certificates are reloaded when their files change, and used from the next connection on.
 #[derive(Debug, Clone)]
@@ -39,9 +39,9 @@ pub enum Security {
     Plain,
     /// TLS. Any client may connect.
     Public(Reloadable<ServerConfig>),
-    /// The same for HTTP/1.1. Browsers would choose HTTP/2 if the handshake offered it.
+    /// TLS for HTTP/1.1 only. Browsers would choose HTTP/2 if the handshake offered it.
     Web(Reloadable<ServerConfig>),
-    /// TLS with client certificates: for processes with a certificate of the cluster that names their kind.
+    /// Mutual TLS. Clients need a certificate from a cluster CA that states their role.
     Peers(Reloadable<PeerConfigs>),
 }
 
@@ -60,15 +60,17 @@ impl Security {
     }
 }
 
-/// Accepts connections of `listener` and returns them, ready to be served. Dropping the stream closes the port. Also raises
-/// the process's limit of open files to the maximum: each connection needs one, and many systems start with 1,024.
+/// Returns a stream of the connections to `listener`, ready to be served. Dropping the stream closes the port.
+///
+/// Also raises the process's open file limit to the maximum: each connection needs a file descriptor, and many systems
+/// default to 1,024.
 pub fn listen(
     listener: TcpListener,
     security: Security,
     limits: ConnectionLimits,
 ) -> ReceiverStream<std::io::Result<Connection>> {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-    // If one of these fails, its limit stays as it was.
+    // Both calls are best effort: on failure, the previous limit stays in effect.
     let _ = setrlimit(
         Resource::Nofile,
         Rlimit {
@@ -77,7 +79,8 @@ pub fn listen(
         },
     );
     let _ = rustix::net::listen(&listener, BACKLOG);
-    let (ready, connections) = mpsc::channel(READY);
+
+    let (ready, connections) = mpsc::channel(READY_QUEUE_CAPACITY);
     tokio::spawn(async move {
         tokio::select! {
             () = ready.closed() => {}
@@ -93,84 +96,95 @@ async fn accept(
     limits: ConnectionLimits,
     ready: &mpsc::Sender<std::io::Result<Connection>>,
 ) {
-    let longest_handshake = Duration::from_secs(limits.handshake_seconds);
+    let handshake_timeout = Duration::from_secs(limits.handshake_seconds);
     let table = ConnectionTable::new(limits.max_connections);
     loop {
         let (tcp, address) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(%error, "cannot take a connection");
-                if [Errno::MFILE, Errno::NFILE]
-                    .map(|e| Some(e.raw_os_error()))
-                    .contains(&error.raw_os_error())
-                {
+                let is_out_of_descriptors = [Errno::MFILE, Errno::NFILE]
+                    .iter()
+                    .any(|errno| error.raw_os_error() == Some(errno.raw_os_error()));
+                if is_out_of_descriptors {
                     table.evict_one();
                 }
-                tokio::time::sleep(AFTER_FAILURE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             }
         };
+
         // Fails only if the client is gone, which is noticed soon anyway.
         let _ = tcp.set_nodelay(true);
-        let (usage, config, ready) = (table.add(address.ip()), security.config(), ready.clone());
+        let usage = table.add(address.ip());
+        let config = security.config();
+        let ready = ready.clone();
+
+        // Each handshake runs in its own task, so that a slow client does not block the accept loop.
         tokio::spawn(async move {
-            let secured = tokio::select! {
-                secured = secure(tcp, address, config, longest_handshake) => secured,
+            let established = tokio::select! {
+                established = establish(tcp, address, config, handshake_timeout) => established,
                 () = usage.evicted.notified() => None,
             };
-            if let Some((wire, kind)) = secured {
+            if let Some((stream, kind)) = established {
                 // Fails only if the server has stopped.
                 let _ = ready
-                    .send(Ok(Connection::new(wire, address, kind, usage, &limits)))
+                    .send(Ok(Connection::new(stream, address, kind, usage, &limits)))
                     .await;
             }
         });
     }
 }
 
-/// Does the TLS handshake, if TLS is on. Also returns the kind of process that the client's certificate names.
-async fn secure(
+/// Performs the TLS handshake, if TLS is enabled. Returns the stream and the role in the client's certificate, or
+/// `None` if the handshake fails or times out.
+async fn establish(
     mut tcp: TcpStream,
     address: SocketAddr,
     config: Option<Arc<ServerConfig>>,
-    longest: Duration,
+    timeout: Duration,
 ) -> Option<(MaybeTlsStream, Option<PeerKind>)> {
     let Some(config) = config else {
         return Some((Box::new(tcp), None));
     };
+
     let handshake = async {
         if config.alpn_protocols == [HTTP_1] {
-            refuse_plain_http(&mut tcp).await?;
+            reject_plain_http(&mut tcp).await?;
         }
         TlsAcceptor::from(config).accept(tcp).await
     };
-    let accepted = tokio::time::timeout(longest, handshake).await;
-    let stream = match accepted.unwrap_or_else(|late| Err(late.into())) {
+    let accepted = tokio::time::timeout(timeout, handshake).await;
+    let stream = match accepted.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(stream) => stream,
         Err(error) => {
-            if let Some(LogPermit { skipped }) = FAILED.try_acquire() {
+            if let Some(LogPermit { skipped }) = HANDSHAKE_FAILURE_LOG.try_acquire() {
                 tracing::info!(%address, %error, skipped, "refused a connection: its TLS handshake failed");
             }
             return None;
         }
     };
+
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    let kind = certificate.and_then(PeerKind::of);
+    let kind = certificate.and_then(PeerKind::from_certificate);
     Some((Box::new(stream), kind))
 }
 
-/// Fails if the client begins with an HTTP method in place of a handshake, and tells it so. Browsers cannot show a TLS alert there.
-async fn refuse_plain_http(tcp: &mut TcpStream) -> std::io::Result<()> {
-    const ANSWER: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\nThis port has TLS: use https://\n";
+/// If the client sends plain HTTP instead of a handshake, responds with an HTTP error and fails. A browser could not
+/// display a TLS alert for an `http://` URL.
+async fn reject_plain_http(tcp: &mut TcpStream) -> std::io::Result<()> {
+    const RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\nThis port has TLS: use https://\n";
     const MAX_DISCARDED_BYTES: u64 = 64 << 10;
-    let mut first = [0];
-    tcp.peek(&mut first).await?;
-    if !first[0].is_ascii_uppercase() {
+
+    let mut first_byte = [0];
+    tcp.peek(&mut first_byte).await?;
+    if !first_byte[0].is_ascii_uppercase() {
         return Ok(());
     }
-    tcp.write_all(ANSWER).await?;
+
+    tcp.write_all(RESPONSE).await?;
     tcp.shutdown().await?;
-    // Closing with unread bytes would reset the connection, and the client might lose the answer.
+    // Closing with unread bytes would reset the connection, and the client might lose the response.
     tokio::io::copy(&mut tcp.take(MAX_DISCARDED_BYTES), &mut tokio::io::sink()).await?;
     Err(std::io::Error::other("the client sent plain HTTP"))
 }

@@ -1,4 +1,8 @@
-//! Connections of a server: how they are accepted, and how many and how old they may be.
+//! Accepts a server's connections, and limits their number and age.
+//!
+//! [`listen`] yields connections that have completed the TLS handshake. At the connection limit, an existing connection
+//! is evicted to admit the new one, so that one client cannot lock others out. Connections also have a maximum age,
+//! which makes clients reconnect and pick up renewed certificates.
 
 mod connection;
 mod connection_table;

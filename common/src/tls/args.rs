@@ -1,4 +1,4 @@
-//! Command-line flags for TLS, the same for every server.
+//! Command-line flags for TLS, shared by all servers.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -9,16 +9,16 @@ use crate::serve::Security;
 /// Flags for TLS on the public ports.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct PublicTlsArgs {
-    /// Certificate that clients and browsers see, with its chain, as PEM. Reloaded when it changes.
+    /// Server certificate and chain for the public ports, as PEM. Reloaded when the file changes.
     #[arg(long, env = "OMMA_TLS_CERT", value_name = "FILE", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,
-    /// Private key of that certificate, as PEM.
+    /// Private key for --tls-cert, as PEM.
     #[arg(long, env = "OMMA_TLS_KEY", value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
 }
 
 impl PublicTlsArgs {
-    /// The certificate files, if TLS is on.
+    /// Returns the certificate files, or `None` if TLS is disabled.
     pub fn files(&self) -> Option<PublicTls> {
         Some(PublicTls {
             cert: self.tls_cert.clone()?,
@@ -35,11 +35,11 @@ impl PublicTlsArgs {
 /// Flags for mutual TLS between coordinators and shard nodes.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct PeerTlsArgs {
-    /// Certificate of this process for connections among coordinators and shard nodes, with its chain, as PEM. It names the
-    /// host and, as a URI, the kind of process: omma://shard, omma://coordinator or omma://encoder. Reloaded when it changes.
+    /// Certificate and chain for mutual TLS within the cluster, as PEM. Its subject alternative names must include the
+    /// host and one role URI: omma://shard, omma://coordinator or omma://encoder. Reloaded when the file changes.
     #[arg(long, env = "OMMA_PEER_TLS_CERT", value_name = "FILE", requires_all = ["peer_tls_key", "peer_tls_ca"])]
     pub peer_tls_cert: Option<PathBuf>,
-    /// Private key of that certificate, as PEM.
+    /// Private key for --peer-tls-cert, as PEM.
     #[arg(long, env = "OMMA_PEER_TLS_KEY", value_name = "FILE", requires_all = ["peer_tls_cert", "peer_tls_ca"])]
     pub peer_tls_key: Option<PathBuf>,
     /// Certificate authorities of the cluster, as PEM. Any process with a certificate from one of them is trusted.
@@ -51,17 +51,16 @@ pub struct PeerTlsArgs {
 }
 
 impl PeerTlsArgs {
-    /// The certificate files, if TLS is on.
+    /// Returns the certificate files, or `None` if TLS is disabled.
     pub fn files(&self) -> Option<PeerTls> {
-        let (cert, key) = (self.peer_tls_cert.clone()?, self.peer_tls_key.clone()?);
         Some(PeerTls {
-            cert,
-            key,
+            cert: self.peer_tls_cert.clone()?,
+            key: self.peer_tls_key.clone()?,
             ca: self.peer_tls_ca.clone()?,
         })
     }
 
-    /// Where plaintext is allowed.
+    /// Returns the policy for connections without TLS.
     pub fn plaintext(&self) -> Plaintext {
         Plaintext::from_flag(self.insecure_plaintext)
     }
@@ -70,6 +69,7 @@ impl PeerTlsArgs {
 const PUBLIC_FLAGS: &str = "--tls-cert and --tls-key";
 const PEER_FLAGS: &str = "--peer-tls-cert, --peer-tls-key and --peer-tls-ca";
 
+/// Checks that a port at `address` may run without TLS. The error suggests `flags` to enable TLS.
 fn plain_port(plaintext: Plaintext, address: SocketAddr, flags: &str) -> Result<Security, SecurityError> {
     plaintext
         .check("the listening address", &address.to_string(), flags)
@@ -79,7 +79,7 @@ fn plain_port(plaintext: Plaintext, address: SocketAddr, flags: &str) -> Result<
 /// Chooses TLS or plaintext for a public port at `address`.
 ///
 /// # Errors
-/// If the files cannot be used, or if plaintext would be open to other machines without `--insecure-plaintext`.
+/// Fails if the files are invalid, or if plaintext would be open to other machines without `--insecure-plaintext`.
 pub fn public_port(
     files: Option<&PublicTls>,
     plaintext: Plaintext,
@@ -91,7 +91,10 @@ pub fn public_port(
     }
 }
 
-/// Like [`public_port`], for the HTTP port. It shares the certificate of the `public` port.
+/// Chooses TLS or plaintext for the HTTP port, which shares the certificate of the `public` gRPC port.
+///
+/// # Errors
+/// Fails if plaintext would be open to other machines without `--insecure-plaintext`.
 pub fn http_port(public: &Security, plaintext: Plaintext, address: SocketAddr) -> Result<Security, SecurityError> {
     match public {
         Security::Public(config) => Ok(Security::Web(config.clone())),
@@ -99,7 +102,10 @@ pub fn http_port(public: &Security, plaintext: Plaintext, address: SocketAddr) -
     }
 }
 
-/// Like [`public_port`], for a shard node's port.
+/// Chooses mutual TLS or plaintext for a shard node's port.
+///
+/// # Errors
+/// Fails if the files are invalid, or if plaintext would be open to other machines without `--insecure-plaintext`.
 pub fn peer_port(
     files: Option<&PeerTls>,
     plaintext: Plaintext,
@@ -111,19 +117,19 @@ pub fn peer_port(
     }
 }
 
-/// Makes a dialer for shard nodes. `addresses` are those known so far.
+/// Creates a dialer for shard nodes. Without TLS, it first checks the node `addresses` that are known at startup.
 ///
 /// # Errors
-/// If the files cannot be used, or if plaintext would go to other machines without `--insecure-plaintext`.
+/// Fails if the files are invalid, or if plaintext would go to other machines without `--insecure-plaintext`.
 pub fn peer_dialer(
     files: Option<&PeerTls>,
     plaintext: Plaintext,
     addresses: &[String],
 ) -> Result<Dialer, SecurityError> {
     let Some(files) = files else {
-        addresses
-            .iter()
-            .try_for_each(|address| plaintext.check("the shard node", address, PEER_FLAGS))?;
+        for address in addresses {
+            plaintext.check("the shard node", address, PEER_FLAGS)?;
+        }
         return Ok(Dialer::plain(plaintext));
     };
     Dialer::peer(files)

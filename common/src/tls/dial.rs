@@ -1,4 +1,4 @@
-//! Outgoing connections: TCP, then TLS if it is on.
+//! Outgoing TCP connections, with or without TLS.
 
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
@@ -28,7 +28,7 @@ pub struct InvalidAddress {
     reason: String,
 }
 
-/// Why a connection failed, unless it was TCP itself. It is the source of the returned [`std::io::Error`].
+/// A DNS or TLS failure. It is wrapped in the returned [`std::io::Error`]; TCP errors are returned as they are.
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     /// The host name cannot be resolved.
@@ -56,8 +56,8 @@ impl From<DialError> for std::io::Error {
     }
 }
 
-/// Makes connections in one role. Clones share the certificates, which are reloaded when their files change, and used from
-/// the next connection on.
+/// Opens plaintext, peer or client connections. Clones share the certificates, which are reloaded when their files
+/// change. Reloaded certificates apply only to new connections.
 #[derive(Debug, Clone)]
 pub struct Dialer(DialMode);
 
@@ -75,8 +75,11 @@ impl Default for Dialer {
 }
 
 impl Dialer {
-    /// One HTTP/2 connection to the shard node at `address`, made when it is first used. Pings notice a silent node within
-    /// 2 seconds and `ping_timeout`.
+    /// Creates a lazily connected HTTP/2 channel to the shard node at `address`. Keepalive pings detect an unresponsive
+    /// node within 2 seconds plus `ping_timeout`.
+    ///
+    /// # Errors
+    /// Fails if `address` is invalid.
     pub fn node_channel(&self, address: &str, ping_timeout: Duration) -> Result<Channel, InvalidAddress> {
         let endpoint = self
             .endpoint(address)?
@@ -84,43 +87,43 @@ impl Dialer {
             .http2_keep_alive_interval(Duration::from_secs(2))
             .keep_alive_timeout(ping_timeout)
             .keep_alive_while_idle(true)
-            // Bytes in flight. One large transfer cannot fill the connection's window.
+            // Flow control windows, in bytes. A single large transfer cannot fill the connection's window.
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(16 << 20);
         Ok(endpoint.connect_with_connector_lazy(self.clone()))
     }
 
-    /// Connects without TLS, where that is allowed.
+    /// Creates a dialer that connects without TLS, to the addresses that `plaintext` allows.
     pub fn plain(plaintext: Plaintext) -> Self {
         Self(DialMode::Plain(plaintext))
     }
 
-    /// Connects to shard nodes, as a coordinator or shard node.
+    /// Creates a dialer with which coordinators and shard nodes connect to shard nodes over mutual TLS.
     ///
     /// # Errors
-    /// If the files cannot be used.
+    /// Fails if the files are unreadable or invalid.
     pub fn peer(files: &PeerTls) -> Result<Self, SecurityError> {
         Ok(Self(DialMode::Peer(files.watch()?)))
     }
 
-    /// Connects to coordinators, as a client.
+    /// Creates a dialer with which clients connect to coordinators over TLS.
     ///
     /// # Errors
-    /// If the certificate authorities cannot be read.
+    /// Fails if the certificate authorities cannot be read.
     pub fn client(trust: &ServerTrust) -> Result<Self, SecurityError> {
         Ok(Self(DialMode::Client(trust.watch(alpn())?)))
     }
 
-    /// An endpoint for `address` (`host:port`). It must be connected with this dialer as its connector.
+    /// Creates an endpoint for `address` (`host:port`). It must be connected with this dialer as its connector.
     ///
     /// # Errors
-    /// If `address` is invalid.
+    /// Fails if `address` is invalid.
     pub fn endpoint(&self, address: &str) -> Result<Endpoint, InvalidAddress> {
         let invalid = |reason: String| InvalidAddress {
             address: address.to_owned(),
             reason,
         };
-        // The dialer does TLS, so the endpoint has http. The origin tells the server the real scheme.
+        // The dialer handles TLS, so the endpoint's scheme is `http`. The origin tells the server the real scheme.
         let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|e| invalid(e.to_string()))?;
         if matches!(self.0, DialMode::Plain(_)) {
             return Ok(endpoint);
@@ -131,7 +134,7 @@ impl Dialer {
         Ok(endpoint.origin(origin))
     }
 
-    fn tls(&self) -> Option<Arc<ClientConfig>> {
+    fn tls_config(&self) -> Option<Arc<ClientConfig>> {
         match &self.0 {
             DialMode::Plain(_) => None,
             DialMode::Peer(configs) => Some(configs.get().client.clone()),
@@ -140,34 +143,40 @@ impl Dialer {
     }
 
     async fn connect(self, uri: Uri) -> std::io::Result<TokioIo<MaybeTlsStream>> {
-        let none = || std::io::Error::new(std::io::ErrorKind::InvalidInput, "the address has no host");
+        let missing_host = || std::io::Error::new(std::io::ErrorKind::InvalidInput, "the address has no host");
         let host = uri
             .host()
-            .ok_or_else(none)?
+            .ok_or_else(missing_host)?
             .trim_start_matches('[')
             .trim_end_matches(']')
             .to_owned();
-        let tls = self.tls();
+        let tls = self.tls_config();
         let port = uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
-        let allowed = |ip: IpAddr| match self.0 {
+
+        let check_plaintext = |ip: IpAddr| match self.0 {
             DialMode::Plain(plaintext) if !plaintext.allows(ip) => {
                 let text = format!("{ip} is not on loopback, and this connection would be plaintext");
                 Err(std::io::Error::new(std::io::ErrorKind::PermissionDenied, text))
             }
             _ => Ok(()),
         };
-        // A literal address is checked before the connection.
-        host.parse().map_or(Ok(()), allowed)?;
-        let found = lookup_host((host.as_str(), port)).await;
-        let addresses: Vec<SocketAddr> = found
+        // An IP address can be checked before connecting. A host name is checked afterwards, by the peer's address.
+        if let Ok(ip) = host.parse::<IpAddr>() {
+            check_plaintext(ip)?;
+        }
+
+        let resolved = lookup_host((host.as_str(), port)).await;
+        let addresses: Vec<SocketAddr> = resolved
             .map_err(|source| DialError::Name {
                 host: host.clone(),
                 source,
             })?
             .collect();
+
         let tcp = TcpStream::connect(addresses.as_slice()).await?;
         tcp.set_nodelay(true)?;
-        allowed(tcp.peer_addr()?.ip())?;
+        check_plaintext(tcp.peer_addr()?.ip())?;
+
         let Some(tls) = tls else {
             return Ok(TokioIo::new(Box::new(tcp)));
         };
@@ -198,7 +207,7 @@ impl tower::Service<Uri> for Dialer {
 /// A TCP connection with or without TLS.
 pub type MaybeTlsStream = Box<dyn Io>;
 
-/// What connections can do, with or without TLS.
+/// An asynchronous byte stream, with or without TLS.
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Io for S {}

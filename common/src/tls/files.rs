@@ -39,16 +39,16 @@ pub struct PeerTls {
 /// Which servers a client trusts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServerTrust {
-    /// Certificate authorities as PEM; those of the system if left out.
+    /// Certificate authorities as PEM; `None` uses the system's trust store.
     pub ca: Option<PathBuf>,
 }
 
-/// Configurations of one peer for both directions.
+/// The server and client configurations of one peer.
 #[derive(Debug)]
 pub struct PeerConfigs {
-    /// For connections to its port.
+    /// The configuration for incoming connections.
     pub server: Arc<ServerConfig>,
-    /// For its connections to other peers.
+    /// The configuration for outgoing connections.
     pub client: Arc<ClientConfig>,
 }
 
@@ -56,21 +56,21 @@ impl PublicTls {
     /// Loads the files, and reloads them when they change.
     ///
     /// # Errors
-    /// If they cannot be used.
+    /// Fails if a file is unreadable or invalid, or if the key does not match the certificate.
     pub fn watch(&self) -> Result<Reloadable<ServerConfig>, SecurityError> {
         let files = self.clone();
         let paths = vec![self.cert.clone(), self.key.clone()];
-        Reloadable::over(ReloadedFiles::PublicCertificate, paths, move || files.load())
+        Reloadable::watch_files(ReloadedFiles::PublicCertificate, paths, move || files.load())
     }
 
     fn load(&self) -> Result<ServerConfig, SecurityError> {
-        let (certified, key) = certificate_and_key(&self.cert, &self.key)?;
+        let (chain, key) = load_certificate_and_key(&self.cert, &self.key)?;
         let config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
-            .map_err(unusable(&self.cert))?
+            .map_err(invalid_file(&self.cert))?
             .with_no_client_auth()
-            .with_single_cert(certified, key);
-        let mut config = config.map_err(unusable(&self.cert))?;
+            .with_single_cert(chain, key);
+        let mut config = config.map_err(invalid_file(&self.cert))?;
         config.alpn_protocols = alpn();
         Ok(config)
     }
@@ -80,45 +80,50 @@ impl PeerTls {
     /// Loads the files, and reloads them when they change.
     ///
     /// # Errors
-    /// If they cannot be used.
+    /// Fails if a file is unreadable or invalid, or if the key does not match the certificate.
     pub fn watch(&self) -> Result<Reloadable<PeerConfigs>, SecurityError> {
         let files = self.clone();
         let paths = vec![self.cert.clone(), self.key.clone(), self.ca.clone()];
-        Reloadable::over(ReloadedFiles::PeerCertificate, paths, move || files.load())
+        Reloadable::watch_files(ReloadedFiles::PeerCertificate, paths, move || files.load())
     }
 
     fn load(&self) -> Result<PeerConfigs, SecurityError> {
-        let roots = Arc::new(authorities(&self.ca)?);
-        let (certificates, key) = certificate_and_key(&self.cert, &self.key)?;
-        if certificates.first().and_then(PeerKind::of).is_none() {
+        let roots = Arc::new(load_authorities(&self.ca)?);
+        let (certificates, key) = load_certificate_and_key(&self.cert, &self.key)?;
+        if certificates.first().and_then(PeerKind::from_certificate).is_none() {
             return Err(SecurityError(format!(
                 "the certificate in {} does not say what its holder is: give it the URI omma://shard, \
                  omma://coordinator or omma://encoder as a subject alternative name, one of the three",
                 self.cert.display()
             )));
         }
-        let believed = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider())
+
+        let client_verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider())
             .build()
-            .map_err(unusable(&self.ca))?;
+            .map_err(invalid_file(&self.ca))?;
         let mut server = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&version::TLS13])
-            .map_err(unusable(&self.cert))?
-            .with_client_cert_verifier(Arc::new(PeerClientVerifier(believed)))
+            .map_err(invalid_file(&self.cert))?
+            .with_client_cert_verifier(Arc::new(PeerClientVerifier(client_verifier)))
             .with_single_cert(certificates.clone(), key.clone_key())
-            .map_err(unusable(&self.cert))?;
+            .map_err(invalid_file(&self.cert))?;
         server.alpn_protocols = alpn();
         // Each connection must authenticate: a resumed session would outlive its certificate.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
+
         let mut client = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&version::TLS13])
-            .map_err(unusable(&self.cert))?
+            .map_err(invalid_file(&self.cert))?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(ShardServerVerifier::new(roots).map_err(unusable(&self.ca))?))
+            .with_custom_certificate_verifier(Arc::new(
+                ShardServerVerifier::new(roots).map_err(invalid_file(&self.ca))?,
+            ))
             .with_client_auth_cert(certificates, key)
-            .map_err(unusable(&self.cert))?;
+            .map_err(invalid_file(&self.cert))?;
         client.alpn_protocols = alpn();
         client.resumption = Resumption::disabled();
+
         Ok(PeerConfigs {
             server: Arc::new(server),
             client: Arc::new(client),
@@ -129,31 +134,32 @@ impl PeerTls {
 impl ServerTrust {
     /// Loads the configuration for connections with the protocols `alpn`, and reloads it when the file changes.
     pub(super) fn watch(&self, alpn: Vec<Vec<u8>>) -> Result<Reloadable<ClientConfig>, SecurityError> {
-        let (trust, files) = (self.clone(), self.ca.iter().cloned().collect());
-        Reloadable::over(ReloadedFiles::Authorities, files, move || trust.load(alpn.clone()))
+        let trust = self.clone();
+        let files = self.ca.iter().cloned().collect();
+        Reloadable::watch_files(ReloadedFiles::Authorities, files, move || trust.load(alpn.clone()))
     }
 
-    /// The configuration for connections to web servers, over HTTP/1.1.
+    /// Builds the configuration for connections to web servers, over HTTP/1.1.
     ///
     /// # Errors
-    /// If the certificate authorities cannot be read.
+    /// Fails if the certificate authorities cannot be read.
     pub fn web_config(&self) -> Result<ClientConfig, SecurityError> {
         self.load(vec![b"http/1.1".to_vec()])
     }
 
     fn load(&self, alpn: Vec<Vec<u8>>) -> Result<ClientConfig, SecurityError> {
         let roots = match &self.ca {
-            Some(ca) => authorities(ca)?,
+            Some(ca) => load_authorities(ca)?,
             None => system_roots()?,
         };
         client_config(roots, alpn)
     }
 }
 
-/// A configuration that trusts no server, for a client that needs one even for plaintext.
+/// Builds a configuration that trusts no server, for HTTP clients that require one even for plaintext.
 ///
 /// # Errors
-/// If the cryptography supports no version of TLS.
+/// Fails if the cryptography provider supports no TLS version.
 pub fn config_without_authorities() -> Result<ClientConfig, SecurityError> {
     client_config(RootCertStore::empty(), Vec::new())
 }
@@ -168,58 +174,59 @@ fn client_config(roots: RootCertStore, alpn: Vec<Vec<u8>>) -> Result<ClientConfi
     Ok(config)
 }
 
-fn unusable<E: std::fmt::Display>(path: &Path) -> impl FnOnce(E) -> SecurityError {
+fn invalid_file<E: std::fmt::Display>(path: &Path) -> impl FnOnce(E) -> SecurityError {
     move |error| SecurityError(format!("{} cannot be used: {error}", path.display()))
 }
 
-fn unreadable<E: std::fmt::Display>(path: &Path) -> impl FnOnce(E) -> SecurityError {
+fn unreadable_file<E: std::fmt::Display>(path: &Path) -> impl FnOnce(E) -> SecurityError {
     move |error| SecurityError(format!("cannot read {}: {error}", path.display()))
 }
 
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
-    let all = CertificateDer::pem_file_iter(path).map_err(unreadable(path))?;
-    let all: Vec<_> = all.collect::<Result<_, _>>().map_err(unreadable(path))?;
-    if all.is_empty() {
+fn load_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
+    let parsed = CertificateDer::pem_file_iter(path).map_err(unreadable_file(path))?;
+    let parsed: Vec<_> = parsed.collect::<Result<_, _>>().map_err(unreadable_file(path))?;
+    if parsed.is_empty() {
         let needed = "a PEM block that begins with -----BEGIN CERTIFICATE-----";
         return Err(SecurityError(format!(
             "{} holds no certificate ({needed})",
             path.display()
         )));
     }
-    Ok(all)
+    Ok(parsed)
 }
 
-/// Reads a certificate with its chain and its key, and checks that they belong together.
-pub(super) fn certificate_and_key(
+/// Reads a certificate with its chain and its key, and checks that the key matches the certificate.
+pub(super) fn load_certificate_and_key(
     cert: &Path,
     key: &Path,
 ) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), SecurityError> {
-    let chain = certificates(cert)?;
-    let secret = PrivateKeyDer::from_pem_file(key).map_err(unreadable(key))?;
-    CertifiedKey::from_der(chain.clone(), secret.clone_key(), &provider()).map_err(unusable(key))?;
-    Ok((chain, secret))
+    let chain = load_certificates(cert)?;
+    let private_key = PrivateKeyDer::from_pem_file(key).map_err(unreadable_file(key))?;
+    CertifiedKey::from_der(chain.clone(), private_key.clone_key(), &provider()).map_err(invalid_file(key))?;
+    Ok((chain, private_key))
 }
 
-pub(super) fn authorities(path: &Path) -> Result<RootCertStore, SecurityError> {
+pub(super) fn load_authorities(path: &Path) -> Result<RootCertStore, SecurityError> {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(path)? {
-        roots.add(certificate).map_err(unusable(path))?;
+    for certificate in load_certificates(path)? {
+        roots.add(certificate).map_err(invalid_file(path))?;
     }
     Ok(roots)
 }
 
 fn system_roots() -> Result<RootCertStore, SecurityError> {
-    let found = rustls_native_certs::load_native_certs();
+    let native = rustls_native_certs::load_native_certs();
     let mut roots = RootCertStore::empty();
     // Most systems have a few authorities that are too old to parse.
-    roots.add_parsable_certificates(found.certs);
+    roots.add_parsable_certificates(native.certs);
+
     if roots.is_empty() {
-        let why = found
+        let cause = native
             .errors
             .first()
             .map_or_else(|| "there are none".to_owned(), ToString::to_string);
         let advice = "name a file with --ca, or in SSL_CERT_FILE";
-        let text = format!("the system's certificate authorities cannot be read ({why}): {advice}");
+        let text = format!("the system's certificate authorities cannot be read ({cause}): {advice}");
         return Err(SecurityError(text));
     }
     Ok(roots)

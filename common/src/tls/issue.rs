@@ -1,4 +1,4 @@
-//! Creates a certificate authority and certificates, for clusters without another source of them and for tests.
+//! Creates a certificate authority and certificates, for tests and for clusters without their own PKI.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,8 +9,8 @@ use rcgen::{
 
 use super::kind::PeerKind;
 
-/// Certificates are valid from this long before their creation, because clocks differ.
-const SLACK: Duration = Duration::from_secs(3600);
+/// How far certificates are backdated, to tolerate clock skew.
+const CLOCK_SKEW_MARGIN: Duration = Duration::from_secs(3600);
 
 /// A certificate could not be created.
 #[derive(Debug, thiserror::Error)]
@@ -22,7 +22,7 @@ pub struct IssueError(#[from] rcgen::Error);
 pub struct Issued {
     /// The certificate.
     pub cert: String,
-    /// Its private key.
+    /// The certificate's private key.
     pub key: String,
 }
 
@@ -34,15 +34,13 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Creates an authority that is valid for `life`.
+    /// Creates an authority that is valid for `lifetime`.
     ///
     /// # Errors
-    /// If the system has no randomness.
-    pub fn new(life: Duration) -> Result<Self, IssueError> {
-        let (params, key) = (
-            with_validity(authority_params(), SystemTime::now(), life),
-            KeyPair::generate()?,
-        );
+    /// Fails if the system provides no random numbers.
+    pub fn new(lifetime: Duration) -> Result<Self, IssueError> {
+        let params = with_validity(authority_params(), SystemTime::now(), lifetime);
+        let key = KeyPair::generate()?;
         let cert = params.self_signed(&key)?.pem();
         Ok(Self {
             cert,
@@ -53,7 +51,7 @@ impl Authority {
     /// Opens an authority that [`Authority::new`] created, from its PEM files.
     ///
     /// # Errors
-    /// If `key` is not a private key.
+    /// Fails if `key` is not a private key.
     pub fn open(cert: String, key: &str) -> Result<Self, IssueError> {
         Ok(Self {
             cert,
@@ -61,30 +59,30 @@ impl Authority {
         })
     }
 
-    /// Its certificate, as PEM.
+    /// Returns the authority's certificate, as PEM.
     pub fn cert(&self) -> &str {
         &self.cert
     }
 
-    /// Its private key, as PEM.
+    /// Returns the authority's private key, as PEM.
     pub fn key(&self) -> String {
         self.issuer.key().serialize_pem()
     }
 
-    /// Creates a certificate for `hosts` (names or addresses), valid for `life` after `from`. For a peer it names the kind
-    /// of process.
+    /// Issues a certificate for `hosts` (DNS names or IP addresses) that expires `lifetime` after `valid_from`. For a
+    /// peer certificate, `kind` is the role to state.
     ///
     /// # Errors
-    /// If a host is neither a name nor an address.
+    /// Fails if a host is neither a DNS name nor an IP address.
     pub fn issue(
         &self,
         name: &str,
         kind: Option<PeerKind>,
         hosts: &[String],
-        from: SystemTime,
-        life: Duration,
+        valid_from: SystemTime,
+        lifetime: Duration,
     ) -> Result<Issued, IssueError> {
-        let mut params = with_validity(CertificateParams::new(hosts.to_vec())?, from, life);
+        let mut params = with_validity(CertificateParams::new(hosts.to_vec())?, valid_from, lifetime);
         params.distinguished_name = Default::default();
         params.distinguished_name.push(DnType::CommonName, name);
         if let Some(kind) = kind {
@@ -110,8 +108,8 @@ fn authority_params() -> CertificateParams {
     params
 }
 
-fn with_validity(mut params: CertificateParams, from: SystemTime, life: Duration) -> CertificateParams {
-    params.not_before = (from - SLACK).into();
-    params.not_after = (from + life).into();
+fn with_validity(mut params: CertificateParams, valid_from: SystemTime, lifetime: Duration) -> CertificateParams {
+    params.not_before = (valid_from - CLOCK_SKEW_MARGIN).into();
+    params.not_after = (valid_from + lifetime).into();
     params
 }

@@ -1,20 +1,20 @@
-//! Which kind of process a certificate belongs to: a URI in its subject alternative names.
+//! The role of a peer, which its certificate states as a URI among the subject alternative names.
 
 use rustls::pki_types::CertificateDer;
 
-/// A kind of process that may use the peer port.
+/// The role of a process that may use the peer port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum PeerKind {
-    /// A shard node. It may make all calls between nodes, including Raft's.
+    /// A shard node. It may use all internal RPCs, including Raft's.
     Shard,
-    /// A coordinator. It may read and write data, but not join a group.
+    /// A coordinator. It may read and write data, but not join a Raft group.
     Coordinator,
     /// An encoder node. It may fetch models and run them on the pixels that it is sent.
     Encoder,
 }
 
 impl PeerKind {
-    /// The URI in the certificates of this kind.
+    /// Returns the URI that identifies this role in a certificate.
     pub fn uri(self) -> &'static str {
         match self {
             PeerKind::Shard => "omma://shard",
@@ -23,13 +23,16 @@ impl PeerKind {
         }
     }
 
-    /// The kind that a certificate names; `None` if it names none or several. Does not verify the certificate.
-    pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
+    /// Reads the role from a certificate, without verifying the certificate. Returns `None` unless it states exactly
+    /// one role.
+    pub fn from_certificate(certificate: &CertificateDer<'_>) -> Option<Self> {
         let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
-        let is_named = |kind: &Self| parsed.valid_uri_names().any(|uri| uri == kind.uri());
-        let mut named = [Self::Shard, Self::Coordinator, Self::Encoder]
+        let has_uri = |kind: &Self| parsed.valid_uri_names().any(|uri| uri == kind.uri());
+        let mut kinds = [Self::Shard, Self::Coordinator, Self::Encoder]
             .into_iter()
-            .filter(is_named);
-        named.next().filter(|_| named.next().is_none())
+            .filter(has_uri);
+
+        let first = kinds.next()?;
+        kinds.next().is_none().then_some(first)
     }
 }

@@ -1,8 +1,8 @@
-//! TLS: certificates that are reloaded from files, identities of peers, and connections in both directions.
+//! TLS for incoming and outgoing connections, with certificates that are reloaded when their files change.
 //!
-//! The public port has a certificate ([`PublicTls`]). Between coordinators and shard nodes both sides have one
-//! ([`PeerTls`]), which names the kind of process ([`PeerKind`]). Without certificates, connections stay on loopback unless
-//! the deployment allows plaintext ([`Plaintext`]).
+//! The public port uses a server certificate ([`PublicTls`]). Connections between coordinators and shard nodes use
+//! mutual TLS ([`PeerTls`]), and each certificate states the role of its process ([`PeerKind`]). Without certificates,
+//! connections are restricted to loopback unless the deployment explicitly allows plaintext ([`Plaintext`]).
 
 #[cfg(feature = "server")]
 pub mod args;
@@ -26,7 +26,7 @@ pub use kind::PeerKind;
 pub use plaintext::Plaintext;
 pub use reload_failure::ReloadedFiles;
 #[cfg(feature = "server")]
-pub(crate) use reload_failure::init as show_stale_files;
+pub(crate) use reload_failure::init as register_reload_metrics;
 pub use reloadable::Reloadable;
 
 /// Why a port or a connection cannot be secured, and what to do about it.
@@ -34,12 +34,12 @@ pub use reloadable::Reloadable;
 #[error("{0}")]
 pub struct SecurityError(String);
 
-/// The whole process uses one implementation of cryptography.
+/// Returns the cryptography provider that all TLS configurations in the process use.
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// gRPC needs HTTP/2.
+/// Returns the ALPN protocols for gRPC, which requires HTTP/2.
 fn alpn() -> Vec<Vec<u8>> {
     vec![b"h2".to_vec()]
 }

@@ -4,18 +4,18 @@ use std::net::IpAddr;
 
 use super::SecurityError;
 
-/// Which connections may go without TLS.
+/// The policy for connections without TLS.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Plaintext {
-    /// Only those within this machine.
+    /// Plaintext is allowed only on loopback.
     #[default]
     Loopback,
-    /// All, because a flag allows it.
+    /// Plaintext is allowed with any address.
     Anywhere,
 }
 
 impl Plaintext {
-    /// From a flag that allows plaintext anywhere.
+    /// Returns the policy for a flag such as `--insecure-plaintext`.
     pub fn from_flag(insecure: bool) -> Self {
         if insecure { Self::Anywhere } else { Self::Loopback }
     }
@@ -25,11 +25,12 @@ impl Plaintext {
         self == Self::Anywhere || address.to_canonical().is_loopback()
     }
 
-    /// Checks whether `what` at `address` (`host:port`) may go without TLS. Names are not resolved: only `localhost` and
-    /// literal addresses can be on loopback. `flags` names the flags that turn TLS on.
+    /// Checks that plaintext is allowed for `address` (`host:port`). Host names are not resolved: only `localhost` and
+    /// literal IP addresses count as loopback.
     ///
     /// # Errors
-    /// If it may not. The error says what to do.
+    /// Fails if the policy requires TLS. The message describes the address as `what`, and suggests `flags` to enable
+    /// TLS.
     pub fn check(self, what: &str, address: &str, flags: &str) -> Result<(), SecurityError> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
@@ -37,6 +38,7 @@ impl Plaintext {
         if is_local || self == Self::Anywhere {
             return Ok(());
         }
+
         Err(SecurityError(format!(
             "{what} {address} is not on loopback and has no TLS: set {flags} (`omma certs` makes certificates), or use \
              --insecure-plaintext, which lets everybody on the network read and change all data"
@@ -50,7 +52,7 @@ mod tests {
 
     #[test]
     fn plaintext_stays_on_loopback_unless_a_flag_allows_it() {
-        for (address, home) in [
+        for (address, is_loopback) in [
             ("127.0.0.1:1", true),
             ("localhost:1", true),
             ("[::1]:1", true),
@@ -61,9 +63,14 @@ mod tests {
             ("127.0.0.1.evil.example:1", false),
             ("shard-0:1", false),
         ] {
-            assert_eq!(Plaintext::Loopback.check("", address, "").is_ok(), home, "{address}");
+            assert_eq!(
+                Plaintext::Loopback.check("", address, "").is_ok(),
+                is_loopback,
+                "{address}"
+            );
             assert!(Plaintext::Anywhere.check("", address, "").is_ok());
         }
+
         let error = Plaintext::Loopback.check("the port", "0.0.0.0:7700", "--tls-cert and --tls-key");
         let text = error.unwrap_err().to_string();
         assert!(text.contains("0.0.0.0:7700") && text.contains("--tls-cert") && text.contains("--insecure-plaintext"));

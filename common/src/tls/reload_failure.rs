@@ -1,13 +1,14 @@
-//! Reports files that have changed but cannot be used, so that their old content stays in use. Servers have a metric for it.
+//! Reports configuration files that changed but failed to load, so that the previous version is still in use. Servers
+//! export this as a metric.
 
 use std::time::SystemTime;
 
-/// Content of files that are reloaded while a process runs.
+/// A kind of configuration file that is reloaded at run time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReloadedFiles {
     /// API keys of clients.
     ApiKeys,
-    /// Public keys for the tokens of clients.
+    /// Public keys that verify clients' JSON Web Tokens.
     KeySet,
     /// Certificate of the public port.
     PublicCertificate,
@@ -18,22 +19,33 @@ pub enum ReloadedFiles {
 }
 
 impl ReloadedFiles {
-    /// Name in the log, and label of the metric.
-    pub(super) fn names(self) -> (&'static str, &'static str) {
+    /// Returns how log messages refer to the files.
+    pub(super) fn description(self) -> &'static str {
         match self {
-            Self::ApiKeys => ("the API keys", "api_keys"),
-            Self::KeySet => ("the key set", "key_set"),
-            Self::PublicCertificate => ("the public certificate", "public_certificate"),
-            Self::PeerCertificate => ("the peer certificate", "peer_certificate"),
-            Self::Authorities => ("the certificate authorities", "authorities"),
+            Self::ApiKeys => "the API keys",
+            Self::KeySet => "the key set",
+            Self::PublicCertificate => "the public certificate",
+            Self::PeerCertificate => "the peer certificate",
+            Self::Authorities => "the certificate authorities",
         }
     }
 
-    /// Reports since when the files cannot be used; `None` once they can be.
+    #[cfg(feature = "server")]
+    fn metric_label(self) -> &'static str {
+        match self {
+            Self::ApiKeys => "api_keys",
+            Self::KeySet => "key_set",
+            Self::PublicCertificate => "public_certificate",
+            Self::PeerCertificate => "peer_certificate",
+            Self::Authorities => "authorities",
+        }
+    }
+
+    /// Records since when reloading has been failing. `None` clears the failure.
     #[cfg_attr(not(feature = "server"), allow(unused_variables))]
-    pub(super) fn reload_failed_since(self, since: Option<SystemTime>) {
+    pub(super) fn set_failed_since(self, since: Option<SystemTime>) {
         #[cfg(feature = "server")]
-        STALE.with(&[self.names().1]).set(
+        RELOAD_FAILED_SINCE.with(&[self.metric_label()]).set(
             since
                 .and_then(|since| since.duration_since(SystemTime::UNIX_EPOCH).ok())
                 .map_or(0, |time| time.as_secs() as i64),
@@ -43,8 +55,9 @@ impl ReloadedFiles {
 
 #[cfg(feature = "server")]
 crate::metrics! {
-    /// By the content of the files. Only clients reload authorities, and they have no metrics.
-    STALE: Gauges = Gauges::of(
+    /// Labeled by kind of file. There is no label for authorities, because only clients reload them and clients export
+    /// no metrics.
+    RELOAD_FAILED_SINCE: Gauges = Gauges::of(
         "omma_config_reload_failed_since_seconds",
         "Time since which changed files cannot be used, so that their old content stays in use; 0 if all can be used.",
         "files",

@@ -7,10 +7,11 @@ use std::time::{Duration, SystemTime};
 
 use super::reload_failure::ReloadedFiles;
 
-/// Interval between two checks of the files. Tests change them often.
-const EVERY: Duration = Duration::from_millis(if cfg!(test) { 5 } else { 2000 });
+/// How often the files are checked for changes. Tests use a short interval.
+const POLL_INTERVAL: Duration = Duration::from_millis(if cfg!(test) { 5 } else { 2000 });
 
-/// The newest good version of a value. Clones share it. The thread that checks the files ends with the last clone.
+/// The latest valid version of a value that is loaded from files. Clones share the value. The polling thread exits
+/// after the last clone is dropped.
 pub struct Reloadable<T>(Arc<RwLock<Arc<T>>>);
 
 impl<T> Clone for Reloadable<T> {
@@ -26,80 +27,105 @@ impl<T> std::fmt::Debug for Reloadable<T> {
 }
 
 impl<T: Send + Sync + 'static> Reloadable<T> {
-    /// Loads the value now, and again within two seconds of a change of one of `files`. If a version cannot be loaded, the
-    /// old one stays, and the log and a metric report it.
+    /// Loads the value now, and reloads it within two seconds after any of `files` changes. If a reload fails, the
+    /// previous value stays in use, and the failure is logged and exported as a metric.
     ///
     /// # Errors
-    /// The error of the first load.
-    pub fn over<E: std::error::Error + Send + 'static>(
-        what: ReloadedFiles,
+    /// Returns the error of the initial load.
+    pub fn watch_files<E: std::error::Error + Send + 'static>(
+        kind: ReloadedFiles,
         files: Vec<PathBuf>,
         load: impl Fn() -> Result<T, E> + Send + 'static,
     ) -> Result<Self, E> {
         // Read before loading, so that a change during the load is noticed by the next check.
-        let mut known = stamps(&files);
+        let mut loaded_versions = file_versions(&files);
         let value = Arc::new(RwLock::new(Arc::new(load()?)));
         let weak = Arc::downgrade(&value);
-        let (name, mut reload_failure) = (what.names().0, None);
+
+        let name = kind.description();
+        let mut failed_since = None;
         let watch = move || {
             loop {
-                std::thread::sleep(EVERY);
+                std::thread::sleep(POLL_INTERVAL);
                 let Some(value) = weak.upgrade() else { return };
-                let now = stamps(&files);
-                if now == known {
+                let current_versions = file_versions(&files);
+                if current_versions == loaded_versions {
                     continue;
                 }
-                known = now;
+                loaded_versions = current_versions;
+
                 match load() {
                     Ok(new) => {
                         *value.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
                         tracing::info!(?files, "{name} reloaded");
-                        reload_failure = None;
+                        failed_since = None;
                     }
                     Err(error) => {
                         tracing::error!(?files, %error, "{name} changed and cannot be used: the old one stays");
-                        reload_failure.get_or_insert_with(SystemTime::now);
+                        failed_since.get_or_insert_with(SystemTime::now);
                     }
                 }
-                what.reload_failed_since(reload_failure);
+                kind.set_failed_since(failed_since);
             }
         };
+
         if let Err(error) = std::thread::Builder::new().name("omma-watch".into()).spawn(watch) {
             tracing::error!(%error, "{name} will not be reloaded when it changes");
         }
         Ok(Self(value))
     }
 
-    /// The newest good version.
+    /// Returns the latest valid version.
     pub fn get(&self) -> Arc<T> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
-/// Identifies a version of a file. Follows symbolic links, because Kubernetes swaps those.
-type Stamp = Option<(SystemTime, u64, u64)>;
+/// Identifies a version of a file.
+#[derive(PartialEq, Eq)]
+struct FileVersion {
+    modified: SystemTime,
+    size: u64,
+    inode: u64,
+}
 
-fn stamps(files: &[PathBuf]) -> Vec<Stamp> {
-    let stamp = |file: &PathBuf| {
-        let facts = std::fs::metadata(file).ok()?;
-        Some((facts.modified().ok()?, facts.len(), facts.ino()))
+/// Returns the version of each file, or `None` for a file that is inaccessible. Follows symbolic links, because
+/// Kubernetes updates mounted secrets by swapping a link.
+fn file_versions(files: &[PathBuf]) -> Vec<Option<FileVersion>> {
+    let version_of = |file: &PathBuf| {
+        let metadata = std::fs::metadata(file).ok()?;
+        Some(FileVersion {
+            modified: metadata.modified().ok()?,
+            size: metadata.len(),
+            inode: metadata.ino(),
+        })
     };
-    files.iter().map(stamp).collect()
+    files.iter().map(version_of).collect()
 }
 
 #[cfg(all(test, feature = "server"))]
 mod tests {
     use super::*;
 
-    /// Value of the metric, once it is as wanted.
-    fn reload_failed_since(wanted: impl Fn(i64) -> bool) -> i64 {
-        let metric_value = || crate::tls::reload_failure::STALE.with(&["api_keys"]).get();
+    /// Polls `condition` for up to five seconds, and returns whether it became true.
+    fn eventually(condition: impl Fn() -> bool) -> bool {
         for _ in 0..1000 {
-            if wanted(metric_value()) {
-                break;
+            if condition() {
+                return true;
             }
             std::thread::sleep(Duration::from_millis(5));
         }
+        false
+    }
+
+    /// Waits until the reload failure metric satisfies `expected`, and returns its value.
+    fn wait_for_metric(expected: impl Fn(i64) -> bool) -> i64 {
+        let metric_value = || {
+            crate::tls::reload_failure::RELOAD_FAILED_SINCE
+                .with(&["api_keys"])
+                .get()
+        };
+        eventually(|| expected(metric_value()));
         metric_value()
     }
 
@@ -113,36 +139,30 @@ mod tests {
             let file = file.clone();
             move || std::fs::read_to_string(&file).unwrap_or_default().parse::<u32>()
         };
-        let value = Reloadable::over(ReloadedFiles::ApiKeys, vec![file.clone()], load).unwrap();
-        let becomes = |wanted: u32| {
-            (0..1000).any(|_| {
-                *value.get() == wanted || {
-                    std::thread::sleep(Duration::from_millis(5));
-                    false
-                }
-            })
-        };
-        assert!(becomes(1));
+        let value = Reloadable::watch_files(ReloadedFiles::ApiKeys, vec![file.clone()], load).unwrap();
+        let wait_for_value = |expected: u32| eventually(|| *value.get() == expected);
+        assert!(wait_for_value(1));
+
         std::fs::write(&file, "no number").unwrap();
         std::thread::sleep(Duration::from_millis(50));
         assert_eq!(*value.get(), 1);
-        let told = reload_failed_since(|since| since > 0);
+        let first_failure = wait_for_metric(|since| since > 0);
+
         std::fs::write(&file, "no number either").unwrap();
         std::thread::sleep(Duration::from_millis(1100));
         assert_eq!(
-            reload_failed_since(|since| since > 0),
-            told,
-            "since the first that could not be used"
+            wait_for_metric(|since| since > 0),
+            first_failure,
+            "the metric keeps the time of the first failure"
         );
+
         std::fs::write(&file, "23").unwrap();
-        assert!(becomes(23));
-        assert_eq!(reload_failed_since(|since| since == 0), 0);
-        let held = Arc::downgrade(&value.0);
+        assert!(wait_for_value(23));
+        assert_eq!(wait_for_metric(|since| since == 0), 0);
+
+        let weak = Arc::downgrade(&value.0);
         drop(value);
-        assert!((0..1000).any(|_| held.strong_count() == 0 || {
-            std::thread::sleep(Duration::from_millis(5));
-            false
-        }));
+        assert!(eventually(|| weak.strong_count() == 0));
         std::fs::remove_dir_all(folder).unwrap();
     }
 }

@@ -10,15 +10,15 @@ use super::{PeerKind, PeerTls, PublicTls};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-struct Folder(PathBuf);
+struct TempFolder(PathBuf);
 
-impl Drop for Folder {
+impl Drop for TempFolder {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
-impl Folder {
+impl TempFolder {
     fn new(name: &str) -> Self {
         let path = std::env::temp_dir().join(format!("omma-tls-{}-{name}", std::process::id()));
         std::fs::create_dir_all(&path).unwrap();
@@ -44,15 +44,13 @@ fn issue(ca: &Authority, kind: Option<PeerKind>, host: &str) -> Issued {
     ca.issue("x", kind, &[host.into()], SystemTime::now(), DAY).unwrap()
 }
 
-/// Connects to a server with `server`'s certificate at 127.0.0.1, with `client`'s certificate. Succeeds if a byte reaches
-/// the other side and comes back.
-async fn talk(server: &PeerTls, client: &PeerTls) -> Result<(), String> {
+/// Opens a mutual TLS connection on 127.0.0.1 with the given certificates, and checks that a byte is echoed.
+async fn round_trip(server: &PeerTls, client: &PeerTls) -> Result<(), String> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
-    let (server, client) = (
-        server.watch().map_err(|e| e.to_string())?,
-        client.watch().map_err(|e| e.to_string())?,
-    );
+    let server = server.watch().map_err(|e| e.to_string())?;
+    let client = client.watch().map_err(|e| e.to_string())?;
+
     let echo = tokio::spawn(async move {
         let (tcp, _) = listener.accept().await.unwrap();
         let mut stream = tokio_rustls::TlsAcceptor::from(server.get().server.clone())
@@ -62,6 +60,7 @@ async fn talk(server: &PeerTls, client: &PeerTls) -> Result<(), String> {
         stream.write_u8(byte).await?;
         stream.flush().await
     });
+
     let dial = async {
         let tcp = tokio::net::TcpStream::connect(("127.0.0.1", port)).await?;
         let name = "127.0.0.1".try_into().unwrap();
@@ -71,41 +70,52 @@ async fn talk(server: &PeerTls, client: &PeerTls) -> Result<(), String> {
         stream.write_u8(7).await?;
         stream.read_u8().await
     };
-    let answer = dial.await;
+
+    let reply = dial.await;
     echo.await.unwrap().map_err(|e: std::io::Error| e.to_string())?;
-    answer.map(|byte| assert_eq!(byte, 7)).map_err(|e| e.to_string())
+    let byte = reply.map_err(|e| e.to_string())?;
+    assert_eq!(byte, 7);
+    Ok(())
 }
 
 #[tokio::test]
 async fn peers_are_verified_by_authority_host_and_kind() {
-    let folder = Folder::new("peers");
-    let (ca, other) = (Authority::new(DAY).unwrap(), Authority::new(DAY).unwrap());
-    let good = |kind| issue(&ca, Some(kind), "127.0.0.1");
-    let shard = folder.peer("shard", &ca, &good(PeerKind::Shard));
-    let coordinator = folder.peer("coordinator", &ca, &good(PeerKind::Coordinator));
-    talk(&shard, &shard).await.unwrap();
-    talk(&shard, &coordinator).await.unwrap();
+    let folder = TempFolder::new("peers");
+    let ca = Authority::new(DAY).unwrap();
+    let other_ca = Authority::new(DAY).unwrap();
+    let issue_valid = |kind| issue(&ca, Some(kind), "127.0.0.1");
+    let shard = folder.peer("shard", &ca, &issue_valid(PeerKind::Shard));
+    let coordinator = folder.peer("coordinator", &ca, &issue_valid(PeerKind::Coordinator));
+    round_trip(&shard, &shard).await.unwrap();
+    round_trip(&shard, &coordinator).await.unwrap();
 
     assert!(
-        talk(&coordinator, &shard).await.is_err(),
+        round_trip(&coordinator, &shard).await.is_err(),
         "a coordinator posed as a shard node"
     );
-    let elsewhere = folder.peer("elsewhere", &ca, &issue(&ca, Some(PeerKind::Shard), "10.0.0.1"));
+
+    let wrong_host = folder.peer("elsewhere", &ca, &issue(&ca, Some(PeerKind::Shard), "10.0.0.1"));
     assert!(
-        talk(&elsewhere, &shard).await.is_err(),
+        round_trip(&wrong_host, &shard).await.is_err(),
         "the server's certificate is for another host"
     );
-    let strangers = folder.peer("strangers", &other, &issue(&other, Some(PeerKind::Shard), "127.0.0.1"));
-    assert!(
-        talk(&strangers, &shard).await.is_err(),
-        "the server's certificate is another authority's"
+
+    let untrusted = folder.peer(
+        "strangers",
+        &other_ca,
+        &issue(&other_ca, Some(PeerKind::Shard), "127.0.0.1"),
     );
     assert!(
-        talk(&shard, &strangers).await.is_err(),
-        "the client's certificate is another authority's"
+        round_trip(&untrusted, &shard).await.is_err(),
+        "the server's certificate is from an untrusted CA"
     );
+    assert!(
+        round_trip(&shard, &untrusted).await.is_err(),
+        "the client's certificate is from an untrusted CA"
+    );
+
     let hour = Duration::from_secs(3600);
-    let old = ca
+    let expired = ca
         .issue(
             "x",
             Some(PeerKind::Shard),
@@ -114,32 +124,34 @@ async fn peers_are_verified_by_authority_host_and_kind() {
             hour,
         )
         .unwrap();
-    let old = folder.peer("old", &ca, &old);
+    let expired = folder.peer("old", &ca, &expired);
     assert!(
-        talk(&old, &shard).await.is_err() && talk(&shard, &old).await.is_err(),
+        round_trip(&expired, &shard).await.is_err() && round_trip(&shard, &expired).await.is_err(),
         "an expired certificate"
     );
-    let early = SystemTime::now() + hour * 3;
-    let early = ca
-        .issue("x", Some(PeerKind::Shard), &["127.0.0.1".into()], early, hour)
+
+    let valid_from = SystemTime::now() + hour * 3;
+    let not_yet_valid = ca
+        .issue("x", Some(PeerKind::Shard), &["127.0.0.1".into()], valid_from, hour)
         .unwrap();
-    let early = folder.peer("early", &ca, &early);
+    let not_yet_valid = folder.peer("early", &ca, &not_yet_valid);
     assert!(
-        talk(&early, &shard).await.is_err() && talk(&shard, &early).await.is_err(),
+        round_trip(&not_yet_valid, &shard).await.is_err() && round_trip(&shard, &not_yet_valid).await.is_err(),
         "not valid yet"
     );
 }
 
 #[tokio::test]
-async fn a_client_certificate_without_a_kind_is_refused() {
-    let folder = Folder::new("client");
+async fn a_client_certificate_without_a_role_is_rejected() {
+    let folder = TempFolder::new("client");
     let ca = Authority::new(DAY).unwrap();
     let shard = folder.peer("shard", &ca, &issue(&ca, Some(PeerKind::Shard), "127.0.0.1"));
-    let plain = folder.peer("plain", &ca, &issue(&ca, None, "127.0.0.1"));
-    // A process refuses to start with this certificate; a stranger's process would not.
-    assert!(plain.watch().is_err());
+    let without_role = folder.peer("plain", &ca, &issue(&ca, None, "127.0.0.1"));
+    // Omma does not start with this certificate, but an attacker could present it, so the client is built by hand.
+    assert!(without_role.watch().is_err());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
+
     let server = shard.watch().unwrap();
     let accepted = tokio::spawn(async move {
         let (tcp, _) = listener.accept().await.unwrap();
@@ -148,11 +160,12 @@ async fn a_client_certificate_without_a_kind_is_refused() {
             .await
             .map(drop)
     });
-    let (chain, key) = super::files::certificate_and_key(&plain.cert, &plain.key).unwrap();
+
+    let (chain, key) = super::files::load_certificate_and_key(&without_role.cert, &without_role.key).unwrap();
     let config = rustls::ClientConfig::builder_with_provider(super::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
-        .with_root_certificates(super::files::authorities(&plain.ca).unwrap())
+        .with_root_certificates(super::files::load_authorities(&without_role.ca).unwrap())
         .with_client_auth_cert(chain, key)
         .unwrap();
     let tcp = tokio::net::TcpStream::connect(address).await.unwrap();
@@ -163,44 +176,47 @@ async fn a_client_certificate_without_a_kind_is_refused() {
 
 #[test]
 fn errors_name_the_invalid_file() {
-    let folder = Folder::new("files");
+    let folder = TempFolder::new("files");
     let ca = Authority::new(DAY).unwrap();
-    let (one, two) = (issue(&ca, None, "a.example"), issue(&ca, None, "a.example"));
-    let (cert, key) = (folder.file("cert", &one.cert), folder.file("key", &one.key));
-    let problem = |cert: &Path, key: &Path| {
+    let issued = issue(&ca, None, "a.example");
+    let unrelated = issue(&ca, None, "a.example");
+    let cert = folder.file("cert", &issued.cert);
+    let key = folder.file("key", &issued.key);
+    let load = |cert: &Path, key: &Path| {
         let files = PublicTls {
             cert: cert.to_owned(),
             key: key.to_owned(),
         };
         files.watch().map(drop).map_err(|e| e.to_string())
     };
-    assert_eq!(problem(&cert, &key), Ok(()));
-    let gone = folder.0.join("gone");
-    for (cert, key, word) in [
-        (&gone, &key, "gone"),
-        (&cert, &gone, "gone"),
+    assert_eq!(load(&cert, &key), Ok(()));
+
+    let missing = folder.0.join("gone");
+    for (cert, key, expected) in [
+        (&missing, &key, "gone"),
+        (&cert, &missing, "gone"),
         (&key, &key, "no certificate"),
-        (&cert, &folder.file("other", &two.key), "other"),
+        (&cert, &folder.file("other", &unrelated.key), "other"),
         (&folder.file("rubbish", "rubbish"), &key, "rubbish"),
     ] {
-        let said = problem(cert, key).unwrap_err();
-        assert!(said.contains(word), "{said}");
+        let message = load(cert, key).unwrap_err();
+        assert!(message.contains(expected), "{message}");
     }
 }
 
 #[test]
 fn an_authority_is_restored_from_its_files() {
-    let folder = Folder::new("authority");
+    let folder = TempFolder::new("authority");
     let ca = Authority::new(DAY).unwrap();
-    let again = Authority::open(ca.cert().to_owned(), &ca.key()).unwrap();
-    let (old, new) = (
-        issue(&ca, Some(PeerKind::Shard), "127.0.0.1"),
-        issue(&again, Some(PeerKind::Shard), "127.0.0.1"),
-    );
+    let restored = Authority::open(ca.cert().to_owned(), &ca.key()).unwrap();
+    let original_cert = issue(&ca, Some(PeerKind::Shard), "127.0.0.1");
+    let restored_cert = issue(&restored, Some(PeerKind::Shard), "127.0.0.1");
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .unwrap();
-    let (old, new) = (folder.peer("old", &ca, &old), folder.peer("new", &ca, &new));
-    runtime.block_on(talk(&old, &new)).unwrap();
+    let server = folder.peer("old", &ca, &original_cert);
+    let client = folder.peer("new", &ca, &restored_cert);
+
+    runtime.block_on(round_trip(&server, &client)).unwrap();
 }

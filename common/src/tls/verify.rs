@@ -1,4 +1,4 @@
-//! Verifies the certificates of peers: as usual, and then that they name the right kind of process.
+//! Verifiers for peer certificates: standard WebPKI verification, followed by a check of the peer's role.
 
 use std::sync::Arc;
 
@@ -12,12 +12,12 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use super::kind::PeerKind;
 use super::provider;
 
-/// Error for a certificate that is valid, but not for a peer.
-fn no_kind() -> Error {
+/// Returns the error for a certificate that is valid but lacks the required role.
+fn wrong_role_error() -> Error {
     Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure)
 }
 
-/// Accepts clients with a certificate of the cluster's authorities that names a kind of process.
+/// Accepts clients whose certificate was issued by a cluster CA and states a role.
 #[derive(Debug)]
 pub(super) struct PeerClientVerifier(pub(super) Arc<dyn ClientCertVerifier>);
 
@@ -33,7 +33,9 @@ impl ClientCertVerifier for PeerClientVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.0.verify_client_cert(end_entity, intermediates, now)?;
-        PeerKind::of(end_entity).map(|_| verified).ok_or_else(no_kind)
+        PeerKind::from_certificate(end_entity)
+            .map(|_| verified)
+            .ok_or_else(wrong_role_error)
     }
 
     fn verify_tls12_signature(
@@ -59,8 +61,8 @@ impl ClientCertVerifier for PeerClientVerifier {
     }
 }
 
-/// Accepts servers with a certificate of the cluster's authorities that names the dialled host and belongs to a shard node.
-/// So a coordinator cannot pose as a shard node, although its certificate also names hosts.
+/// Accepts servers whose certificate was issued by a cluster CA, matches the host and states the shard role. The role
+/// check keeps a coordinator, whose certificate also lists hosts, from impersonating a shard node.
 #[derive(Debug)]
 pub(super) struct ShardServerVerifier(Arc<WebPkiServerVerifier>);
 
@@ -84,10 +86,10 @@ impl ServerCertVerifier for ShardServerVerifier {
         let verified = self
             .0
             .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)?;
-        if PeerKind::of(end_entity) == Some(PeerKind::Shard) {
+        if PeerKind::from_certificate(end_entity) == Some(PeerKind::Shard) {
             Ok(verified)
         } else {
-            Err(no_kind())
+            Err(wrong_role_error())
         }
     }
 

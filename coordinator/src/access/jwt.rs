@@ -72,7 +72,7 @@ struct Claims {
 impl JwtConfig {
     pub(super) fn watch(&self) -> Result<Reloadable<Tokens>, AccessError> {
         let config = self.clone();
-        Reloadable::over(ReloadedFiles::KeySet, vec![self.jwks.clone()], move || config.load())
+        Reloadable::watch_files(ReloadedFiles::KeySet, vec![self.jwks.clone()], move || config.load())
     }
 
     fn load(&self) -> Result<Tokens, AccessError> {

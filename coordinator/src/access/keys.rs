@@ -107,7 +107,7 @@ pub(crate) struct Keys(Vec<Entry>);
 impl Keys {
     pub(super) fn watch(path: &Path) -> Result<Reloadable<Self>, AccessError> {
         let file = path.to_owned();
-        Reloadable::over(ReloadedFiles::ApiKeys, vec![path.to_owned()], move || Self::load(&file))
+        Reloadable::watch_files(ReloadedFiles::ApiKeys, vec![path.to_owned()], move || Self::load(&file))
     }
 
     fn load(path: &Path) -> Result<Self, AccessError> {
