@@ -1,6 +1,7 @@
-//! Spans of calls, by OpenTelemetry's semantic conventions for gRPC.
+//! Spans for RPCs, following OpenTelemetry's semantic conventions for gRPC.
 //!
-//! Their attributes are no fields of `tracing`, which would repeat them in each line of the log. They need the feature `trace`.
+//! Attributes are set directly on the OpenTelemetry span, because `tracing` fields would be repeated in every log line.
+//! Without the `trace` feature they are dropped.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -16,28 +17,28 @@ use tracing::field::Empty;
 use crate::error::Reason;
 use crate::ids::shown_collection_name;
 
-/// Each method of the protocol, such as `omma.v1.SearchService/Search`, with its request, such as `omma.v1.SearchRequest`.
+/// Returns the name of each RPC method with its request type, such as `("omma.v1.SearchService/Search",
+/// "omma.v1.SearchRequest")`.
 pub(crate) fn methods() -> Vec<(String, String)> {
-    let mut all = Vec::new();
-    // The descriptors are compiled in, and can be read.
-    for file in FileDescriptorSet::decode(omma_proto::DESCRIPTORS)
-        .unwrap_or_default()
-        .file
-    {
+    let mut methods = Vec::new();
+    // The descriptors are compiled in, so decoding cannot fail.
+    let descriptors = FileDescriptorSet::decode(omma_proto::DESCRIPTORS).unwrap_or_default();
+    for file in descriptors.file {
         for service in &file.service {
             for method in &service.method {
                 let request = method.input_type().trim_start_matches('.').to_owned();
-                all.push((
+                methods.push((
                     format!("{}.{}/{}", file.package(), service.name(), method.name()),
                     request,
                 ));
             }
         }
     }
-    all
+    methods
 }
 
-fn method_of(request: &str) -> &'static str {
+/// Returns the method that takes the request type `request`, or the conventional placeholder `_OTHER`.
+fn method_for_request(request: &str) -> &'static str {
     static BY_REQUEST: LazyLock<HashMap<String, String>> = LazyLock::new(|| {
         methods()
             .into_iter()
@@ -47,7 +48,7 @@ fn method_of(request: &str) -> &'static str {
     BY_REQUEST.get(request).map_or("_OTHER", String::as_str)
 }
 
-/// The span of one call. If it is dropped before [`RpcSpan::end`], the call counts as cancelled.
+/// The span of one call. If it is dropped before [`RpcSpan::end`], the call counts as canceled.
 #[derive(Debug)]
 pub struct RpcSpan {
     span: Span,
@@ -56,7 +57,7 @@ pub struct RpcSpan {
 }
 
 impl RpcSpan {
-    /// For a call that is not traced.
+    /// Creates a no-op span for an RPC that is not traced.
     pub fn none() -> Self {
         Self {
             span: Span::none(),
@@ -65,7 +66,8 @@ impl RpcSpan {
         }
     }
 
-    /// For serving `method`, such as `omma.v1.SearchService/Search`. A caller in this process has no address.
+    /// Creates the server span for `method`, such as `omma.v1.SearchService/Search`. `peer` is `None` for an in-process
+    /// client.
     pub fn server(method: &str, peer: Option<SocketAddr>) -> Self {
         let span = tracing::info_span!(
             "rpc",
@@ -74,20 +76,22 @@ impl RpcSpan {
             otel.status_code = Empty
         );
         if let Some(peer) = peer {
-            set(&span, "network.peer.address", peer.ip().to_string());
-            set(&span, "network.peer.port", i64::from(peer.port()));
+            set_attribute(&span, "network.peer.address", peer.ip().to_string());
+            set_attribute(&span, "network.peer.port", i64::from(peer.port()));
         }
         Self::new(span, method, true)
     }
 
-    /// For a client's call of the public `rpc`, such as `Search`, with all its tries. `address` is `host:port`.
+    /// Creates the client span for the public method `rpc`, such as `Search`. It covers all retries. `address` is
+    /// `host:port`.
     pub fn client(rpc: &str, address: &str) -> Self {
-        let method = || method_of(&format!("omma.v1.{rpc}Request"));
+        let method = || method_for_request(&format!("omma.v1.{rpc}Request"));
         let span = tracing::info_span!(target: "omma_client", "call", otel.name = method(), otel.kind = "client", otel.status_code = Empty);
         Self::outgoing(span, method, address)
     }
 
-    /// For sending `R` to the shard node at `host:port`. Background work gets no span, as each would begin a trace.
+    /// Creates the client span for sending `R` to the shard node at `address` (`host:port`). Background work gets no
+    /// span, because each one would start a new trace.
     pub fn to_node<R: prost::Name>(address: &str) -> Self {
         Self::within_request(R::full_name, address)
     }
@@ -96,7 +100,7 @@ impl RpcSpan {
         if Span::current().is_none() {
             return Self::none();
         }
-        let method = || method_of(&request());
+        let method = || method_for_request(&request());
         let span = tracing::debug_span!(
             "call",
             otel.name = method(),
@@ -111,22 +115,21 @@ impl RpcSpan {
             return Self::none();
         }
         if let Ok(server) = address.parse::<Authority>() {
-            set(
+            set_attribute(
                 &span,
                 "server.address",
                 server.host().trim_matches(['[', ']']).to_owned(),
             );
-            server
-                .port_u16()
-                .into_iter()
-                .for_each(|port| set(&span, "server.port", i64::from(port)));
+            if let Some(port) = server.port_u16() {
+                set_attribute(&span, "server.port", i64::from(port));
+            }
         }
         Self::new(span, method(), false)
     }
 
     fn new(span: Span, method: &str, is_server: bool) -> Self {
-        set(&span, "rpc.system.name", "grpc");
-        set(&span, "rpc.method", method.to_owned());
+        set_attribute(&span, "rpc.system.name", "grpc");
+        set_attribute(&span, "rpc.method", method.to_owned());
         Self {
             span,
             is_server,
@@ -139,18 +142,19 @@ impl RpcSpan {
         &self.span
     }
 
-    /// Records the outcome; `None` for success. Only the first one counts.
+    /// Records the outcome, where `None` means success. Later outcomes are ignored.
     pub fn end(&mut self, failure: Option<(Code, Option<Reason>)>) {
         if std::mem::replace(&mut self.has_ended, true) {
             return;
         }
+
         let (code, reason) = failure.unwrap_or((Code::Ok, None));
-        set(&self.span, "rpc.response.status_code", code_name(code));
-        reason
-            .into_iter()
-            .for_each(|reason| set(&self.span, "omma.reason", reason.name()));
-        if code != Code::Ok && (!self.is_server || is_fault_of_server(code)) {
-            set(&self.span, "error.type", code_name(code));
+        set_attribute(&self.span, "rpc.response.status_code", code_name(code));
+        if let Some(reason) = reason {
+            set_attribute(&self.span, "omma.reason", reason.name());
+        }
+        if code != Code::Ok && (!self.is_server || is_server_error(code)) {
+            set_attribute(&self.span, "error.type", code_name(code));
             self.span.record("otel.status_code", "ERROR");
         }
     }
@@ -162,10 +166,10 @@ impl Drop for RpcSpan {
     }
 }
 
-/// Notes in the current span which collection its call names, if any. The name need not be valid.
+/// Records the request's collection on the current span, unless `name` is empty. The name need not be validated.
 pub fn note_collection(name: &str) {
     if !name.is_empty() {
-        set(
+        set_attribute(
             &Span::current(),
             "omma.collection",
             shown_collection_name(name).to_owned(),
@@ -173,8 +177,9 @@ pub fn note_collection(name: &str) {
     }
 }
 
-/// With other codes, the conventions count a call as an error of its client only.
-fn is_fault_of_server(code: Code) -> bool {
+/// Returns whether the conventions mark a server span with this code as an error. Other codes mark only the client
+/// span.
+fn is_server_error(code: Code) -> bool {
     use Code::{DataLoss, DeadlineExceeded, Internal, Unavailable, Unimplemented, Unknown};
     matches!(
         code,
@@ -183,14 +188,14 @@ fn is_fault_of_server(code: Code) -> bool {
 }
 
 #[cfg(feature = "trace")]
-fn set(span: &Span, key: &'static str, value: impl Into<opentelemetry::Value>) {
+fn set_attribute(span: &Span, key: &'static str, value: impl Into<opentelemetry::Value>) {
     tracing_opentelemetry::OpenTelemetrySpanExt::set_attribute(span, key, value);
 }
 
 #[cfg(not(feature = "trace"))]
-fn set<T>(_: &Span, _: &'static str, _: T) {}
+fn set_attribute<T>(_: &Span, _: &'static str, _: T) {}
 
-/// Name of a code in gRPC's documentation.
+/// Returns the canonical gRPC name of a status code.
 pub fn code_name(code: Code) -> &'static str {
     match code {
         Code::Ok => "OK",

@@ -1,4 +1,4 @@
-//! Metrics of one call, from its arrival to the end of its response.
+//! Tracks one RPC from the arrival of the request to the end of the response.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,14 +19,14 @@ use crate::serve::RunningRequest;
 
 /// Metrics of one method.
 #[derive(Debug)]
-pub(super) struct Stats {
+pub(super) struct MethodMetrics {
     pub(super) rpc: String,
     ok: Counter,
     pub(super) in_flight: Gauge,
     duration: Histogram,
 }
 
-impl Stats {
+impl MethodMetrics {
     pub(super) fn new(rpc: &str) -> Self {
         Self {
             ok: super::REQUESTS.with(&[rpc, code_name(Code::Ok)]),
@@ -37,30 +37,30 @@ impl Stats {
     }
 }
 
-/// A running call.
+/// An RPC in flight. Its outcome is recorded exactly once.
 #[derive(Debug)]
 pub(super) struct Call {
-    stats: Arc<Stats>,
-    pub(super) traced: RpcSpan,
-    begun: Instant,
+    metrics: Arc<MethodMetrics>,
+    pub(super) rpc_span: RpcSpan,
+    started_at: Instant,
     ended: bool,
-    /// Tells the connection that it is in use.
+    /// Marks the connection as busy, which makes its eviction less likely.
     _running: Option<RunningRequest>,
 }
 
 impl Call {
-    pub(super) fn begin(stats: Arc<Stats>, traced: RpcSpan, running: Option<RunningRequest>) -> Self {
-        stats.in_flight.add(1);
+    pub(super) fn begin(metrics: Arc<MethodMetrics>, rpc_span: RpcSpan, running: Option<RunningRequest>) -> Self {
+        metrics.in_flight.add(1);
         Self {
-            stats,
-            traced,
-            begun: Instant::now(),
+            metrics,
+            rpc_span,
+            started_at: Instant::now(),
             ended: false,
             _running: running,
         }
     }
 
-    /// Ends the call with the status in these headers or trailers; `false` if they have none.
+    /// Ends the call if these headers or trailers contain a gRPC status, and returns whether they do.
     pub(super) fn end_with(&mut self, headers: &HeaderMap) -> bool {
         match headers.get("grpc-status").map(|code| code.as_bytes()) {
             None => return false,
@@ -73,7 +73,11 @@ impl Call {
     /// Passes a body through, within the call's span, and ends the call when the body ends or is dropped.
     pub(super) fn end_with_body(mut self, mut body: Body) -> Body {
         Body::new(StreamBody::new(stream::poll_fn(move |context| {
-            let frame = ready!(self.traced.span().in_scope(|| Pin::new(&mut body).poll_frame(context)));
+            let frame = ready!(
+                self.rpc_span
+                    .span()
+                    .in_scope(|| Pin::new(&mut body).poll_frame(context))
+            );
             match &frame {
                 Some(Ok(frame)) => {
                     if let Some(trailers) = frame.trailers_ref() {
@@ -87,25 +91,30 @@ impl Call {
         })))
     }
 
+    /// Records the outcome, where `None` means success. Later outcomes are ignored.
     pub(super) fn end(&mut self, failure: Option<&Status>) {
         if std::mem::replace(&mut self.ended, true) {
             return;
         }
-        self.stats.in_flight.add(-1);
-        self.stats.duration.observe_duration(self.begun.elapsed());
+
+        self.metrics.in_flight.add(-1);
+        self.metrics.duration.observe_duration(self.started_at.elapsed());
         let failure = failure.map(|status| (status.code(), reason_of(status)));
-        self.traced.end(failure);
+        self.rpc_span.end(failure);
         let Some((code, reason)) = failure else {
-            return self.stats.ok.inc();
+            self.metrics.ok.inc();
+            return;
         };
-        let (rpc, reason) = (self.stats.rpc.as_str(), reason.map_or("NONE", |r| r.name()));
+
+        let rpc = self.metrics.rpc.as_str();
+        let reason = reason.map_or("NONE", |reason| reason.name());
         super::REQUESTS.with(&[rpc, code_name(code)]).inc();
         super::ERRORS.with(&[rpc, reason]).inc();
     }
 }
 
 impl Drop for Call {
-    /// The client has gone, or the response was dropped.
+    /// Records the call as canceled if it has not ended: the client disconnected, or the response was dropped.
     fn drop(&mut self) {
         self.end(Some(&Status::cancelled("")));
     }

@@ -1,7 +1,7 @@
-//! Calls within one process: a coordinator uses the services of a shard node without a connection.
+//! An in-process transport, with which a coordinator uses a shard node in the same process.
 //!
-//! Messages are encoded and pass the layers of the server as usual, but not HTTP/2 and the kernel, which would cost more
-//! than a small search.
+//! Messages are still encoded and pass through the server's layers. They bypass HTTP/2 and the kernel, which would cost
+//! more than a small search.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -21,26 +21,27 @@ use crate::serve::hold_until_sent;
 
 type Services = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 
-/// Concurrent calls: more than a coordinator makes.
-const CALLS: u32 = 1 << 16;
+/// Maximum number of concurrent requests, which is more than a coordinator ever sends. The semaphore exists so that
+/// `close` can wait for running requests.
+const MAX_IN_FLIGHT: u32 = 1 << 16;
 
-/// A connection to the services at one address, for callers in the same process. Clones are the same connection.
+/// A connection to the services at one address, for callers in the same process. Clones share the connection.
 ///
 /// Before [`InProcess::open`] and after [`InProcess::close`], calls fail as if the port were closed.
 #[derive(Debug, Clone)]
 pub struct InProcess {
     address: Arc<str>,
     services: Arc<Mutex<Option<Services>>>,
-    calls: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl InProcess {
-    /// A connection to the services at `address` (`host:port`, as callers write it), which may open later.
+    /// Creates a connection that is not open yet. `address` is the `host:port` by which callers know the services.
     pub fn at(address: &str) -> Self {
         Self {
             address: address.into(),
             services: Arc::default(),
-            calls: Arc::new(Semaphore::new(CALLS as usize)),
+            permits: Arc::new(Semaphore::new(MAX_IN_FLIGHT as usize)),
         }
     }
 
@@ -49,7 +50,7 @@ impl InProcess {
         &self.address
     }
 
-    /// Starts to serve calls. Callers are trusted: `services` must not ask for certificates.
+    /// Starts serving requests. Callers are trusted, so `services` must not require client certificates.
     pub fn open<S>(&self, services: S)
     where
         S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + Sync + 'static,
@@ -58,11 +59,11 @@ impl InProcess {
         *self.services.lock() = Some(BoxCloneSyncService::new(services));
     }
 
-    /// Refuses new calls, and waits up to `timeout` for running ones.
+    /// Rejects new requests, and waits up to `timeout` for running requests to finish.
     pub async fn close(&self, timeout: Duration) {
         *self.services.lock() = None;
-        let _ = tokio::time::timeout(timeout, self.calls.acquire_many(CALLS)).await;
-        self.calls.close();
+        let _ = tokio::time::timeout(timeout, self.permits.acquire_many(MAX_IN_FLIGHT)).await;
+        self.permits.close();
     }
 }
 
@@ -77,7 +78,7 @@ impl Service<Request<Body>> for InProcess {
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let services = self.services.lock().clone();
-        let permit = self.calls.clone().try_acquire_owned();
+        let permit = self.permits.clone().try_acquire_owned();
         Box::pin(async move {
             let (Some(services), Ok(permit)) = (services, permit) else {
                 return Err(ConnectError("the shard node of this process does not serve".into()).into());
@@ -102,33 +103,36 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn calls_fail_before_it_opens_and_after_it_closes() {
+    async fn requests_fail_before_open_and_after_close() {
         let services = InProcess::at("127.0.0.1:1");
-        let refused = |error: BoxError| assert!(error.is::<ConnectError>(), "{error}");
-        refused(services.clone().oneshot(request()).await.unwrap_err());
+        let assert_connect_error = |error: BoxError| assert!(error.is::<ConnectError>(), "{error}");
+        assert_connect_error(services.clone().oneshot(request()).await.unwrap_err());
+
         services.open(tower::service_fn(|_| async {
             Ok(Response::new(Body::new("yes".to_owned())))
         }));
-        let answer = services.clone().oneshot(request()).await.unwrap();
-        assert_eq!(answer.into_body().collect().await.unwrap().to_bytes(), "yes");
+        let response = services.clone().oneshot(request()).await.unwrap();
+        assert_eq!(response.into_body().collect().await.unwrap().to_bytes(), "yes");
+
         services.close(Duration::ZERO).await;
-        refused(services.oneshot(request()).await.unwrap_err());
+        assert_connect_error(services.oneshot(request()).await.unwrap_err());
     }
 
     #[tokio::test]
     async fn closing_waits_for_running_calls() {
         let services = InProcess::at("127.0.0.1:1");
-        let (go, gone) = oneshot::channel::<()>();
-        let gone = Arc::new(Mutex::new(Some(gone)));
+        let (release, released) = oneshot::channel::<()>();
+        let released = Arc::new(Mutex::new(Some(released)));
         services.open(tower::service_fn(move |_| {
-            let gone = gone.lock().take();
+            let released = released.lock().take();
             async move {
-                if let Some(gone) = gone {
-                    let _ = gone.await;
+                if let Some(released) = released {
+                    let _ = released.await;
                 }
                 Ok(Response::new(Body::new("late".to_owned())))
             }
         }));
+
         let call = tokio::spawn(services.clone().oneshot(request()));
         tokio::task::yield_now().await;
         let closing = tokio::spawn({
@@ -137,11 +141,12 @@ mod tests {
         });
         tokio::task::yield_now().await;
         assert!(!closing.is_finished(), "a call is running");
-        go.send(()).unwrap();
-        let answer = call.await.unwrap().unwrap();
+
+        release.send(()).unwrap();
+        let response = call.await.unwrap().unwrap();
         tokio::task::yield_now().await;
-        assert!(!closing.is_finished(), "its answer has not been read");
-        drop(answer);
+        assert!(!closing.is_finished(), "the response has not been read");
+        drop(response);
         closing.await.unwrap();
     }
 }

@@ -11,17 +11,17 @@ use tonic::body::Body;
 use tower::{Layer, Service};
 use tracing::Instrument;
 
-use super::call::{Call, Stats};
+use super::call::{Call, MethodMetrics};
 use crate::rpc_span::{RpcSpan, methods};
 use crate::serve::ConnectInfo;
 use crate::telemetry;
 
-/// Which calls are traced.
+/// Which requests a server traces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Traces {
-    /// All calls. A call without a trace begins one.
+    /// Trace all requests. A request without trace context starts a new trace.
     Begin,
-    /// Only calls that are part of a trace.
+    /// Trace only requests that carry trace context.
     Continue,
 }
 
@@ -29,20 +29,21 @@ pub enum Traces {
 #[derive(Debug, Clone)]
 pub struct RpcLayer {
     traces: Traces,
-    known: Arc<HashMap<String, OnceLock<Arc<Stats>>>>,
-    /// One label for health checks, reflection and unknown methods.
-    other: Arc<Stats>,
+    /// Metrics by method name. A method's series are created on its first request.
+    by_method: Arc<HashMap<String, OnceLock<Arc<MethodMetrics>>>>,
+    /// Metrics shared by health checks, reflection and unknown methods.
+    other: Arc<MethodMetrics>,
 }
 
 impl RpcLayer {
     /// Creates the layer for the methods of Omma's protocol.
     pub fn new(traces: Traces) -> Self {
         super::init();
-        let known = methods().into_iter().map(|(rpc, _)| (rpc, OnceLock::new())).collect();
+        let by_method = methods().into_iter().map(|(rpc, _)| (rpc, OnceLock::new())).collect();
         Self {
             traces,
-            known: Arc::new(known),
-            other: Arc::new(Stats::new("other")),
+            by_method: Arc::new(by_method),
+            other: Arc::new(MethodMetrics::new("other")),
         }
     }
 
@@ -51,11 +52,14 @@ impl RpcLayer {
             .extensions()
             .get::<ConnectInfo>()
             .map(ConnectInfo::begin_request);
-        match self.known.get_key_value(request.uri().path().trim_start_matches('/')) {
+        match self
+            .by_method
+            .get_key_value(request.uri().path().trim_start_matches('/'))
+        {
             None => Call::begin(self.other.clone(), RpcSpan::none(), running),
-            Some((rpc, stats)) => {
-                let stats = stats.get_or_init(|| Arc::new(Stats::new(rpc)));
-                Call::begin(stats.clone(), self.span(rpc, request), running)
+            Some((rpc, metrics)) => {
+                let metrics = metrics.get_or_init(|| Arc::new(MethodMetrics::new(rpc)));
+                Call::begin(metrics.clone(), self.span(rpc, request), running)
             }
         }
     }
@@ -64,9 +68,9 @@ impl RpcLayer {
         if self.traces == Traces::Continue && !telemetry::is_traced(request.headers()) {
             return RpcSpan::none();
         }
-        let traced = RpcSpan::server(rpc, request.extensions().get::<ConnectInfo>().map(|info| info.address));
-        telemetry::follow(traced.span(), request.headers());
-        traced
+        let rpc_span = RpcSpan::server(rpc, request.extensions().get::<ConnectInfo>().map(|info| info.address));
+        telemetry::follow(rpc_span.span(), request.headers());
+        rpc_span
     }
 }
 
@@ -81,7 +85,7 @@ impl<S> Layer<S> for RpcLayer {
     }
 }
 
-/// A service within [`RpcLayer`].
+/// The service that [`RpcLayer`] wraps around an inner service.
 #[derive(Debug, Clone)]
 pub struct RpcService<S> {
     inner: S,
@@ -102,12 +106,14 @@ where
     }
 
     fn call(&mut self, mut request: Request<R>) -> Self::Future {
-        shorten(request.headers_mut());
+        replace_long_encoding(request.headers_mut());
         let mut call = self.layer.begin(&request);
-        let span = call.traced.span().clone();
-        let answer = span.in_scope(|| self.inner.call(request));
-        let counted = async move {
-            let response = answer.await.inspect_err(|_| call.end(Some(&Status::unknown(""))))?;
+        let span = call.rpc_span.span().clone();
+        let response_future = span.in_scope(|| self.inner.call(request));
+        let tracked = async move {
+            let response = response_future
+                .await
+                .inspect_err(|_| call.end(Some(&Status::unknown(""))))?;
             // If the call failed without a body, the status is in the headers.
             let ended = call.end_with(response.headers());
             Ok::<_, S::Error>(if ended {
@@ -116,13 +122,13 @@ where
                 response.map(|body| call.end_with_body(body))
             })
         };
-        Box::pin(counted.instrument(span))
+        Box::pin(tracked.instrument(span))
     }
 }
 
-/// Shortens the one header that the transport repeats in its refusals. Otherwise refusals would cost far more than they
-/// should, and use memory that no limit counts.
-fn shorten(headers: &mut HeaderMap) {
+/// Replaces an overlong `grpc-encoding` header, the only header that tonic echoes in its error responses. Otherwise a
+/// client could make those responses large, using memory that no limit accounts for.
+fn replace_long_encoding(headers: &mut HeaderMap) {
     const ENCODING: &str = "grpc-encoding";
     // Registered encodings have short names.
     if let Some(encoding) = headers.get_mut(ENCODING).filter(|encoding| encoding.len() > 64) {
@@ -153,43 +159,45 @@ mod tests {
 
     #[test]
     fn long_encoding_names_are_shortened() {
-        for (sent, seen) in [("gzip".to_owned(), "gzip"), ("x".repeat(65), "unknown")] {
+        for (sent, expected) in [("gzip".to_owned(), "gzip"), ("x".repeat(65), "unknown")] {
             let mut headers =
                 HeaderMap::from_iter([(http::HeaderName::from_static("grpc-encoding"), sent.parse().unwrap())]);
-            shorten(&mut headers);
-            assert_eq!(headers["grpc-encoding"], seen);
+            replace_long_encoding(&mut headers);
+            assert_eq!(headers["grpc-encoding"], expected);
         }
     }
 
     #[tokio::test]
     async fn each_call_is_counted_once_however_it_ends() {
         let layer = RpcLayer::new(Traces::Begin);
-        let answer = |request: Request<NoBody<bytes::Bytes>>| async move {
+        let handler = |request: Request<NoBody<bytes::Bytes>>| async move {
             let mut trailers = HeaderMap::new();
             trailers.insert("grpc-status", "0".parse().unwrap());
-            let good = NoBody::new().with_trailers(async move { Some(Ok(trailers)) });
+            let ok_body = NoBody::new().with_trailers(async move { Some(Ok(trailers)) });
             Ok::<_, std::convert::Infallible>(match request.uri().path() {
-                "/omma.v1.SearchService/Search" => Response::new(Body::new(good)),
+                "/omma.v1.SearchService/Search" => Response::new(Body::new(ok_body)),
                 _ => ApiError::new(Reason::Overloaded, "busy").to_status().into_http(),
             })
         };
-        let service = layer.layer(tower::service_fn(answer));
-        let before = (count(RPC, "OK"), count(RPC, "CANCELLED"));
+        let service = layer.layer(tower::service_fn(handler));
+        let ok_before = count(RPC, "OK");
+        let canceled_before = count(RPC, "CANCELLED");
+
         let response = service.clone().oneshot(request(RPC)).await.unwrap();
-        assert_eq!(layer.known[RPC].get().unwrap().in_flight.get(), 1);
+        assert_eq!(layer.by_method[RPC].get().unwrap().in_flight.get(), 1);
         response.into_body().collect().await.unwrap();
         // A response that the client does not read to its end.
         drop(service.clone().oneshot(request(RPC)).await.unwrap());
         assert_eq!(
             (count(RPC, "OK"), count(RPC, "CANCELLED")),
-            (before.0 + 1, before.1 + 1)
+            (ok_before + 1, canceled_before + 1)
         );
-        assert_eq!(layer.known[RPC].get().unwrap().in_flight.get(), 0);
+        assert_eq!(layer.by_method[RPC].get().unwrap().in_flight.get(), 0);
 
-        let refused = "omma.v1.ImageService/GetImage";
-        service.clone().oneshot(request(refused)).await.unwrap();
-        assert_eq!(count(refused, "RESOURCE_EXHAUSTED"), 1);
-        assert_eq!(super::super::ERRORS.with(&[refused, "OVERLOADED"]).get(), 1);
+        let rejected = "omma.v1.ImageService/GetImage";
+        service.clone().oneshot(request(rejected)).await.unwrap();
+        assert_eq!(count(rejected, "RESOURCE_EXHAUSTED"), 1);
+        assert_eq!(super::super::ERRORS.with(&[rejected, "OVERLOADED"]).get(), 1);
         service.oneshot(request("no.such.Service/Call")).await.unwrap();
         assert_eq!(count("other", "RESOURCE_EXHAUSTED"), 1);
     }

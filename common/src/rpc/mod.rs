@@ -1,4 +1,5 @@
-//! Counts, times and traces each call of a server, as a tower layer. [`InProcess`] connects callers in the same process.
+//! A tower layer that records metrics and traces for each RPC ([`RpcLayer`]), and a transport for clients in the same
+//! process ([`InProcess`]).
 
 mod call;
 mod in_process;
@@ -21,7 +22,8 @@ crate::metrics! {
     );
 }
 
-/// The durations in seconds of the calls that this process has served, by RPC, such as `omma.v1.SearchService/Search`.
+/// Returns the latency histogram, in seconds, of each RPC that this process has served. The label is the method name,
+/// such as `omma.v1.SearchService/Search`.
 pub fn durations() -> Vec<Distribution> {
     DURATION.distributions()
 }

@@ -1,4 +1,4 @@
-//! Sets up logs and traces as command-line flags say, the same for every server.
+//! Configures logging and tracing from command-line flags that all servers share.
 
 use std::io::IsTerminal;
 
@@ -14,13 +14,14 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use super::TRACER;
-use super::library_log_limit::is_written;
+use super::library_log_limit::should_log;
 
-/// Default log filter: Omma's own events, but few of its libraries, which only help to find faults.
+/// The default log filter. It keeps Omma's own events, and silences libraries whose output is only useful for
+/// debugging.
 pub const DEFAULT_FILTER: &str = "info,openraft=error,ort=warn,opentelemetry=warn,fjall=warn,lsm_tree=warn";
 
 /// Environment variable that OpenTelemetry defines for the endpoint.
-const STANDARD_ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
+const OTLP_ENDPOINT_VARIABLE: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
 
 /// Flags for logs and traces.
 #[derive(Debug, Clone, clap::Args)]
@@ -31,18 +32,19 @@ pub struct TelemetryArgs {
     /// Log as JSON, one object per line.
     #[arg(long, env = "OMMA_LOG_JSON")]
     pub log_json: bool,
-    /// Send traces to this OTLP/gRPC endpoint; OTEL_EXPORTER_OTLP_ENDPOINT if left out.
+    /// Send traces to this OTLP/gRPC endpoint; defaults to OTEL_EXPORTER_OTLP_ENDPOINT.
     #[arg(long, env = "OMMA_OTLP_ENDPOINT", value_name = "URL")]
     pub otlp_endpoint: Option<String>,
-    /// Share of requests to trace, 0 to 1. For a request that is part of a trace already, its sender decides.
-    #[arg(long, env = "OMMA_TRACE_SAMPLE", value_name = "SHARE", default_value_t = 0.1, value_parser = share)]
+    /// Fraction of requests to trace, from 0 to 1. A request that is already part of a trace follows its caller's
+    /// sampling decision.
+    #[arg(long, env = "OMMA_TRACE_SAMPLE", value_name = "SHARE", default_value_t = 0.1, value_parser = parse_fraction)]
     pub trace_sample: f64,
 }
 
-fn share(text: &str) -> Result<f64, String> {
-    let share: f64 = text.parse().map_err(|e| format!("{e}"))?;
-    if (0.0..=1.0).contains(&share) {
-        Ok(share)
+fn parse_fraction(text: &str) -> Result<f64, String> {
+    let fraction: f64 = text.parse().map_err(|e| format!("{e}"))?;
+    if (0.0..=1.0).contains(&fraction) {
+        Ok(fraction)
     } else {
         Err("must be between 0 and 1".to_owned())
     }
@@ -59,7 +61,7 @@ pub struct TelemetryError(String);
 pub struct Telemetry(Option<SdkTracerProvider>);
 
 impl Telemetry {
-    /// Sends the spans recorded so far. Blocks.
+    /// Exports the spans recorded so far, and blocks until that is done.
     pub fn flush(&self) {
         if let Some(provider) = &self.0 {
             // If this fails, there is nowhere to report it.
@@ -78,37 +80,52 @@ impl Drop for Telemetry {
 }
 
 impl TelemetryArgs {
-    /// Starts logging and tracing for the process `service`. Needs a tokio runtime.
+    /// Starts logging and tracing under the service name `service`. Must be called within a Tokio runtime.
+    ///
+    /// # Errors
+    /// Fails if the log filter or the OTLP endpoint is invalid, or if logging has already been initialized.
     pub fn init(&self, service: &'static str) -> Result<Telemetry, TelemetryError> {
         let filter: Targets = self
             .log
             .parse()
             .map_err(|error| TelemetryError(format!("the log filter {:?} is not valid: {error}", self.log)))?;
-        // Colours only for terminals, not for files.
-        let plain = tracing_subscriber::fmt::layer()
+
+        // Use colors only on a terminal.
+        let text_logs = tracing_subscriber::fmt::layer()
             .with_ansi(std::io::stderr().is_terminal())
-            .with_writer(std::io::stderr.with_filter(is_written));
-        // The list of spans ends with the current one.
+            .with_writer(std::io::stderr.with_filter(should_log));
+        // The JSON span list already ends with the current span, so that field is omitted.
         let logs = if self.log_json {
-            plain.json().with_current_span(false).boxed()
+            text_logs.json().with_current_span(false).boxed()
         } else {
-            plain.boxed()
+            text_logs.boxed()
         };
         let mut layers = vec![logs.with_filter(filter).boxed()];
 
         let endpoint = self
             .otlp_endpoint
             .clone()
-            .or_else(|| std::env::var(STANDARD_ENDPOINT).ok());
+            .or_else(|| std::env::var(OTLP_ENDPOINT_VARIABLE).ok());
         let endpoint = endpoint.filter(|endpoint| !endpoint.is_empty());
-        let provider = endpoint.map(|endpoint| self.exporter(service, &endpoint)).transpose()?;
+        let provider = endpoint
+            .map(|endpoint| self.tracer_provider(service, &endpoint))
+            .transpose()?;
+
         // Without this layer no spans are created.
         if let Some(provider) = &provider {
-            // The transport's own spans are many, and say nothing about Omma.
-            let ours = filter_fn(|m| m.target().starts_with("omma") && (m.is_span() || *m.level() <= Level::WARN));
+            // Export only Omma's spans and warnings. The transport's spans are numerous and uninformative.
+            let omma_only = filter_fn(|metadata| {
+                metadata.target().starts_with("omma") && (metadata.is_span() || *metadata.level() <= Level::WARN)
+            });
             let spans = tracing_opentelemetry::layer().with_location(false).with_threads(false);
-            layers.push(spans.with_tracer(provider.tracer(TRACER)).with_filter(ours).boxed());
+            layers.push(
+                spans
+                    .with_tracer(provider.tracer(TRACER))
+                    .with_filter(omma_only)
+                    .boxed(),
+            );
         }
+
         let subscriber = tracing_subscriber::registry().with(layers);
         subscriber
             .try_init()
@@ -119,7 +136,7 @@ impl TelemetryArgs {
         Ok(Telemetry(provider))
     }
 
-    fn exporter(&self, service: &'static str, endpoint: &str) -> Result<SdkTracerProvider, TelemetryError> {
+    fn tracer_provider(&self, service: &'static str, endpoint: &str) -> Result<SdkTracerProvider, TelemetryError> {
         let exporter = opentelemetry_otlp::SpanExporter::builder()
             .with_tonic()
             .with_endpoint(endpoint)
@@ -148,16 +165,16 @@ mod tests {
     }
 
     #[test]
-    fn the_sampled_share_is_between_0_and_1() {
-        let share = |text: &str| {
+    fn the_sample_rate_must_be_between_0_and_1() {
+        let parse = |text: &str| {
             Cli::try_parse_from(["x", "--trace-sample", text])
-                .map(|c| c.telemetry.trace_sample)
+                .map(|cli| cli.telemetry.trace_sample)
                 .ok()
         };
         assert_eq!(
-            (share("0"), share("0.25"), share("1")),
+            (parse("0"), parse("0.25"), parse("1")),
             (Some(0.0), Some(0.25), Some(1.0))
         );
-        assert_eq!((share("1.5"), share("NaN"), share("all")), (None, None, None));
+        assert_eq!((parse("1.5"), parse("NaN"), parse("all")), (None, None, None));
     }
 }

@@ -1,24 +1,25 @@
-//! Limits the warnings of libraries. The transport warns of each invalid frame, and any client can send those.
+//! Rate-limits the warnings of libraries. The HTTP/2 library warns about every invalid frame, and any client can send
+//! invalid frames.
 
 use tracing::{Level, Metadata};
 
 use crate::log_limit::LogLimit;
 
-/// Number of separate limits. If there are more libraries, some share one.
-const LIBRARIES: usize = 64;
+/// Number of rate limiters. Libraries are hashed to them, so two libraries may share one.
+const LIMITER_COUNT: usize = 64;
 
-/// Whether to log an event: all events of Omma, and a limited number of warnings and errors per second of each library.
-/// Lower levels are only enabled on request, and have no limit.
-pub(super) fn is_written(about: &Metadata<'_>) -> bool {
-    static THEIRS: [LogLimit; LIBRARIES] = [const { LogLimit::new() }; LIBRARIES];
-    let ours = about.target().starts_with("omma") || about.target() == "audit";
-    ours || *about.level() > Level::WARN || THEIRS[limit_of(about.target())].try_acquire().is_some()
+/// Returns whether to log an event. Omma's events always pass. Warnings and errors of libraries are rate-limited per
+/// library. Their lower levels are not, because an operator has to enable them explicitly.
+pub(super) fn should_log(metadata: &Metadata<'_>) -> bool {
+    static LIMITERS: [LogLimit; LIMITER_COUNT] = [const { LogLimit::new() }; LIMITER_COUNT];
+    let is_omma = metadata.target().starts_with("omma") || metadata.target() == "audit";
+    is_omma || *metadata.level() > Level::WARN || LIMITERS[limiter_index(metadata.target())].try_acquire().is_some()
 }
 
-/// Index of the library's limit, from its name at the beginning of the target.
-fn limit_of(target: &str) -> usize {
+/// Returns the index of the rate limiter for the crate that `target` belongs to.
+fn limiter_index(target: &str) -> usize {
     let library = target.split("::").next().unwrap_or_default();
-    xxhash_rust::xxh3::xxh3_64(library.as_bytes()) as usize % LIBRARIES
+    xxhash_rust::xxh3::xxh3_64(library.as_bytes()) as usize % LIMITER_COUNT
 }
 
 #[cfg(test)]
@@ -37,18 +38,26 @@ mod tests {
             std::io::sink()
         };
         let subscriber = tracing_subscriber::fmt()
-            .with_writer(write.with_filter(is_written))
+            .with_writer(write.with_filter(should_log))
             .finish();
-        let lines = || WRITTEN.swap(0, Ordering::Relaxed);
+        let take_line_count = || WRITTEN.swap(0, Ordering::Relaxed);
         tracing::subscriber::with_default(subscriber, || {
-            (0..1000).for_each(|n| tracing::warn!(target: "h2::proto::ping_pong", n, "never sent"));
-            let flood = lines();
-            assert!((20..30).contains(&flood), "{flood}");
-            (0..100).for_each(|n| tracing::warn!(target: "omma_shard::group", n, "ours"));
-            (0..100).for_each(|n| tracing::info!(target: "openraft", n, "asked for"));
-            assert_eq!(lines(), 200);
-            tracing::error!(target: "openraft::core", "another's flood does not hide it");
-            assert_eq!(lines(), 1);
+            for n in 0..1000 {
+                tracing::warn!(target: "h2::proto::ping_pong", n, "never sent");
+            }
+            let flood_lines = take_line_count();
+            assert!((20..30).contains(&flood_lines), "{flood_lines}");
+
+            for n in 0..100 {
+                tracing::warn!(target: "omma_shard::group", n, "from Omma");
+            }
+            for n in 0..100 {
+                tracing::info!(target: "openraft", n, "enabled explicitly");
+            }
+            assert_eq!(take_line_count(), 200);
+
+            tracing::error!(target: "openraft::core", "not suppressed by another library's warnings");
+            assert_eq!(take_line_count(), 1);
         });
     }
 }

@@ -1,6 +1,7 @@
 //! Logs and traces: `tracing` writes to standard error, and via OTLP to a collector if one is configured.
 //!
-//! Trace context travels as W3C `traceparent`: [`inject`] writes it into an outgoing request, [`follow`] makes a span a
+//! Trace context is propagated in the W3C `traceparent` header.
+//! [`inject`] writes it into an outgoing request, [`follow`] makes a span a
 //! child of an incoming one. [`TracePoint`] adds intervals that other threads have measured to a request's span.
 
 #[cfg(feature = "server")]

@@ -1,4 +1,4 @@
-//! Records intervals of a request that are measured by threads which serve many requests at once.
+//! Adds child spans to a request for work that is timed on another thread, such as a thread that processes batches.
 
 use std::time::{Instant, SystemTime};
 
@@ -9,35 +9,39 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use super::TRACER;
 
-/// The recorded span of a request, to which intervals are added as children; empty for requests that are not recorded, which
-/// are the most. Cheap to clone and to send.
+/// A handle to a request's span, to which timed intervals can be added as children. It is empty if the request is not
+/// sampled, as most are not. Cheap to clone and to send to other threads.
 #[derive(Debug, Clone, Default)]
 pub struct TracePoint(Option<Context>);
 
 impl TracePoint {
-    /// The current span.
+    /// Captures the current span.
     pub fn here() -> Self {
         let context = Span::current().context();
         let sampled = context.span().span_context().is_sampled();
         Self(sampled.then_some(context))
     }
 
-    /// Whether the request is recorded.
+    /// Returns whether the request is sampled.
     pub fn is_recorded(&self) -> bool {
         self.0.is_some()
     }
 
-    /// Records `from` to `to` as a child named `name`.
-    pub fn interval(&self, name: &'static str, from: Instant, to: Instant, facts: &[(&'static str, i64)]) {
+    /// Records the interval from `start` to `end` as a child span named `name`.
+    pub fn interval(&self, name: &'static str, start: Instant, end: Instant, attributes: &[(&'static str, i64)]) {
         let Some(context) = &self.0 else { return };
-        let now = (Instant::now(), SystemTime::now());
-        let at = |instant: Instant| now.1 - now.0.saturating_duration_since(instant);
-        let facts = facts.iter().map(|(name, value)| KeyValue::new(*name, *value));
+
+        // OpenTelemetry expects wall-clock times.
+        let now = Instant::now();
+        let system_now = SystemTime::now();
+        let to_system_time = |instant: Instant| system_now - now.saturating_duration_since(instant);
+
+        let attributes = attributes.iter().map(|(name, value)| KeyValue::new(*name, *value));
         let builder = SpanBuilder::from_name(name)
-            .with_start_time(at(from))
-            .with_attributes(facts);
+            .with_start_time(to_system_time(start))
+            .with_attributes(attributes);
         global::tracer(TRACER)
             .build_with_context(builder, context)
-            .end_with_timestamp(at(to));
+            .end_with_timestamp(to_system_time(end));
     }
 }

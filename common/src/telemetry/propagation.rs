@@ -8,9 +8,9 @@ use tonic::metadata::{Ascii, MetadataKey, MetadataMap};
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-struct Outgoing<'a>(&'a mut MetadataMap);
+struct MetadataInjector<'a>(&'a mut MetadataMap);
 
-impl Injector for Outgoing<'_> {
+impl Injector for MetadataInjector<'_> {
     fn set(&mut self, key: &str, value: String) {
         if let (Ok(key), Ok(value)) = (MetadataKey::<Ascii>::from_bytes(key.as_bytes()), value.parse()) {
             self.0.insert(key, value);
@@ -18,9 +18,9 @@ impl Injector for Outgoing<'_> {
     }
 }
 
-struct Incoming<'a>(&'a HeaderMap);
+struct HeaderExtractor<'a>(&'a HeaderMap);
 
-impl Extractor for Incoming<'_> {
+impl Extractor for HeaderExtractor<'_> {
     fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).and_then(|v| v.to_str().ok())
     }
@@ -34,14 +34,14 @@ impl Extractor for Incoming<'_> {
 pub fn inject(metadata: &mut MetadataMap) {
     let span = Span::current();
     if !span.is_none() {
-        TraceContextPropagator::new().inject_context(&span.context(), &mut Outgoing(metadata));
+        TraceContextPropagator::new().inject_context(&span.context(), &mut MetadataInjector(metadata));
     }
 }
 
 /// Makes `span` a child of the context in an incoming request, if there is one.
 pub fn follow(span: &Span, headers: &HeaderMap) {
     if is_traced(headers) {
-        let context = TraceContextPropagator::new().extract(&Incoming(headers));
+        let context = TraceContextPropagator::new().extract(&HeaderExtractor(headers));
         // Fails only if no OpenTelemetry layer is installed: then there is nothing to link.
         let _ = span.set_parent(context);
     }
@@ -52,19 +52,19 @@ pub fn is_traced(headers: &HeaderMap) -> bool {
     headers.contains_key("traceparent")
 }
 
-/// The id of the trace that the current span belongs to, in hexadecimal.
+/// Returns the ID of the trace that the current span belongs to, in hexadecimal.
 pub fn trace_id() -> Option<String> {
     let context = Span::current().context().span().span_context().clone();
     context.is_valid().then(|| context.trace_id().to_string())
 }
 
-/// Creates a span with `make` if the current work belongs to a request. Background work gets none, as each span would begin
-/// a trace of its own.
-pub fn child(make: impl FnOnce() -> Span) -> Span {
+/// Calls `create_span` only within an existing span, that is, on behalf of a request. Background work gets no span,
+/// because each one would start a new trace.
+pub fn child(create_span: impl FnOnce() -> Span) -> Span {
     if Span::current().is_none() {
         Span::none()
     } else {
-        make()
+        create_span()
     }
 }
 
