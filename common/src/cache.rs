@@ -1,6 +1,6 @@
 //! Paths of the user's cache folder and of the files in it.
 //!
-//! Only computes paths, without access to disk or network. `fetch` fills the folder.
+//! This module only computes paths, and touches neither disk nor network. The `fetch` module fills the folder.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -8,9 +8,9 @@ use std::path::PathBuf;
 /// The version of ONNX Runtime that Omma is tested with and that `fetch` downloads.
 pub const ONNXRUNTIME_VERSION: &str = "1.24.4";
 
-/// `$OMMA_CACHE`, else `$XDG_CACHE_HOME/omma`, else `~/.cache/omma`. `None` if none of the three is set.
+/// Returns `$OMMA_CACHE`, else `$XDG_CACHE_HOME/omma`, else `~/.cache/omma`. `None` if none of the three is set.
 pub fn folder() -> Option<PathBuf> {
-    choose(
+    resolve_folder(
         std::env::var_os("OMMA_CACHE"),
         std::env::var_os("XDG_CACHE_HOME"),
         std::env::var_os("HOME"),
@@ -31,12 +31,20 @@ pub fn onnxruntime_file_name() -> String {
     }
 }
 
-fn choose(own: Option<OsString>, xdg: Option<OsString>, home: Option<OsString>) -> Option<PathBuf> {
-    let set = |value: Option<OsString>| value.filter(|v| !v.is_empty()).map(PathBuf::from);
-    set(own)
+fn resolve_folder(
+    omma_cache: Option<OsString>,
+    xdg_cache_home: Option<OsString>,
+    home: Option<OsString>,
+) -> Option<PathBuf> {
+    let non_empty_path = |value: Option<OsString>| value.filter(|v| !v.is_empty()).map(PathBuf::from);
+    non_empty_path(omma_cache)
         // A relative XDG path is invalid and to be ignored (XDG Base Directory Specification).
-        .or_else(|| set(xdg).filter(|p| p.is_absolute()).map(|p| p.join("omma")))
-        .or_else(|| set(home).map(|p| p.join(".cache").join("omma")))
+        .or_else(|| {
+            non_empty_path(xdg_cache_home)
+                .filter(|path| path.is_absolute())
+                .map(|path| path.join("omma"))
+        })
+        .or_else(|| non_empty_path(home).map(|path| path.join(".cache").join("omma")))
 }
 
 #[cfg(test)]
@@ -44,14 +52,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_more_specific_variable_wins() {
+    fn the_most_specific_variable_takes_precedence() {
         let some = |s: &str| Some(OsString::from(s));
-        assert_eq!(choose(some("/a"), some("/b"), some("/c")), Some(PathBuf::from("/a")));
-        assert_eq!(choose(some(""), some("/b"), some("/c")), Some(PathBuf::from("/b/omma")));
         assert_eq!(
-            choose(None, some("relative"), some("/c")),
+            resolve_folder(some("/a"), some("/b"), some("/c")),
+            Some(PathBuf::from("/a"))
+        );
+        assert_eq!(
+            resolve_folder(some(""), some("/b"), some("/c")),
+            Some(PathBuf::from("/b/omma"))
+        );
+        assert_eq!(
+            resolve_folder(None, some("relative"), some("/c")),
             Some(PathBuf::from("/c/.cache/omma"))
         );
-        assert_eq!(choose(None, None, None), None);
+        assert_eq!(resolve_folder(None, None, None), None);
     }
 }

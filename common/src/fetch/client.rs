@@ -1,4 +1,4 @@
-//! Runs the registries' clients as processes with a time limit.
+//! Runs `pip` and `npm` as child processes, with a timeout.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use super::{FetchError, Pin};
 
-/// Time limit of a client.
+/// Timeout for one run of a package manager.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// `name==version`, for messages.
+/// Formats the pin as `name==version`, for pip and for error messages.
 pub(super) fn spec(pin: &Pin) -> String {
     format!("{}=={}", pin.name, pin.version)
 }
@@ -40,7 +40,7 @@ pub(super) fn pip_download(pin: &Pin, folder: &Path, log: &Path) -> Result<(), F
         arguments.extend(tag.platforms.iter().map(|platform| format!("--platform={platform}")));
     }
     arguments.push(spec(pin));
-    first_that_works(pin, &clients, &arguments, folder, log)
+    run_first_installed(pin, &clients, &arguments, folder, log)
 }
 
 /// Runs `npm pack` for one package into `folder`, without the package's scripts.
@@ -55,11 +55,11 @@ pub(super) fn npm_pack(pin: &Pin, folder: &Path, log: &Path) -> Result<(), Fetch
         "--fetch-timeout=20000",
     ]
     .map(String::from);
-    first_that_works(pin, &["npm"], &arguments, folder, log)
+    run_first_installed(pin, &["npm"], &arguments, folder, log)
 }
 
 /// Runs the first installed client of `clients`. A Python without pip counts as not installed.
-fn first_that_works(
+fn run_first_installed(
     pin: &Pin,
     clients: &[&str],
     arguments: &[String],
@@ -74,7 +74,8 @@ fn first_that_works(
             Ok(None) => return Ok(()),
             Ok(Some(output)) if output.contains("No module named pip") => {}
             Ok(Some(output)) => {
-                let (package, arguments) = (spec(pin), arguments.join(" "));
+                let package = spec(pin);
+                let arguments = arguments.join(" ");
                 return Err(FetchError(format!(
                     "`{client} {arguments}` did not deliver {package}: {output}"
                 )));
@@ -83,14 +84,16 @@ fn first_that_works(
             Err(error) => return Err(FetchError::io(log)(error)),
         }
     }
-    let (package, tried) = (spec(pin), clients.join("`, `"));
+
+    let package = spec(pin);
+    let tried = clients.join("`, `");
     Err(FetchError(format!(
         "{package} is needed and none of these could be run to get it: `{tried}`. Install one of them"
     )))
 }
 
-/// Runs a command. Returns `None` if it succeeds, or else its exit status and the end of its output. The output goes to a
-/// file and not to a pipe, which somebody would have to read while the process runs.
+/// Runs a command. Returns `None` on success, and otherwise its exit status and the last 1 KiB of its output. The
+/// output goes to the file `log`, because a pipe would have to be drained while the process runs.
 fn run(command: &mut Command, log: &Path, timeout: Duration) -> std::io::Result<Option<String>> {
     let output = fs::File::create(log)?;
     let mut child = command
@@ -98,12 +101,13 @@ fn run(command: &mut Command, log: &Path, timeout: Duration) -> std::io::Result<
         .stdout(output.try_clone()?)
         .stderr(output)
         .spawn()?;
-    let end = Instant::now() + timeout;
+
+    let deadline = Instant::now() + timeout;
     let failure = loop {
         match child.try_wait()? {
             Some(status) if status.success() => return Ok(None),
             Some(status) => break status.to_string(),
-            None if Instant::now() >= end => {
+            None if Instant::now() >= deadline => {
                 child.kill()?;
                 child.wait()?;
                 break format!("stopped after {} s", timeout.as_secs());
@@ -111,9 +115,10 @@ fn run(command: &mut Command, log: &Path, timeout: Duration) -> std::io::Result<
             None => std::thread::sleep(Duration::from_millis(20)),
         }
     };
+
     let output = fs::read(log)?;
-    let last = String::from_utf8_lossy(&output[output.len().saturating_sub(1024)..]);
-    Ok(Some(format!("{failure}; {}", last.trim())))
+    let output_tail = String::from_utf8_lossy(&output[output.len().saturating_sub(1024)..]);
+    Ok(Some(format!("{failure}; {}", output_tail.trim())))
 }
 
 #[cfg(test)]
@@ -132,9 +137,9 @@ mod tests {
 
     #[test]
     fn failures_and_timeouts_are_reported() {
-        let long = Duration::from_secs(30);
-        assert_eq!(shell("true", long), None);
-        let failure = shell("echo why >&2; exit 3", long).unwrap();
+        let long_timeout = Duration::from_secs(30);
+        assert_eq!(shell("true", long_timeout), None);
+        let failure = shell("echo why >&2; exit 3", long_timeout).unwrap();
         assert!(failure.contains("why") && failure.contains('3'), "{failure}");
 
         let slow = "for _ in $(seq 600); do sleep 0.1; done; echo finished";
@@ -146,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_client_is_named() {
+    fn the_error_names_the_missing_client() {
         let folder = tempfile::tempdir().unwrap();
         let pin = Pin {
             name: "x",
@@ -155,7 +160,7 @@ mod tests {
             wheel: None,
         };
         let clients = ["omma-no-such-client -m"];
-        let error = first_that_works(&pin, &clients, &[], folder.path(), &folder.path().join("log")).unwrap_err();
+        let error = run_first_installed(&pin, &clients, &[], folder.path(), &folder.path().join("log")).unwrap_err();
         assert!(
             error
                 .to_string()

@@ -6,106 +6,116 @@ use std::path::{Component, Path, PathBuf};
 
 use super::FetchError;
 
-/// Most bytes that one archive may unpack to.
+/// Maximum total size of the files extracted from one archive.
 const MAX_BYTES: u64 = 1 << 30;
-/// Most files that one archive may hold.
+/// Maximum number of entries in one archive.
 const MAX_FILES: usize = 50_000;
 
-/// Unpacks those files of a zip archive, such as a wheel, whose path `wanted` accepts into `folder`; returns their paths.
-/// Creates no links. Fails if a path leads out of `folder`, or the files have more than 1 GiB.
+/// Extracts the files that `wanted` accepts from a zip archive, such as a wheel, into `folder`, and returns their
+/// paths. Never creates links.
+///
+/// # Errors
+/// Fails if the archive is corrupt, a path escapes `folder`, or [`MAX_BYTES`] or [`MAX_FILES`] is exceeded.
 pub(super) fn unpack_zip(
     archive: &Path,
     folder: &Path,
     wanted: impl Fn(&str) -> bool,
 ) -> Result<Vec<PathBuf>, FetchError> {
-    let bad = |problem: String| FetchError::archive(archive, problem);
+    let archive_error = |problem: String| FetchError::archive(archive, problem);
     let file = fs::File::open(archive).map_err(FetchError::io(archive))?;
-    let mut zip = zip::ZipArchive::new(file).map_err(|e| bad(e.to_string()))?;
+    let mut zip = zip::ZipArchive::new(file).map_err(|e| archive_error(e.to_string()))?;
     if zip.len() > MAX_FILES {
-        return Err(bad(format!(
+        return Err(archive_error(format!(
             "it holds {} files; at most {MAX_FILES} are accepted",
             zip.len()
         )));
     }
-    let mut writer = Writer {
+
+    let mut extractor = Extractor {
         archive,
         folder,
-        left: MAX_BYTES,
+        remaining_bytes: MAX_BYTES,
         files: Vec::new(),
     };
     for index in 0..zip.len() {
-        let mut entry = zip.by_index(index).map_err(|e| bad(e.to_string()))?;
-        let name = entry.name().map_err(|e| bad(e.to_string()))?.into_owned();
+        let mut entry = zip.by_index(index).map_err(|e| archive_error(e.to_string()))?;
+        let name = entry.name().map_err(|e| archive_error(e.to_string()))?.into_owned();
         if entry.is_file() && wanted(&name) {
-            writer.write(&name, &mut entry)?;
+            extractor.write(&name, &mut entry)?;
         }
     }
-    Ok(writer.files)
+    Ok(extractor.files)
 }
 
-/// Like [`unpack_zip`], for a gzipped tar archive, such as an npm package.
+/// Extracts a gzipped tar archive, such as an npm package, by the same rules as [`unpack_zip`].
 pub(super) fn unpack_tgz(
     archive: &Path,
     folder: &Path,
     wanted: impl Fn(&str) -> bool,
 ) -> Result<Vec<PathBuf>, FetchError> {
-    let bad = |problem: String| FetchError::archive(archive, problem);
+    let archive_error = |problem: String| FetchError::archive(archive, problem);
     let file = fs::File::open(archive).map_err(FetchError::io(archive))?;
-    // Also limits headers and skipped files, which the writer does not see.
+
+    // Also limits headers and skipped files, which the extractor does not see.
     let stream = flate2::read::GzDecoder::new(std::io::BufReader::new(file)).take(2 * MAX_BYTES);
     let mut tar = tar::Archive::new(stream);
-    let mut writer = Writer {
+
+    let mut extractor = Extractor {
         archive,
         folder,
-        left: MAX_BYTES,
+        remaining_bytes: MAX_BYTES,
         files: Vec::new(),
     };
-    for (count, entry) in tar.entries().map_err(|e| bad(e.to_string()))?.enumerate() {
-        let mut entry = entry.map_err(|e| bad(e.to_string()))?;
+    for (count, entry) in tar.entries().map_err(|e| archive_error(e.to_string()))?.enumerate() {
+        let mut entry = entry.map_err(|e| archive_error(e.to_string()))?;
         if count >= MAX_FILES {
-            return Err(bad(format!("it holds more than {MAX_FILES} files")));
+            return Err(archive_error(format!("it holds more than {MAX_FILES} files")));
         }
         let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         if entry.header().entry_type().is_file() && wanted(&name) {
-            writer.write(&name, &mut entry)?;
+            extractor.write(&name, &mut entry)?;
         }
     }
-    Ok(writer.files)
+    Ok(extractor.files)
 }
 
-struct Writer<'a> {
+/// Writes extracted files into `folder`, and enforces the limits on paths and total size.
+struct Extractor<'a> {
     archive: &'a Path,
     folder: &'a Path,
-    left: u64,
+    remaining_bytes: u64,
     files: Vec<PathBuf>,
 }
 
-impl Writer<'_> {
+impl Extractor<'_> {
     fn write(&mut self, name: &str, content: &mut impl Read) -> Result<(), FetchError> {
-        let bad = |problem: String| FetchError::archive(self.archive, problem);
-        let inside = inside(name).ok_or_else(|| bad(format!("{name:?} leads out of the folder")))?;
-        let path = self.folder.join(inside);
+        let archive_error = |problem: String| FetchError::archive(self.archive, problem);
+        let relative_path =
+            safe_relative_path(name).ok_or_else(|| archive_error(format!("{name:?} leads out of the folder")))?;
+        let path = self.folder.join(relative_path);
         if let Some(parent) = path.parent() {
             fs::create_dir_all(parent).map_err(FetchError::io(parent))?;
         }
+
         let mut file = fs::File::create_new(&path).map_err(FetchError::io(&path))?;
+
         // Sizes in headers may be wrong. Reading one byte more than allowed shows whether the file is too large.
-        let written =
-            std::io::copy(&mut content.take(self.left + 1), &mut file).map_err(|e| bad(format!("{name:?}: {e}")))?;
-        self.left = self
-            .left
+        let written = std::io::copy(&mut content.take(self.remaining_bytes + 1), &mut file)
+            .map_err(|e| archive_error(format!("{name:?}: {e}")))?;
+        self.remaining_bytes = self
+            .remaining_bytes
             .checked_sub(written)
-            .ok_or_else(|| bad(format!("it unpacks to more than {MAX_BYTES} bytes")))?;
+            .ok_or_else(|| archive_error(format!("it unpacks to more than {MAX_BYTES} bytes")))?;
         self.files.push(path);
         Ok(())
     }
 }
 
 /// Returns `name` as a relative path, if all its components are plain names.
-fn inside(name: &str) -> Option<PathBuf> {
+fn safe_relative_path(name: &str) -> Option<PathBuf> {
     let path = Path::new(name);
-    let plain = path.components().all(|c| matches!(c, Component::Normal(_)));
-    (plain && !name.is_empty() && !name.contains(['\0', '\\', ':'])).then(|| path.to_owned())
+    let is_plain = path.components().all(|c| matches!(c, Component::Normal(_)));
+    (is_plain && !name.is_empty() && !name.contains(['\0', '\\', ':'])).then(|| path.to_owned())
 }
 
 #[cfg(test)]
@@ -145,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_paths_outside_the_folder() {
+    fn rejects_paths_outside_the_folder() {
         for name in ["../evil", "/evil", "a/../../evil", "a\\..\\evil", "C:evil"] {
             let (scratch, archive) = tgz(&[(name, b"x")]);
             let error = unpack_tgz(&archive, &scratch.path().join("out"), |_| true).unwrap_err();
@@ -154,20 +164,20 @@ mod tests {
     }
 
     #[test]
-    fn refuses_more_than_allowed() {
+    fn rejects_content_above_the_size_limit() {
         let scratch = tempdir().unwrap();
-        let mut writer = Writer {
+        let mut extractor = Extractor {
             archive: Path::new("a"),
             folder: scratch.path(),
-            left: 10,
+            remaining_bytes: 10,
             files: Vec::new(),
         };
-        writer.write("fits", &mut [0u8; 10].as_slice()).unwrap();
-        assert!(writer.write("more", &mut [0u8; 1].as_slice()).is_err());
+        extractor.write("fits", &mut [0u8; 10].as_slice()).unwrap();
+        assert!(extractor.write("more", &mut [0u8; 1].as_slice()).is_err());
     }
 
     #[test]
-    fn refuses_damaged_archives() {
+    fn rejects_corrupt_archives() {
         let scratch = tempdir().unwrap();
         let path = scratch.path().join("a.whl");
         fs::write(&path, "not a zip").unwrap();
