@@ -1,4 +1,4 @@
-//! Deadlines of requests. They come from the caller's `grpc-timeout` and are passed on with each inner call.
+//! Request deadlines. They are read from the caller's `grpc-timeout` header and propagated to downstream requests.
 
 use std::time::Duration;
 
@@ -8,44 +8,46 @@ use tonic::metadata::MetadataMap;
 use crate::error::{ApiError, Reason};
 use crate::limits::DEFAULT_DEADLINE_SECONDS;
 
-/// The header in which callers say how long they wait.
+/// The gRPC header that carries the caller's timeout.
 pub const TIMEOUT_HEADER: &str = "grpc-timeout";
 
-/// The time after which an answer is useless.
+/// The time after which the caller no longer waits for a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Deadline(Instant);
 
 impl Deadline {
-    /// `timeout` from now, but a year at most: later instants may overflow.
+    /// Returns the deadline `timeout` from now. The timeout is capped at a year to avoid overflow.
     pub fn after(timeout: Duration) -> Self {
         Self(Instant::now() + timeout.min(Duration::from_secs(366 * 24 * 3600)))
     }
 
-    /// The caller's deadline (`grpc-timeout`), or without one 30 s from now.
+    /// Reads the caller's deadline from `grpc-timeout`. If the header is missing or invalid, the deadline is
+    /// [`DEFAULT_DEADLINE_SECONDS`] from now.
     pub fn of(metadata: &MetadataMap) -> Self {
-        let asked = metadata
+        let requested = metadata
             .get(TIMEOUT_HEADER)
             .and_then(|v| v.to_str().ok())
             .and_then(parse_timeout);
-        Self::after(asked.unwrap_or(Duration::from_secs(DEFAULT_DEADLINE_SECONDS)))
+        Self::after(requested.unwrap_or(Duration::from_secs(DEFAULT_DEADLINE_SECONDS)))
     }
 
-    /// The deadline for the parts of a batch. It leaves a fifth of the time, and 3 s at most, to store or answer those that are done.
+    /// Returns an earlier deadline for the items of a batch. It reserves a fifth of the remaining time, at most 3 s,
+    /// for storing the finished items and sending the response.
     pub fn for_parts(self) -> Self {
         Self(self.0 - (self.left() / 5).min(Duration::from_secs(3)))
     }
 
-    /// Remaining time; zero once the deadline has passed.
+    /// Returns the remaining time, or zero if the deadline has passed.
     pub fn left(self) -> Duration {
         self.0.saturating_duration_since(Instant::now())
     }
 
-    /// Whether it has passed.
+    /// Returns whether the deadline has passed.
     pub fn passed(self) -> bool {
         self.left().is_zero()
     }
 
-    /// This deadline, or `timeout` from now if that is sooner.
+    /// Returns this deadline, or `timeout` from now if that is sooner.
     pub fn within(self, timeout: Duration) -> Self {
         self.min(Self::after(timeout))
     }
@@ -55,7 +57,7 @@ impl Deadline {
         self.0
     }
 
-    /// Makes a request with this deadline: sets `grpc-timeout` and the trace context.
+    /// Wraps `message` in a request that carries the remaining time as `grpc-timeout`, and the trace context.
     pub fn request<T>(self, message: T) -> tonic::Request<T> {
         let mut request = tonic::Request::new(message);
         request.set_timeout(self.left());
@@ -64,21 +66,26 @@ impl Deadline {
         request
     }
 
-    /// Runs `work` until the deadline. The future is boxed: otherwise nested calls would contain each other and be copied
-    /// many times.
+    /// Runs `work`, and cancels it at the deadline.
+    ///
+    /// The future is boxed. Otherwise nested calls would produce large futures that are copied many times.
+    ///
+    /// # Errors
+    /// Returns [`Reason::DeadlineExceeded`] if `work` does not finish in time. The message describes the work as
+    /// `what`.
     pub fn run<T, F>(self, what: &str, work: F) -> impl Future<Output = Result<T, ApiError>> + use<'_, T, F>
     where
         F: Future<Output = T>,
     {
         let timed = tokio::time::timeout_at(self.0, Box::pin(work));
         async move {
-            let late = |_| {
+            let timeout_error = |_| {
                 ApiError::new(
                     Reason::DeadlineExceeded,
                     format!("{what} was not done before the deadline"),
                 )
             };
-            timed.await.map_err(late)
+            timed.await.map_err(timeout_error)
         }
     }
 }
@@ -89,14 +96,14 @@ pub fn parse_timeout(text: &str) -> Option<Duration> {
     if digits.is_empty() || digits.len() > 8 || !digits.bytes().all(|b| b.is_ascii_digit()) {
         return None;
     }
-    let n: u64 = digits.parse().ok()?;
+    let amount: u64 = digits.parse().ok()?;
     match unit {
-        "H" => Some(Duration::from_secs(n * 3600)),
-        "M" => Some(Duration::from_secs(n * 60)),
-        "S" => Some(Duration::from_secs(n)),
-        "m" => Some(Duration::from_millis(n)),
-        "u" => Some(Duration::from_micros(n)),
-        "n" => Some(Duration::from_nanos(n)),
+        "H" => Some(Duration::from_secs(amount * 3600)),
+        "M" => Some(Duration::from_secs(amount * 60)),
+        "S" => Some(Duration::from_secs(amount)),
+        "m" => Some(Duration::from_millis(amount)),
+        "u" => Some(Duration::from_micros(amount)),
+        "n" => Some(Duration::from_nanos(amount)),
         _ => None,
     }
 }
@@ -109,13 +116,13 @@ mod tests {
     fn reads_grpc_timeouts() {
         assert_eq!(parse_timeout("250m"), Some(Duration::from_millis(250)));
         assert_eq!(parse_timeout("5S"), Some(Duration::from_secs(5)));
-        for bad in ["", "S", "5", "-5S", "123456789S", "5s", "é"] {
-            assert_eq!(parse_timeout(bad), None, "{bad}");
+        for invalid in ["", "S", "5", "-5S", "123456789S", "5s", "é"] {
+            assert_eq!(parse_timeout(invalid), None, "{invalid}");
         }
     }
 
     #[test]
-    fn a_long_deadline_is_passed_on_whole() {
+    fn a_long_deadline_is_propagated_without_a_cap() {
         let long = Deadline::after(Duration::from_secs(500));
         assert!(Deadline::of(long.request(()).metadata()).left() > Duration::from_secs(400));
         assert_eq!(long.instant() - long.for_parts().instant(), Duration::from_secs(3));
@@ -123,8 +130,8 @@ mod tests {
 
     #[test]
     fn within_never_extends_a_deadline() {
-        let d = Deadline::after(Duration::from_secs(1));
-        assert_eq!(d.within(Duration::from_secs(9)), d);
-        assert!(d.within(Duration::from_millis(1)) < d);
+        let deadline = Deadline::after(Duration::from_secs(1));
+        assert_eq!(deadline.within(Duration::from_secs(9)), deadline);
+        assert!(deadline.within(Duration::from_millis(1)) < deadline);
     }
 }

@@ -1,5 +1,7 @@
-//! Limits that clients share, so that no single client can use all of them: [`FairQuota`] gives or refuses an amount,
-//! [`FairSemaphore`] lets work wait. A number identifies each client.
+//! Limits that are shared fairly, so that no single client can exhaust them.
+//!
+//! [`FairQuota`] grants or rejects a reservation immediately, while [`FairSemaphore`] queues work until a permit is
+//! free. Clients are identified by an opaque `u64`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,8 +9,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// A shared amount of requests or bytes. A client that holds more than is free gets no more. So a single client gets
-/// about half, and the next client always finds some.
+/// A shared budget of requests or bytes.
+///
+/// A client that already holds more than the free capacity cannot reserve more. A single client therefore gets about
+/// half of the total, and capacity remains for the next client.
 #[derive(Debug)]
 pub struct FairQuota {
     total: usize,
@@ -18,11 +22,11 @@ pub struct FairQuota {
 #[derive(Debug, Default)]
 struct Usage {
     sum: usize,
-    /// Amount per client, without zeros.
+    /// The amount that each client holds. Clients that hold nothing have no entry.
     by_client: HashMap<u64, usize>,
 }
 
-/// Amount that a client holds of a [`FairQuota`]. Returned when dropped.
+/// A client's reservation in a [`FairQuota`]. It is released on drop.
 #[derive(Debug)]
 pub struct QuotaGuard {
     quota: Arc<FairQuota>,
@@ -31,7 +35,7 @@ pub struct QuotaGuard {
 }
 
 impl FairQuota {
-    /// A quota of `total` for all clients together.
+    /// Creates a quota of `total` for all clients together.
     pub fn new(total: usize) -> Arc<Self> {
         Arc::new(Self {
             total,
@@ -39,17 +43,17 @@ impl FairQuota {
         })
     }
 
-    /// The whole amount, used or free.
+    /// Returns the total capacity.
     pub fn total(&self) -> usize {
         self.total
     }
 
-    /// Amount that all clients use.
+    /// Returns the amount that is currently reserved by all clients.
     pub fn used(&self) -> usize {
         self.used.lock().sum
     }
 
-    /// An empty guard that may grow.
+    /// Creates an empty reservation, which [`QuotaGuard::grow`] can extend.
     pub fn guard(self: &Arc<Self>, client: u64) -> QuotaGuard {
         QuotaGuard {
             quota: self.clone(),
@@ -58,25 +62,26 @@ impl FairQuota {
         }
     }
 
-    /// Takes `size`, if the client may have that much.
+    /// Reserves `size`. Returns `None` if that much is not free or the client is over its fair share.
     pub fn take(self: &Arc<Self>, client: u64, size: usize) -> Option<QuotaGuard> {
         let mut guard = self.guard(client);
         guard.grow(size).then_some(guard)
     }
 
-    /// Whether the client could take `size`.
+    /// Returns whether [`FairQuota::take`] would currently succeed.
     pub fn has_room(&self, client: u64, size: usize) -> bool {
         self.allows(&self.used.lock(), client, size)
     }
 
     fn allows(&self, used: &Usage, client: u64, size: usize) -> bool {
         let free = self.total - used.sum;
-        size <= free && used.by_client.get(&client).is_none_or(|own| *own <= free)
+        size <= free && used.by_client.get(&client).is_none_or(|held| *held <= free)
     }
 }
 
 impl QuotaGuard {
-    /// Takes `size` more, if the client may have that much. If not, returns `false` and changes nothing.
+    /// Extends the reservation by `size`. Returns `false` and changes nothing if that much is not free or the client is
+    /// over its fair share.
     pub fn grow(&mut self, size: usize) -> bool {
         let mut used = self.quota.used.lock();
         let allowed = self.quota.allows(&used, self.client, size);
@@ -88,12 +93,12 @@ impl QuotaGuard {
         allowed
     }
 
-    /// The amount that it holds.
+    /// Returns the reserved amount.
     pub fn size(&self) -> usize {
         self.size
     }
 
-    /// The whole amount of the quota.
+    /// Returns the total capacity of the quota.
     pub fn total(&self) -> usize {
         self.quota.total
     }
@@ -103,62 +108,66 @@ impl Drop for QuotaGuard {
     fn drop(&mut self) {
         let mut used = self.quota.used.lock();
         used.sum -= self.size;
-        if let Some(own) = used.by_client.get_mut(&self.client) {
-            *own -= self.size;
-            if *own == 0 {
+        if let Some(held) = used.by_client.get_mut(&self.client) {
+            *held -= self.size;
+            if *held == 0 {
                 used.by_client.remove(&self.client);
             }
         }
     }
 }
 
-/// A semaphore for each client, so that its work only waits for its own.
+/// One semaphore per client, so that a client's tasks never wait for another client's.
 #[derive(Debug)]
 pub struct ClientSemaphores {
-    each: u32,
-    /// Those of the clients that hold permits or wait.
+    permits_per_client: u32,
+    /// The semaphores of clients that hold or await permits. Unused ones are removed by the next `acquire`.
     clients: Mutex<HashMap<u64, Arc<Semaphore>>>,
 }
 
 impl ClientSemaphores {
-    /// Gives each client this many permits.
-    pub fn new(each: u32) -> Self {
+    /// Creates semaphores with `permits_per_client` permits each.
+    pub fn new(permits_per_client: u32) -> Self {
         Self {
-            each,
+            permits_per_client,
             clients: Mutex::default(),
         }
     }
 
-    /// Waits for `count` permits, or for all if there are fewer. The caller bounds how many tasks wait, and how long.
+    /// Waits for `count` permits, capped at the client's total. The caller must bound the number of waiting tasks and
+    /// their waiting time.
     pub async fn acquire(&self, client: u64, count: usize) -> Option<OwnedSemaphorePermit> {
-        let own = {
+        let semaphore = {
             let mut clients = self.clients.lock();
             clients.retain(|_, permits| Arc::strong_count(permits) > 1);
             clients
                 .entry(client)
-                .or_insert_with(|| Arc::new(Semaphore::new(self.each as usize)))
+                .or_insert_with(|| Arc::new(Semaphore::new(self.permits_per_client as usize)))
                 .clone()
         };
-        // It is never closed, so that waiting does not fail.
-        own.acquire_many_owned(count.min(self.each as usize) as u32).await.ok()
+        // The semaphore is never closed, so this cannot fail.
+        semaphore
+            .acquire_many_owned(count.min(self.permits_per_client as usize) as u32)
+            .await
+            .ok()
     }
 }
 
-/// A semaphore with a queue. A client holds at most half of the permits, and its other work waits without blocking other
-/// clients.
+/// A semaphore with a bounded queue. A client holds at most half of the permits, and its remaining tasks wait without
+/// blocking other clients.
 #[derive(Debug)]
 pub struct FairSemaphore {
     permits: Arc<Semaphore>,
     clients: ClientSemaphores,
-    /// Tasks that wait.
+    /// Bounds the number of waiting tasks.
     queue: Arc<FairQuota>,
 }
 
-/// A permit of the client and one of all clients. Returned when dropped.
+/// A per-client permit and a global permit. Both are released on drop.
 pub type Permits = [OwnedSemaphorePermit; 2];
 
 impl FairSemaphore {
-    /// A semaphore with this many permits. At most `queue_limit` tasks may wait.
+    /// Creates a semaphore with `permits` permits. At most `queue_limit` tasks may wait.
     pub fn new(permits: usize, queue_limit: usize) -> Self {
         Self {
             permits: Arc::new(Semaphore::new(permits)),
@@ -167,14 +176,16 @@ impl FairSemaphore {
         }
     }
 
-    /// Waits for a permit; `None` if the client has its share of the queue. Dropping the future leaves the queue.
+    /// Waits for a permit. Returns `None` if the queue is full or the client is over its fair share of it. Dropping the
+    /// future frees its place in the queue.
     pub async fn acquire(&self, client: u64) -> Option<Permits> {
-        let _waits = self.queue.take(client, 1)?;
-        let own = self.clients.acquire(client, 1).await?;
-        Some([own, self.permits.clone().acquire_owned().await.ok()?])
+        let _queue_slot = self.queue.take(client, 1)?;
+        let client_permit = self.clients.acquire(client, 1).await?;
+        let global_permit = self.permits.clone().acquire_owned().await.ok()?;
+        Some([client_permit, global_permit])
     }
 
-    /// Number of waiting tasks, and its limit.
+    /// Returns the number of waiting tasks and the queue limit.
     pub fn waiting(&self) -> (usize, usize) {
         (self.queue.used(), self.queue.total())
     }
@@ -184,8 +195,8 @@ impl FairSemaphore {
 mod tests {
     use super::*;
 
-    fn take_all(quota: &Arc<FairQuota>, client: u64, into: &mut Vec<QuotaGuard>) {
-        into.extend(std::iter::from_fn(|| quota.take(client, 1)));
+    fn take_all(quota: &Arc<FairQuota>, client: u64, guards: &mut Vec<QuotaGuard>) {
+        guards.extend(std::iter::from_fn(|| quota.take(client, 1)));
     }
 
     #[test]
@@ -196,11 +207,11 @@ mod tests {
             take_all(&quota, client, &mut taken);
             assert!(quota.used() < 1024, "{client} clients left nothing");
         }
-        let of = |client: u64| taken.iter().filter(|guard| guard.client == client).count();
+        let held_by = |client: u64| taken.iter().filter(|guard| guard.client == client).count();
         assert_eq!(
-            (of(1), of(2)),
+            (held_by(1), held_by(2)),
             (513, 256),
-            "one alone may have half, the next half of the rest"
+            "the first client gets half, and the second gets half of the rest"
         );
         taken.clear();
         assert!(quota.used() == 0 && quota.used.lock().by_client.is_empty());
@@ -209,18 +220,18 @@ mod tests {
     #[test]
     fn a_guard_grows_within_the_share_and_returns_it_when_dropped() {
         let quota = FairQuota::new(100);
-        let mut one = quota.take(1, 40).unwrap();
-        assert!(one.grow(20), "as much was free as it had");
-        assert!(!one.grow(1) && one.size == 60 && !quota.has_room(1, 1));
+        let mut first = quota.take(1, 40).unwrap();
+        assert!(first.grow(20), "the client held no more than was free");
+        assert!(!first.grow(1) && first.size == 60 && !quota.has_room(1, 1));
         assert!(quota.has_room(2, 40) && !quota.has_room(2, 41));
         let other = quota.take(2, 30).unwrap();
         assert!(quota.take(2, 1).is_none() && quota.take(3, 11).is_none());
-        drop((one, other));
+        drop((first, other));
         assert_eq!(quota.used(), 0);
     }
 
     #[tokio::test]
-    async fn a_client_with_much_work_leaves_permits_to_others() {
+    async fn a_busy_client_leaves_permits_for_others() {
         let semaphore = FairSemaphore::new(4, 100);
         let mut flood: Vec<_> = (0..50).map(|_| Box::pin(semaphore.acquire(1))).collect();
         let mut held: Vec<_> = flood.iter_mut().filter_map(futures::FutureExt::now_or_never).collect();
@@ -229,17 +240,17 @@ mod tests {
             .expect("a permit is free")
             .unwrap();
         drop((held.pop(), other));
-        drop(flood.remove(2).await.expect("the next of the flood has its turn"));
+        drop(flood.remove(2).await.expect("the next queued task gets the permit"));
         drop(flood);
         assert_eq!(semaphore.waiting().0, 0);
     }
 
     #[tokio::test]
-    async fn a_full_queue_refuses_tasks() {
+    async fn a_full_queue_rejects_tasks() {
         let semaphore = FairSemaphore::new(1, 1);
         let _held = semaphore.acquire(1).await.unwrap();
-        let mut waits = Box::pin(semaphore.acquire(1));
-        assert!(futures::poll!(&mut waits).is_pending());
+        let mut waiter = Box::pin(semaphore.acquire(1));
+        assert!(futures::poll!(&mut waiter).is_pending());
         assert!(semaphore.acquire(2).await.is_none());
     }
 }

@@ -1,14 +1,14 @@
-//! Ids and names of images, collections, requests, nodes and groups, and which characters they may have.
+//! ID types, and validation of the IDs and names that users choose.
 
 use crate::limits::{MAX_ATTRIBUTE_NAME_BYTES, MAX_COLLECTION_NAME_BYTES, MAX_ID_BYTES, MAX_REQUEST_ID_BYTES};
 
-/// Id of a shard node. Random, never 0, and never reused; chosen when the data folder is created.
+/// ID of a shard node. Random, never 0, and never reused; chosen when the data folder is created.
 pub type NodeId = u64;
 
-/// Id of a Raft group: [`METADATA_GROUP`] or a shard group.
+/// ID of a Raft group: [`METADATA_GROUP`] or a shard group.
 pub type GroupId = u32;
 
-/// Id of a field within its collection. Never reused.
+/// ID of a field within its collection. Never reused.
 pub type FieldId = u32;
 
 /// The group that owns collections, nodes and the cluster map. Shard groups have ids from 1.
@@ -23,9 +23,9 @@ pub enum InvalidName {
     /// The name is too long.
     #[error("is {actual} bytes long; at most {limit} are allowed")]
     TooLong {
-        /// Its length in bytes.
+        /// The name's length in bytes.
         actual: usize,
-        /// Most bytes allowed.
+        /// The maximum length in bytes.
         limit: usize,
     },
     /// The name has a character that is not allowed.
@@ -33,7 +33,7 @@ pub enum InvalidName {
     Character {
         /// The first such character.
         found: char,
-        /// Its byte offset.
+        /// The character's byte offset.
         at: usize,
         /// The allowed characters.
         allowed: &'static str,
@@ -48,27 +48,40 @@ fn check_length(text: &str, limit: usize) -> Result<(), InvalidName> {
     }
 }
 
-fn check_characters(text: &str, allowed: &'static str, ok: impl Fn(usize, char) -> bool) -> Result<(), InvalidName> {
-    match text.char_indices().find(|&(at, c)| !ok(at, c)) {
+fn check_characters(
+    text: &str,
+    allowed: &'static str,
+    is_allowed: impl Fn(usize, char) -> bool,
+) -> Result<(), InvalidName> {
+    match text.char_indices().find(|&(at, c)| !is_allowed(at, c)) {
         Some((at, found)) => Err(InvalidName::Character { found, at, allowed }),
         None => Ok(()),
     }
 }
 
 /// Checks an image id: 1 to 256 bytes of UTF-8 without control characters. Ids are compared byte by byte, without Unicode
-/// normalisation.
+/// normalization.
+///
+/// # Errors
+/// Fails if the ID is empty, is too long or contains a control character.
 pub fn check_image_id(id: &str) -> Result<(), InvalidName> {
     check_length(id, MAX_ID_BYTES)?;
     check_characters(id, "all characters but control characters", |_, c| !c.is_control())
 }
 
 /// Checks an attribute's name: 1 to 256 bytes of UTF-8 without control characters.
+///
+/// # Errors
+/// Fails if the name is empty, is too long or contains a control character.
 pub fn check_attribute_name(name: &str) -> Result<(), InvalidName> {
     check_length(name, MAX_ATTRIBUTE_NAME_BYTES)?;
     check_characters(name, "all characters but control characters", |_, c| !c.is_control())
 }
 
 /// Checks a collection name: 1 to 64 of `a-z 0-9 - _`, beginning with a letter or digit.
+///
+/// # Errors
+/// Fails if the name is empty, is too long or contains any other character.
 pub fn check_collection_name(name: &str) -> Result<(), InvalidName> {
     check_length(name, MAX_COLLECTION_NAME_BYTES)?;
     check_characters(name, "a-z, 0-9, and after the first also '-' and '_'", |at, c| {
@@ -76,12 +89,15 @@ pub fn check_collection_name(name: &str) -> Result<(), InvalidName> {
     })
 }
 
-/// Shortens an unchecked name to the longest that a collection may have, for logs and errors.
+/// Truncates an unvalidated collection name to the maximum valid length, for use in logs and error messages.
 pub fn shown_collection_name(name: &str) -> &str {
     &name[..name.floor_char_boundary(MAX_COLLECTION_NAME_BYTES)]
 }
 
 /// Checks a request id: empty (none), or up to 64 visible ASCII characters, such as a UUID.
+///
+/// # Errors
+/// Fails if the ID is too long or contains any other character.
 pub fn check_request_id(id: &str) -> Result<(), InvalidName> {
     if id.is_empty() {
         return Ok(());
@@ -96,29 +112,29 @@ mod tests {
 
     #[test]
     fn image_ids_are_utf8_without_control_characters() {
-        for ok in ["a", "shop/1 2.jpg", "Ωμμα", "e\u{301}", "👁️‍🗨️", &"x".repeat(256)] {
-            assert_eq!(check_image_id(ok), Ok(()), "{ok}");
+        for valid in ["a", "shop/1 2.jpg", "Ωμμα", "e\u{301}", "👁️‍🗨️", &"x".repeat(256)] {
+            assert_eq!(check_image_id(valid), Ok(()), "{valid}");
         }
         assert_eq!(check_image_id(""), Err(InvalidName::Empty));
         assert!(matches!(
             check_image_id(&"é".repeat(129)),
             Err(InvalidName::TooLong { actual: 258, .. })
         ));
-        for bad in ["a\0b", "a\nb", "\u{7f}", "\u{85}"] {
+        for invalid in ["a\0b", "a\nb", "\u{7f}", "\u{85}"] {
             assert!(
-                matches!(check_image_id(bad), Err(InvalidName::Character { .. })),
-                "{bad:?}"
+                matches!(check_image_id(invalid), Err(InvalidName::Character { .. })),
+                "{invalid:?}"
             );
         }
     }
 
     #[test]
-    fn collection_names_have_few_characters() {
-        for ok in ["photos", "a", "0-shop_x"] {
-            assert_eq!(check_collection_name(ok), Ok(()));
+    fn collection_names_allow_only_lowercase_letters_digits_and_separators() {
+        for valid in ["photos", "a", "0-shop_x"] {
+            assert_eq!(check_collection_name(valid), Ok(()));
         }
-        for bad in ["", "-a", "_a", "Photos", "a b", "ä", &"a".repeat(65)] {
-            assert!(check_collection_name(bad).is_err(), "{bad:?}");
+        for invalid in ["", "-a", "_a", "Photos", "a b", "ä", &"a".repeat(65)] {
+            assert!(check_collection_name(invalid).is_err(), "{invalid:?}");
         }
     }
 

@@ -1,5 +1,7 @@
-//! Handles the panics of some work before the unwinding begins. There is one global hook for all callers, because hooks
-//! cannot coexist.
+//! Scoped, per-thread panic handlers, which run before unwinding starts.
+//!
+//! A process has only one panic hook, so this module installs a single hook that dispatches to the current thread's
+//! handler.
 
 use std::cell::RefCell;
 use std::panic::PanicHookInfo;
@@ -14,7 +16,7 @@ thread_local! {
     static HANDLER: RefCell<Option<PanicHandler>> = const { RefCell::new(None) };
 }
 
-/// Restores the previous handler, however the work ends.
+/// A guard that restores the previous handler, even during unwinding.
 struct RestoreHandler(Option<PanicHandler>);
 
 impl Drop for RestoreHandler {
@@ -23,24 +25,26 @@ impl Drop for RestoreHandler {
     }
 }
 
-/// Does `work` and calls `handler` with its panics on this thread. `handler` must not panic itself.
+/// Runs `work`, and calls `handler` for each panic on this thread in the meantime. The panic still unwinds.
+///
+/// `handler` returns `true` to suppress the previous hook, which normally prints the panic. It must not panic itself.
 pub fn with_panic_handler<T>(handler: impl Fn(&PanicHookInfo<'_>) -> bool + 'static, work: impl FnOnce() -> T) -> T {
     static INSTALL_HOOK: Once = Once::new();
     INSTALL_HOOK.call_once(install_hook);
-    let _before = RestoreHandler(HANDLER.replace(Some(Rc::new(handler))));
+    let _restore = RestoreHandler(HANDLER.replace(Some(Rc::new(handler))));
     work()
 }
 
 fn install_hook() {
-    let before = std::panic::take_hook();
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        // At the end of a thread, the thread-local value may be gone. A panic here would end the process.
+        // The thread-local may already be destroyed while a thread exits, and panicking here would abort the process.
         let handler = HANDLER
             .try_with(|handler| handler.try_borrow().ok().and_then(|handler| handler.clone()))
             .ok()
             .flatten();
         if !handler.is_some_and(|handler| handler(panic)) {
-            before(panic);
+            previous_hook(panic);
         }
     }));
 }
@@ -53,18 +57,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn panics_at_the_end_of_a_thread_do_not_end_the_process() {
-        struct Late;
-        impl Drop for Late {
+    fn a_panic_during_thread_exit_does_not_abort_the_process() {
+        struct PanicsOnDrop;
+        impl Drop for PanicsOnDrop {
             fn drop(&mut self) {
                 // By now, this thread's handler is gone, or never existed.
                 assert!(catch_unwind(|| panic!("late")).is_err());
             }
         }
-        thread_local!(static LATE: Late = const { Late });
+        thread_local!(static PANICS_ON_DROP: PanicsOnDrop = const { PanicsOnDrop });
         let thread = std::thread::spawn(|| {
-            LATE.with(|_| {});
-            with_panic_handler(|_| true, || drop(catch_unwind(|| panic!("heard"))));
+            PANICS_ON_DROP.with(|_| {});
+            with_panic_handler(|_| true, || drop(catch_unwind(|| panic!("handled"))));
         });
         thread.join().unwrap();
     }
@@ -72,19 +76,19 @@ mod tests {
     #[test]
     fn the_innermost_handler_gets_the_panic() {
         let count = Rc::new(Cell::new(0));
-        let handler = |by: u32| {
+        let handler = |increment: u32| {
             let count = count.clone();
             move |_: &PanicHookInfo<'_>| {
-                count.set(count.get() + by);
+                count.set(count.get() + increment);
                 true
             }
         };
-        let fails = || drop(catch_unwind(|| panic!("heard")));
+        let panic_and_catch = || drop(catch_unwind(|| panic!("handled")));
         with_panic_handler(handler(1), || {
-            fails();
+            panic_and_catch();
             let inner = || with_panic_handler(handler(10), || panic!("not caught within"));
             assert!(catch_unwind(AssertUnwindSafe(inner)).is_err());
-            fails();
+            panic_and_catch();
         });
         assert_eq!(count.get(), 12);
     }

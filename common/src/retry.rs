@@ -10,33 +10,36 @@ use crate::deadline::Deadline;
 #[derive(Debug, Clone)]
 pub struct Backoff {
     ceiling: Duration,
-    most: Duration,
+    max_delay: Duration,
 }
 
 impl Backoff {
-    /// `first` and `most` are the first and the last ceiling.
-    pub fn new(first: Duration, most: Duration) -> Self {
-        Self { ceiling: first, most }
+    /// Creates a backoff whose ceiling starts at `initial_delay` and doubles up to `max_delay`.
+    pub fn new(initial_delay: Duration, max_delay: Duration) -> Self {
+        Self {
+            ceiling: initial_delay,
+            max_delay,
+        }
     }
 
-    /// For calls within a cluster: 10 ms to 100 ms, well below the time of an election.
+    /// Creates the backoff for requests within a cluster: 10 ms to 100 ms, well below the duration of a Raft election.
     pub fn in_cluster() -> Self {
         Self::new(Duration::from_millis(10), Duration::from_millis(100))
     }
 
-    /// The next delay.
+    /// Returns the next delay, and doubles the ceiling.
     pub fn next_wait(&mut self) -> Duration {
         let wait = self.ceiling.mul_f64(rand::rng().random_range(0.25..=1.0));
-        self.ceiling = (self.ceiling * 2).min(self.most);
+        self.ceiling = (self.ceiling * 2).min(self.max_delay);
         wait
     }
 
-    /// Sleeps before a retry. Returns `false` at once if too little time would remain for it: a retry that only runs into
-    /// the deadline says less than the last error.
+    /// Sleeps before a retry and returns `true`. Returns `false` immediately if too little time would remain for the
+    /// retry, because the last error is more informative than a timeout.
     pub async fn sleep(&mut self, deadline: Deadline) -> bool {
-        const TRY: Duration = Duration::from_millis(10);
+        const MIN_ATTEMPT_TIME: Duration = Duration::from_millis(10);
         let wait = self.next_wait();
-        if wait + TRY >= deadline.left() {
+        if wait + MIN_ATTEMPT_TIME >= deadline.left() {
             return false;
         }
         tokio::time::sleep(wait).await;
@@ -50,11 +53,11 @@ mod tests {
 
     #[test]
     fn waits_grow_up_to_a_limit() {
-        let most = Duration::from_millis(80);
-        let mut backoff = Backoff::new(Duration::from_millis(10), most);
+        let max_delay = Duration::from_millis(80);
+        let mut backoff = Backoff::new(Duration::from_millis(10), max_delay);
         let waits: Vec<_> = (0..20).map(|_| backoff.next_wait()).collect();
         assert!(waits[0] <= Duration::from_millis(10));
-        assert!(waits.iter().all(|w| *w <= most));
-        assert!(waits[10..].iter().all(|w| *w >= most.mul_f64(0.25)));
+        assert!(waits.iter().all(|wait| *wait <= max_delay));
+        assert!(waits[10..].iter().all(|wait| *wait >= max_delay.mul_f64(0.25)));
     }
 }

@@ -1,4 +1,8 @@
-//! Session tokens: opaque bytes that say which applied indexes a later read must reach.
+//! Session tokens for read-your-writes consistency.
+//!
+//! A write returns a token with the Raft log index that it reached in each group. A read that presents the token is
+//! served only by replicas that have applied those indexes. Tokens are opaque to clients: a format byte, followed by
+//! one entry per group.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +11,12 @@ use omma_proto::v1::SessionToken;
 
 use crate::ids::GroupId;
 
-/// First byte of a token. Tokens are short-lived, but clients may hold one during an upgrade.
+/// The format version, in the first byte of a token. Tokens are short-lived, but clients may hold one during an upgrade.
 const FORMAT: u8 = 1;
-const PAIR: usize = 12;
-/// Most groups in all tokens of one read. Enough for thousands of writes.
-const MAX_PAIRS: usize = 1 << 16;
+/// Size of an entry: a `u32` group ID and a `u64` log index, both little-endian.
+const ENTRY_BYTES: usize = 12;
+/// Maximum number of entries in all tokens of one read, which is enough for thousands of writes.
+const MAX_ENTRIES: usize = 1 << 16;
 
 /// Why tokens cannot be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -19,8 +24,8 @@ pub enum InvalidToken {
     /// This version cannot read the token.
     #[error("is not a session token that a write returned")]
     Unknown,
-    /// The tokens are of too many writes.
-    #[error("name more than {MAX_PAIRS} groups together: leave out those of the oldest writes")]
+    /// The tokens together have too many entries.
+    #[error("name more than {MAX_ENTRIES} groups together: leave out those of the oldest writes")]
     TooMany,
 }
 
@@ -31,26 +36,34 @@ pub struct Session(BTreeMap<GroupId, u64>);
 impl Session {
     /// Requires `group` to have applied `index`.
     pub fn require(&mut self, group: GroupId, index: u64) {
-        let seen = self.0.entry(group).or_default();
-        *seen = index.max(*seen);
+        let required = self.0.entry(group).or_default();
+        *required = index.max(*required);
     }
 
-    /// The applied index that a read of `group` must reach; 0 if any will do.
+    /// Returns the index that a replica of `group` must have applied, or 0 if there is no requirement.
     pub fn required(&self, group: GroupId) -> u64 {
         self.0.get(&group).copied().unwrap_or(0)
     }
 
-    /// Merges the tokens of several writes.
+    /// Merges the tokens of several writes, keeping the highest index of each group.
+    ///
+    /// # Errors
+    /// Fails if a token is malformed, or if the tokens have too many entries in total.
     pub fn from_tokens(tokens: &[SessionToken]) -> Result<Self, InvalidToken> {
-        let (mut session, mut left) = (Self::default(), MAX_PAIRS);
+        let mut session = Self::default();
+        let mut remaining_entries = MAX_ENTRIES;
         for token in tokens {
-            let (&format, pairs) = token.value.split_first().ok_or(InvalidToken::Unknown)?;
-            if format != FORMAT || pairs.len() % PAIR != 0 {
+            let (&format, entries) = token.value.split_first().ok_or(InvalidToken::Unknown)?;
+            if format != FORMAT || entries.len() % ENTRY_BYTES != 0 {
                 return Err(InvalidToken::Unknown);
             }
-            left = left.checked_sub(pairs.len() / PAIR).ok_or(InvalidToken::TooMany)?;
-            for mut pair in pairs.chunks(PAIR) {
-                session.require(pair.get_u32_le(), pair.get_u64_le());
+            remaining_entries = remaining_entries
+                .checked_sub(entries.len() / ENTRY_BYTES)
+                .ok_or(InvalidToken::TooMany)?;
+            for mut entry in entries.chunks(ENTRY_BYTES) {
+                let group = entry.get_u32_le();
+                let index = entry.get_u64_le();
+                session.require(group, index);
             }
         }
         Ok(session)
@@ -75,7 +88,9 @@ mod tests {
     #[test]
     fn the_tokens_of_a_read_are_limited() {
         let mut session = Session::default();
-        (0..1 << 10).for_each(|group| session.require(group, 7));
+        for group in 0..1 << 10 {
+            session.require(group, 7);
+        }
         let mut tokens = vec![session.to_token(); 1 << 6];
         assert_eq!(Session::from_tokens(&tokens).as_ref(), Ok(&session));
         session = Session::default();
@@ -86,12 +101,18 @@ mod tests {
 
     proptest! {
         #[test]
-        fn merged_tokens_require_the_largest_indexes(pairs in prop::collection::vec((0u32..5, any::<u64>()), 0..20)) {
-            let tokens: Vec<_> = pairs.iter().map(|&(g, i)| { let mut s = Session::default(); s.require(g, i); s.to_token() }).collect();
-            let joined = Session::from_tokens(&tokens).unwrap();
-            for g in 0..5 {
-                let max = pairs.iter().filter(|p| p.0 == g).map(|p| p.1).max().unwrap_or(0);
-                prop_assert_eq!(joined.required(g), max);
+        fn merged_tokens_require_the_largest_indexes(entries in prop::collection::vec((0u32..5, any::<u64>()), 0..20)) {
+            let mut tokens = Vec::new();
+            for &(group, index) in &entries {
+                let mut session = Session::default();
+                session.require(group, index);
+                tokens.push(session.to_token());
+            }
+
+            let merged = Session::from_tokens(&tokens).unwrap();
+            for group in 0..5 {
+                let max = entries.iter().filter(|entry| entry.0 == group).map(|entry| entry.1).max().unwrap_or(0);
+                prop_assert_eq!(merged.required(group), max);
             }
         }
 

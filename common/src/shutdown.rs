@@ -1,13 +1,13 @@
-//! A signal that ends a process in order.
+//! A signal for graceful shutdown.
 
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
-/// Starts the shutdown, also when it is dropped.
+/// Starts the shutdown when it is fired or dropped.
 #[derive(Debug)]
 pub struct Trigger(watch::Sender<bool>);
 
-/// Waits for the shutdown. Clones wait for the same one.
+/// The receiving side of a shutdown signal. Clones observe the same signal.
 #[derive(Debug, Clone)]
 pub struct Shutdown(watch::Receiver<bool>);
 
@@ -25,22 +25,23 @@ impl Trigger {
 }
 
 impl Shutdown {
-    /// A shutdown that starts on SIGINT or SIGTERM.
+    /// Creates a shutdown that starts on SIGINT or SIGTERM.
     pub fn on_signals() -> Self {
         let (trigger, shutdown) = channel();
-        let signals = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()));
+        let sigterm = signal(SignalKind::terminate());
+        let sigint = signal(SignalKind::interrupt());
         tokio::spawn(async move {
             // Without handlers, the signal's default action ends the process.
-            let (Ok(mut term), Ok(mut int)) = signals else {
+            let (Ok(mut sigterm), Ok(mut sigint)) = (sigterm, sigint) else {
                 return std::future::pending().await;
             };
-            tokio::select! { _ = term.recv() => {}, _ = int.recv() => {} }
+            tokio::select! { _ = sigterm.recv() => {}, _ = sigint.recv() => {} }
             trigger.fire();
         });
         shutdown
     }
 
-    /// Returns when the shutdown has begun.
+    /// Waits until the shutdown has begun.
     pub async fn begun(mut self) {
         // An error means that the trigger was dropped, which also starts the shutdown.
         let _ = self.0.wait_for(|fired| *fired).await;

@@ -7,18 +7,19 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 /// Number of slots. It can never change: the placement of stored data depends on it.
 pub const SLOTS: u16 = 4096;
 
-/// The slot of an image id: the top 12 bits of XXH3-64 (seed 0) over its UTF-8 bytes.
+/// Returns the slot of an image ID: the top 12 bits of XXH3-64 (seed 0) over its UTF-8 bytes.
 pub fn slot_of(id: &str) -> u16 {
     const SHIFT: u32 = u64::BITS - SLOTS.trailing_zeros();
     (xxh3_64(id.as_bytes()) >> SHIFT) as u16
 }
 
-/// The position of an image id in a shuffled list. It does not depend on the id's slot.
+/// Returns the sort key of an image ID for listing in pseudorandom order. It uses a different seed than [`slot_of`], so
+/// the order is independent of placement.
 pub fn shuffled(id: &[u8]) -> [u8; 8] {
     xxh3_64_with_seed(id, 1).to_be_bytes()
 }
 
-/// A set of slots.
+/// A set of slots, stored as a bitmap.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SlotSet(Box<[u64; SLOTS as usize / 64]>);
 
@@ -38,29 +39,33 @@ impl SlotSet {
 
     /// Adds all slots of a range, word by word.
     pub fn insert_all(&mut self, range: RangeInclusive<u16>) {
-        let (first, last) = (*range.start(), (*range.end()).min(SLOTS - 1));
+        let first = *range.start();
+        let last = (*range.end()).min(SLOTS - 1);
+
         for (word, bits) in self.0.iter_mut().enumerate() {
-            let of_word = (word as u16 * 64)..=(word as u16 * 64 + 63);
-            let (from, to) = (first.max(*of_word.start()), last.min(*of_word.end()));
+            // Intersect the range with the 64 slots of this word.
+            let word_start = word as u16 * 64;
+            let from = first.max(word_start);
+            let to = last.min(word_start + 63);
             if from <= to {
                 *bits |= (u64::MAX >> (63 - (to - from))) << (from % 64);
             }
         }
     }
 
-    /// Whether the set has the slot.
+    /// Returns whether the set contains `slot`.
     pub fn contains(&self, slot: u16) -> bool {
         self.0
             .get(usize::from(slot) / 64)
             .is_some_and(|word| (word >> (slot % 64)) & 1 == 1)
     }
 
-    /// Whether `other` has all slots of this set.
+    /// Returns whether `other` contains every slot of this set.
     pub fn is_subset(&self, other: &Self) -> bool {
         self.0
             .iter()
             .zip(other.0.iter())
-            .all(|(own, others)| own & !others == 0)
+            .all(|(word, other_word)| word & !other_word == 0)
     }
 
     /// Number of slots in the set.
@@ -78,7 +83,7 @@ impl SlotSet {
         (0..SLOTS).filter(|slot| self.contains(*slot))
     }
 
-    /// The fewest ranges that cover the set, each with its first and last slot.
+    /// Returns the set as maximal runs of consecutive slots, each as an inclusive `(first, last)` pair.
     pub fn ranges(&self) -> Vec<(u16, u16)> {
         let mut ranges: Vec<(u16, u16)> = Vec::new();
         for slot in self.iter() {
@@ -94,7 +99,9 @@ impl SlotSet {
 impl FromIterator<u16> for SlotSet {
     fn from_iter<I: IntoIterator<Item = u16>>(slots: I) -> Self {
         let mut set = Self::default();
-        slots.into_iter().for_each(|slot| set.insert(slot));
+        for slot in slots {
+            set.insert(slot);
+        }
         set
     }
 }
@@ -111,15 +118,19 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn a_set_has_the_inserted_slots() {
-        let of = |slots: &[u16]| slots.iter().copied().collect::<SlotSet>();
-        let set = of(&[5, 7, 6, 64, 4095, 9000]);
+    fn a_set_contains_the_inserted_slots() {
+        let set_of = |slots: &[u16]| slots.iter().copied().collect::<SlotSet>();
+        let set = set_of(&[5, 7, 6, 64, 4095, 9000]);
         assert_eq!(set.ranges(), [(5, 7), (64, 64), (4095, 4095)]);
         assert_eq!(
             (set.len(), set.contains(6), set.contains(8), set.contains(9000)),
             (5, true, false, false)
         );
-        assert!(of(&[5, 64]).is_subset(&set) && !of(&[5, 63]).is_subset(&set) && of(&[]).is_subset(&of(&[])));
+        assert!(
+            set_of(&[5, 64]).is_subset(&set)
+                && !set_of(&[5, 63]).is_subset(&set)
+                && set_of(&[]).is_subset(&set_of(&[]))
+        );
         assert_eq!(set.iter().collect::<BTreeSet<_>>(), [5, 6, 7, 64, 4095].into());
     }
 

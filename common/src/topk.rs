@@ -1,9 +1,9 @@
-//! The k best of many candidates, in a total order, so that every coordinator gives the same answer to a query.
+//! Top-k selection under a total order, so that every coordinator returns the same results for a query.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-/// Higher scores first (NaN last), then smaller ids.
+/// Compares two candidates by rank: higher scores first, NaN last, and ties broken by ascending ID.
 pub fn rank<I: Ord + ?Sized>(a_score: f32, a_id: &I, b_score: f32, b_id: &I) -> Ordering {
     match (a_score.is_nan(), b_score.is_nan()) {
         (false, true) => Ordering::Less,
@@ -36,49 +36,50 @@ impl<I: Ord> Ranked for (I, f32) {
 }
 
 /// Orders by rank, so that the top of the heap is the worst candidate that is kept.
-struct Worst<T>(T);
+struct ByRank<T>(T);
 
-impl<T: Ranked> Ord for Worst<T> {
+impl<T: Ranked> Ord for ByRank<T> {
     fn cmp(&self, other: &Self) -> Ordering {
         rank(self.0.score(), self.0.id(), other.0.score(), other.0.id())
     }
 }
-impl<T: Ranked> PartialOrd for Worst<T> {
+impl<T: Ranked> PartialOrd for ByRank<T> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
-impl<T: Ranked> PartialEq for Worst<T> {
+impl<T: Ranked> PartialEq for ByRank<T> {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other) == Ordering::Equal
     }
 }
-impl<T: Ranked> Eq for Worst<T> {}
+impl<T: Ranked> Eq for ByRank<T> {}
 
-/// Keeps the `k` best candidates, in memory for `k`.
+/// Collects the `k` best candidates in a bounded heap, using O(k) memory.
 pub struct TopK<T> {
     k: usize,
-    heap: BinaryHeap<Worst<T>>,
+    heap: BinaryHeap<ByRank<T>>,
 }
 
 impl<T: Ranked> TopK<T> {
-    /// Keeps `k` candidates; none if `k` is 0.
+    /// Creates a collector for `k` candidates. If `k` is 0, it keeps none.
     pub fn new(k: usize) -> Self {
-        // The caller's k is bounded, but candidates may be far fewer.
+        // Limit the preallocation, because there may be far fewer than `k` candidates.
         Self {
             k,
             heap: BinaryHeap::with_capacity(k.min(1024)),
         }
     }
 
-    /// Adds a candidate, if it is good enough.
+    /// Adds a candidate. If `k` are already kept, it replaces the worst one if it ranks higher, and is dropped
+    /// otherwise.
     pub fn push(&mut self, item: T) {
         if self.heap.len() < self.k {
-            self.heap.push(Worst(item));
+            self.heap.push(ByRank(item));
             return;
         }
         if let Some(mut worst) = self.heap.peek_mut() {
-            let item = Worst(item);
+            let item = ByRank(item);
             if item < *worst {
                 *worst = item;
             }
@@ -90,22 +91,25 @@ impl<T: Ranked> TopK<T> {
         self.heap.is_empty()
     }
 
-    /// The score that a candidate must reach to be kept; `None` while there are fewer than `k`.
+    /// Returns the k-th best score, which a new candidate must reach, or `None` while there are fewer than `k`.
     pub fn floor(&self) -> Option<f32> {
-        (self.heap.len() == self.k)
-            .then(|| self.heap.peek().map(|w| w.0.score()))
-            .flatten()
+        if self.heap.len() != self.k {
+            return None;
+        }
+        self.heap.peek().map(|worst| worst.0.score())
     }
 
-    /// The candidates, best first.
+    /// Returns the candidates, best first.
     pub fn into_sorted(self) -> Vec<T> {
-        self.heap.into_sorted_vec().into_iter().map(|w| w.0).collect()
+        self.heap.into_sorted_vec().into_iter().map(|entry| entry.0).collect()
     }
 }
 
 impl<T: Ranked> Extend<T> for TopK<T> {
     fn extend<I: IntoIterator<Item = T>>(&mut self, items: I) {
-        items.into_iter().for_each(|item| self.push(item));
+        for item in items {
+            self.push(item);
+        }
     }
 }
 
@@ -122,16 +126,17 @@ mod tests {
 
     proptest! {
         #[test]
-        fn equals_sort(scores in prop::collection::vec(prop_oneof![-1f32..1.0, Just(0.0), Just(-0.0), Just(f32::NAN)], 0..200), k in 0usize..50) {
+        fn top_k_matches_a_full_sort(scores in prop::collection::vec(prop_oneof![-1f32..1.0, Just(0.0), Just(-0.0), Just(f32::NAN)], 0..200), k in 0usize..50) {
             let all: Vec<(u32, f32)> = (0..).zip(scores).collect();
             let mut top = TopK::new(k);
             top.extend(all.iter().copied());
-            let (got, want) = (top.into_sorted(), sorted(all, k));
-            prop_assert_eq!(got.iter().map(|h| h.0).collect::<Vec<_>>(), want.iter().map(|h| h.0).collect::<Vec<_>>());
+            let actual = top.into_sorted();
+            let expected = sorted(all, k);
+            prop_assert_eq!(actual.iter().map(|h| h.0).collect::<Vec<_>>(), expected.iter().map(|h| h.0).collect::<Vec<_>>());
         }
 
         #[test]
-        fn merging_partials_equals_the_whole(scores in prop::collection::vec(-1f32..1.0, 0..200), k in 1usize..20, parts in 1usize..8) {
+        fn merging_partial_results_matches_a_full_sort(scores in prop::collection::vec(-1f32..1.0, 0..200), k in 1usize..20, parts in 1usize..8) {
             let all: Vec<(u32, f32)> = (0..).zip(scores).collect();
             let mut merged = TopK::new(k);
             for part in 0..parts {
@@ -144,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_floor_is_the_worst_kept() {
+    fn the_floor_is_the_lowest_kept_score() {
         let mut top = TopK::new(2);
         top.push((1u32, 0.5));
         assert_eq!(top.floor(), None);

@@ -1,4 +1,4 @@
-//! Embeddings: checks, scaling to unit length, and conversion to bytes.
+//! Validation, L2 normalization and byte encoding of embeddings.
 
 use bytes::Bytes;
 
@@ -7,7 +7,10 @@ use bytes::Bytes;
 #[error("{0}")]
 pub struct InvalidVector(pub(crate) String);
 
-/// Scales `vector` to unit length, in place. `dimension` is that of the collection.
+/// Scales `vector` to unit L2 norm, in place.
+///
+/// # Errors
+/// Fails if the vector does not have `dimension` components, contains NaN or infinity, or has a norm of (almost) zero.
 pub fn normalise(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVector> {
     if vector.len() != dimension {
         let actual = vector.len();
@@ -15,19 +18,22 @@ pub fn normalise(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVect
             "has {actual} numbers; the field's dimension is {dimension}"
         )));
     }
-    if let Some(at) = vector.iter().position(|x| !x.is_finite()) {
+
+    if let Some(position) = vector.iter().position(|x| !x.is_finite()) {
         return Err(InvalidVector(format!(
-            "has {} at position {at}; every number must be finite",
-            vector[at]
+            "has {} at position {position}; every number must be finite",
+            vector[position]
         )));
     }
-    // Computed in f64, so that neither large nor tiny numbers lose precision.
+
+    // Computed in f64, so that neither large nor tiny components lose precision.
     let length = vector.iter().map(|&x| f64::from(x) * f64::from(x)).sum::<f64>().sqrt();
     if length < f64::from(f32::MIN_POSITIVE) {
         return Err(InvalidVector(format!(
             "has length {length}; a vector without a direction has no neighbours"
         )));
     }
+
     for x in vector.iter_mut() {
         *x = (f64::from(*x) / length) as f32;
     }
@@ -41,16 +47,19 @@ pub fn to_bytes(vector: &[f32]) -> Bytes {
     Bytes::from(out)
 }
 
-/// The inverse of [`to_bytes`]. Checks only the length.
+/// Decodes a vector that [`to_bytes`] encoded. The values are not validated.
+///
+/// # Errors
+/// Fails if the length is not a multiple of 4.
 pub fn from_bytes(bytes: &[u8]) -> Result<Vec<f32>, InvalidVector> {
-    let (numbers, rest) = bytes.as_chunks::<4>();
-    if !rest.is_empty() {
+    let (components, remainder) = bytes.as_chunks::<4>();
+    if !remainder.is_empty() {
         return Err(InvalidVector(format!(
             "is {} bytes long, which is not a multiple of 4",
             bytes.len()
         )));
     }
-    Ok(numbers.iter().map(|&b| f32::from_le_bytes(b)).collect())
+    Ok(components.iter().map(|&b| f32::from_le_bytes(b)).collect())
 }
 
 #[cfg(test)]
@@ -61,23 +70,23 @@ mod tests {
 
     proptest! {
         #[test]
-        fn normalised_vectors_have_length_one(mut v in prop::collection::vec(-1e30f32..1e30, 1..64)) {
-            prop_assume!(v.iter().any(|x| x.abs() > 1e-30));
-            let n = v.len();
-            normalise(&mut v, n).unwrap();
-            let length: f64 = v.iter().map(|&x| f64::from(x).powi(2)).sum::<f64>().sqrt();
+        fn normalized_vectors_have_unit_length(mut vector in prop::collection::vec(-1e30f32..1e30, 1..64)) {
+            prop_assume!(vector.iter().any(|x| x.abs() > 1e-30));
+            let dimension = vector.len();
+            normalise(&mut vector, dimension).unwrap();
+            let length: f64 = vector.iter().map(|&x| f64::from(x).powi(2)).sum::<f64>().sqrt();
             prop_assert!((length - 1.0).abs() < 1e-5);
         }
 
         #[test]
-        fn bytes_round_trip(v in prop::collection::vec(any::<f32>(), 0..64)) {
-            let back = from_bytes(&to_bytes(&v)).unwrap();
-            prop_assert!(v.iter().zip(&back).all(|(a, b)| a.to_bits() == b.to_bits()));
+        fn bytes_round_trip(vector in prop::collection::vec(any::<f32>(), 0..64)) {
+            let decoded = from_bytes(&to_bytes(&vector)).unwrap();
+            prop_assert!(vector.iter().zip(&decoded).all(|(a, b)| a.to_bits() == b.to_bits()));
         }
     }
 
     #[test]
-    fn vectors_without_a_direction_are_refused() {
+    fn invalid_vectors_are_rejected() {
         for (vector, problem) in [
             (&mut [0.0, 0.0][..], "has length 0; a vector without a direction"),
             (&mut [1.0, f32::NAN][..], "has NaN at position 1"),
