@@ -1,6 +1,6 @@
-//! Looks into the causes of an error.
+//! Helpers for walking an error's chain of sources.
 
-/// The innermost cause. The outer errors only say that there is one.
+/// Returns the message of the root cause. The outer errors of HTTP libraries rarely add anything useful.
 pub fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
     std::iter::successors(Some(error), |&error| error.source())
         .last()
@@ -8,7 +8,7 @@ pub fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
         .to_string()
 }
 
-/// The outermost error of this type among `error` and its causes.
+/// Returns the outermost error of type `T` among `error` and its sources.
 pub fn find<'a, T: std::error::Error + 'static>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a T> {
     std::iter::successors(Some(error), |&error| error.source()).find_map(|error| error.downcast_ref())
 }

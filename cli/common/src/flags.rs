@@ -1,4 +1,4 @@
-//! Flags that several commands have.
+//! Flags that several commands share.
 
 use std::time::Duration;
 
@@ -12,7 +12,10 @@ pub struct InCollection {
     pub collection: String,
 }
 
-/// Parses a time such as `30s`. It must be longer than zero, and a year at most.
+/// Parses a timeout such as `30s`.
+///
+/// # Errors
+/// Fails if the text is not a duration, or if the duration is zero or longer than a year.
 pub fn parse_timeout(text: &str) -> Result<Duration, String> {
     let timeout = humantime::parse_duration(text).map_err(|e| format!("{e}; write 500ms, 30s, 2min"))?;
     match timeout {
@@ -27,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_have_bounds() {
+    fn a_timeout_must_be_positive_and_at_most_a_year() {
         assert_eq!(
             ["0s", "1year", "18446744073709551615s"].map(|text| parse_timeout(text).is_ok()),
             [false, true, false]

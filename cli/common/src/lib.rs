@@ -1,6 +1,20 @@
-//! What the command `omma` and `omma-sync` share: the HTTP client, folders and buckets, and the parts of messages.
+//! Code that the `omma` command and `omma-sync` share: an HTTP client, storage in folders and S3 buckets, and
+//! formatting for messages. Nothing in this crate prints.
+//!
+//! ```
+//! use std::path::Path;
+//!
+//! use omma_cli_common::store::BackupLocation;
+//! use omma_cli_common::text;
+//!
+//! let location = BackupLocation::parse(Path::new("s3://backups/photos"))?;
+//! let message = format!("wrote {} to {location}", text::count(1200, "image", "images"));
+//! assert_eq!(message, "wrote 1,200 images to s3://backups/photos");
+//! # Ok::<(), String>(())
+//! ```
 
 #![forbid(unsafe_code)]
+#![warn(clippy::missing_errors_doc)]
 
 pub mod causes;
 pub mod flags;

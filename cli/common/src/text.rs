@@ -1,4 +1,4 @@
-//! Formats numbers, durations and texts for people.
+//! Human-readable formatting of numbers, durations and strings.
 
 use std::time::Duration;
 
@@ -6,17 +6,17 @@ use indicatif::HumanCount;
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
-/// "1 image", "2 images".
-pub fn count(n: u64, one: &str, many: &str) -> String {
-    format!("{} {}", thousands(n), if n == 1 { one } else { many })
+/// Formats a count with its noun: "1 image", "2 images".
+pub fn count(n: u64, singular: &str, plural: &str) -> String {
+    format!("{} {}", thousands(n), if n == 1 { singular } else { plural })
 }
 
-/// 12345 → "12,345".
+/// Formats a number with thousands separators: "12,345".
 pub fn thousands(n: u64) -> String {
     HumanCount(n).to_string()
 }
 
-/// As disks count: "412 bytes", "38 KB", "5.3 MB", "1.2 GB".
+/// Formats a size in decimal units: "412 bytes", "38 KB", "5.3 MB", "1.2 GB".
 pub fn size(bytes: u64) -> String {
     match bytes as f64 {
         ..1e3 => count(bytes, "byte", "bytes"),
@@ -26,29 +26,32 @@ pub fn size(bytes: u64) -> String {
     }
 }
 
-/// Two or three significant digits: "0.42 ms", "31 ms", "1.2 s", "3 min 20 s".
-pub fn duration(d: Duration) -> String {
-    let ms = d.as_secs_f64() * 1e3;
+/// Formats a duration with two or three significant digits: "0.42 ms", "31.0 ms", "1.2 s", "3 min 20 s".
+pub fn duration(duration: Duration) -> String {
+    let ms = duration.as_secs_f64() * 1e3;
     match ms {
         ms if ms < 10.0 => format!("{ms:.2} ms"),
         ms if ms < 100.0 => format!("{ms:.1} ms"),
         ms if ms < 1000.0 => format!("{ms:.0} ms"),
         ms if ms < 120_000.0 => format!("{:.1} s", ms / 1e3),
-        _ => format!("{} min {} s", d.as_secs() / 60, d.as_secs() % 60),
+        _ => format!("{} min {} s", duration.as_secs() / 60, duration.as_secs() % 60),
     }
 }
 
-/// Converts a duration of the protocol. Missing and negative ones are zero.
-pub fn proto_duration(d: Option<&prost_types::Duration>) -> Duration {
-    d.and_then(|d| Duration::try_from(*d).ok()).unwrap_or_default()
+/// Converts a protobuf duration. A missing or negative duration becomes zero.
+pub fn proto_duration(duration: Option<&prost_types::Duration>) -> Duration {
+    duration
+        .and_then(|duration| Duration::try_from(*duration).ok())
+        .unwrap_or_default()
 }
 
-/// Replaces characters that move the cursor or change the reading direction: file names may contain anything.
+/// Makes untrusted text, such as a file name, safe for a terminal. Control characters other than newline, and invisible
+/// or bidirectional formatting characters, become U+FFFD.
 pub fn printable(text: &str) -> String {
-    let turns = |c| matches!(c, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}');
+    let is_format_control = |c| matches!(c, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}');
     text.chars()
         .map(|c| {
-            if (c.is_control() && c != '\n') || turns(c) {
+            if (c.is_control() && c != '\n') || is_format_control(c) {
                 '\u{fffd}'
             } else {
                 c
@@ -57,12 +60,12 @@ pub fn printable(text: &str) -> String {
         .collect()
 }
 
-/// Lower-case hexadecimal.
+/// Formats bytes as lowercase hexadecimal.
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
 
-/// Name of the types that compare with `value`.
+/// Describes the type of `value` for messages. Types that are comparable with each other share a description.
 pub fn class(value: &AttributeValue) -> Option<&'static str> {
     Some(match value.kind.as_ref()? {
         Kind::StringValue(_) | Kind::StringListValue(_) => "a text",
@@ -77,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_cannot_disguise_themselves() {
+    fn printable_replaces_escapes_and_bidi_overrides() {
         assert_eq!(
             printable("a\u{1b}[2J\u{202e}gpj.exe\nb"),
             "a\u{fffd}[2J\u{fffd}gpj.exe\nb"
@@ -86,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_read_well() {
+    fn numbers_are_formatted_for_humans() {
         assert_eq!(
             [0, 999, 1000, 1234567].map(thousands),
             ["0", "999", "1,000", "1,234,567"]

@@ -1,37 +1,38 @@
-//! Tells public addresses from private ones, so that a stranger's server cannot send requests into the user's network.
+//! Classifies IP addresses as local, private or public, so that an untrusted server cannot redirect requests into the
+//! user's network.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use url::{Host, Url};
 
-/// Who can reach an address. The most private space is the least.
+/// The scope of an address, ordered from most private to most public.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum AddressSpace {
-    /// This machine and its link, where clouds hand out the machine's credentials.
+    /// Loopback and link-local addresses. Cloud metadata services hand out the machine's credentials there.
     Local,
     Private,
     Public,
 }
 
 impl AddressSpace {
-    pub(super) fn of(address: IpAddr) -> Self {
+    pub(super) fn from_ip(address: IpAddr) -> Self {
         match address {
-            IpAddr::V4(address) => Self::of_v4(address),
-            IpAddr::V6(address) => Self::of_v6(address),
+            IpAddr::V4(address) => Self::from_ipv4(address),
+            IpAddr::V6(address) => Self::from_ipv6(address),
         }
     }
 
-    /// The space of a URL's host; `None` if that is a name.
-    pub(super) fn of_literal(url: &Url) -> Option<Self> {
+    /// Classifies the host of a URL if it is an IP literal. Returns `None` for a host name.
+    pub(super) fn from_url_literal(url: &Url) -> Option<Self> {
         match url.host()? {
-            Host::Ipv4(address) => Some(Self::of_v4(address)),
-            Host::Ipv6(address) => Some(Self::of_v6(address)),
+            Host::Ipv4(address) => Some(Self::from_ipv4(address)),
+            Host::Ipv6(address) => Some(Self::from_ipv6(address)),
             Host::Domain(_) => None,
         }
     }
 
-    fn of_v4(address: Ipv4Addr) -> Self {
+    fn from_ipv4(address: Ipv4Addr) -> Self {
         match address.octets() {
             [0 | 127, ..] | [169, 254, ..] => Self::Local,
             // Shared addresses (RFC 6598), which VPNs and clouds use like private ones.
@@ -41,11 +42,13 @@ impl AddressSpace {
         }
     }
 
-    fn of_v6(address: Ipv6Addr) -> Self {
+    fn from_ipv6(address: Ipv6Addr) -> Self {
         let [.., a, b, c, d] = address.octets();
         match address.segments() {
             // IPv4 within IPv6: compatible, mapped, and NAT64. This also covers `::` and `::1`.
-            [0, 0, 0, 0, 0, 0 | 0xffff, ..] | [0x64, 0xff9b, 0, 0, 0, 0, ..] => Self::of_v4(Ipv4Addr::new(a, b, c, d)),
+            [0, 0, 0, 0, 0, 0 | 0xffff, ..] | [0x64, 0xff9b, 0, 0, 0, 0, ..] => {
+                Self::from_ipv4(Ipv4Addr::new(a, b, c, d))
+            }
             // Amazon's metadata services, and link-local addresses.
             [0xfd00, 0xec2, ..] | [0xfe80..=0xfebf, ..] => Self::Local,
             [0xfc00..=0xffff, ..] => Self::Private,
@@ -54,23 +57,25 @@ impl AddressSpace {
     }
 }
 
-/// A name has no address that the request may reach.
+/// A host name resolved only to addresses that the request may not reach.
 #[derive(Debug, thiserror::Error)]
 #[error("the name has only private addresses")]
-pub(super) struct OutOfReach;
+pub(super) struct AddressBlocked;
 
-/// Resolves names to their addresses in this space and more public ones. Connections use just these, so a name cannot
-/// change its address after the check.
+/// A DNS resolver that returns only addresses in the given space or a more public one. Connections use exactly these
+/// addresses, which prevents DNS rebinding.
 pub(super) struct Resolver(pub(super) AddressSpace);
 
 impl Resolve for Resolver {
     fn resolve(&self, name: Name) -> Resolving {
         let limit = self.0;
         Box::pin(async move {
-            let found = tokio::net::lookup_host((name.as_str(), 0)).await?;
-            let allowed: Vec<SocketAddr> = found.filter(|found| AddressSpace::of(found.ip()) >= limit).collect();
+            let resolved = tokio::net::lookup_host((name.as_str(), 0)).await?;
+            let allowed: Vec<SocketAddr> = resolved
+                .filter(|address| AddressSpace::from_ip(address.ip()) >= limit)
+                .collect();
             if allowed.is_empty() {
-                return Err(OutOfReach.into());
+                return Err(AddressBlocked.into());
             }
             Ok(Box::new(allowed.into_iter()) as Addrs)
         })
@@ -83,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_spelling_of_an_address_has_its_space() {
+    fn every_notation_of_an_address_is_classified() {
         for (space, hosts) in [
             (
                 Local,
@@ -101,7 +106,7 @@ mod tests {
         ] {
             for host in hosts.split(' ') {
                 let url = Url::parse(&format!("http://{host}/")).unwrap();
-                assert_eq!(AddressSpace::of_literal(&url), Some(space), "{host}");
+                assert_eq!(AddressSpace::from_url_literal(&url), Some(space), "{host}");
             }
         }
     }

@@ -1,4 +1,8 @@
-//! The HTTP client for hubs, buckets and pictures with a URL: reqwest, with our TLS and the environment's proxies.
+//! The HTTP client for model hubs, buckets and image URLs: reqwest with Omma's TLS settings and the environment's
+//! proxies.
+//!
+//! URLs often point to untrusted servers, so the client follows redirects itself and guards against server-side request
+//! forgery (SSRF): a redirect can never lead to a more private address space than that of the server that sent it.
 
 mod address_space;
 mod proxies;
@@ -21,23 +25,23 @@ use reqwest::{Client, Proxy, Response};
 use url::{Origin, Url};
 
 use crate::causes::{find, innermost};
-use address_space::{AddressSpace, OutOfReach, Resolver};
+use address_space::{AddressBlocked, AddressSpace, Resolver};
 pub use proxies::Proxies;
 
-const MOST_REDIRECTS: usize = 10;
-/// After this many failed connections in a row, a server gets no more requests.
-const MOST_FAILURES: u32 = 5;
+const MAX_REDIRECTS: usize = 10;
+/// After this many consecutive connection failures, no more requests are sent to a server.
+const MAX_CONNECT_FAILURES: u32 = 5;
 
-/// Why a request got no answer. The texts contain no passwords.
+/// Why a request got no response. The messages never contain passwords.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// Another attempt may succeed.
+    /// The server could not be reached. A retry may succeed.
     #[error("{0}")]
     Unreachable(String),
-    /// The server was unreachable too often, so it was not asked again.
+    /// The request was not sent, because too many connections to this server have failed.
     #[error("{0}")]
     GivenUp(String),
-    /// The host that must not be asked without TLS.
+    /// The request would go to this address without TLS, which is not allowed.
     #[error("{0} is not on loopback, and this connection would be plaintext")]
     Plaintext(String),
     /// The URL, a redirect, the proxy or the certificate authorities cannot be used.
@@ -48,17 +52,17 @@ pub enum RequestError {
 /// How a client connects.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Which servers may be asked without TLS.
+    /// Which servers may be contacted without TLS.
     pub plaintext: Plaintext,
     /// The certificate authorities.
     pub trust: ServerTrust,
-    /// Those of the environment by default.
+    /// The proxies to use. By default they are read from the environment.
     pub proxies: Arc<Proxies>,
-    /// Time limit for making a connection.
+    /// Timeout for establishing a connection.
     pub connect_timeout: Duration,
-    /// Time limit for the start of an answer, and for each further part of it.
+    /// Timeout for the start of a response, and for each subsequent read.
     pub read_timeout: Duration,
-    /// Whether compressed answers are decompressed. Callers must limit the bytes that they read.
+    /// Whether compressed responses are decompressed. Callers must limit the bytes that they read.
     pub decompress: bool,
 }
 
@@ -75,33 +79,44 @@ impl Default for Settings {
     }
 }
 
-/// Sends requests, follows redirects, and gives up servers that stay unreachable.
+/// Sends requests, follows redirects, and gives up on servers that stay unreachable.
 #[derive(Debug)]
 pub struct HttpClient {
-    /// For each address space, a client that connects to no more private one. They share no connections.
+    /// One client per [`AddressSpace`], which connects only to that space and to more public ones. They have separate
+    /// connection pools, so that a pooled connection cannot bypass the check.
     clients: [Client; 3],
     settings: Settings,
-    /// Why no certificate authorities are known. Plain HTTP works without them.
-    no_tls: Option<RequestError>,
-    /// The failed connections in a row of each server, and the last reason.
-    failures: Mutex<HashMap<Origin, (u32, String)>>,
+    /// The error from loading the certificate authorities, if that failed. Plain HTTP works without them.
+    tls_error: Option<RequestError>,
+    failures: Mutex<HashMap<Origin, ConnectFailures>>,
+}
+
+/// The consecutive connection failures of one server.
+#[derive(Debug, Default)]
+struct ConnectFailures {
+    count: u32,
+    last_reason: String,
 }
 
 impl HttpClient {
-    /// Fails if the settings cannot be used.
+    /// Creates a client. Missing certificate authorities are reported later, by the first request that needs TLS.
+    ///
+    /// # Errors
+    /// Fails if the TLS configuration or the underlying client cannot be built.
     pub fn new(settings: Settings) -> Result<Self, RequestError> {
-        let (tls, no_tls) = match settings.trust.web_config() {
+        let (tls, tls_error) = match settings.trust.web_config() {
             Ok(tls) => (tls, None),
             Err(error) => (config_without_authorities().map_err(unusable)?, Some(unusable(error))),
         };
+
         let build = |space| {
             let proxies = settings.proxies.clone();
             Client::builder()
                 .tls_backend_preconfigured(tls.clone())
                 .user_agent(concat!("omma/", env!("CARGO_PKG_VERSION")))
-                .proxy(Proxy::custom(move |url| proxies.of(url).ok().flatten().cloned()))
+                .proxy(Proxy::custom(move |url| proxies.for_url(url).ok().flatten().cloned()))
                 .dns_resolver(Resolver(space))
-                // Its own redirects can neither be limited to an address space, nor lead to a path with an accent.
+                // reqwest's own redirect handling cannot be limited to an address space, and fails on non-ASCII paths.
                 .redirect(reqwest::redirect::Policy::none())
                 .connect_timeout(settings.connect_timeout)
                 .read_timeout(settings.read_timeout)
@@ -111,6 +126,7 @@ impl HttpClient {
                 .build()
                 .map_err(unusable)
         };
+
         let clients = [
             build(AddressSpace::Local)?,
             build(AddressSpace::Private)?,
@@ -119,17 +135,20 @@ impl HttpClient {
         Ok(Self {
             clients,
             settings,
-            no_tls,
+            tls_error,
             failures: Mutex::default(),
         })
     }
 
-    /// The client for a single request to a URL that the user has chosen.
+    /// Returns the underlying client for a single request to a URL that the user chose. It follows no redirects.
+    ///
+    /// # Errors
+    /// Fails if the scheme is unsupported, plaintext is not allowed, or the proxy or TLS settings are invalid.
     pub fn client_for(&self, url: &Url) -> Result<&Client, RequestError> {
         self.client_within(url, AddressSpace::Local)
     }
 
-    /// The client for a request that may not reach a more private address space than `limit`.
+    /// Returns the client for a request that may not reach a more private address space than `limit`.
     fn client_within(&self, url: &Url, limit: AddressSpace) -> Result<&Client, RequestError> {
         let address = format!("{}:{}", host(url), url.port_or_known_default().unwrap_or_default());
         match url.scheme() {
@@ -141,13 +160,15 @@ impl HttpClient {
                 .map_err(|_| RequestError::Plaintext(address))?,
             other => return Err(unusable(format!("the URL cannot be used: {other} is not supported"))),
         }
-        // Addresses are checked here, and names when they are resolved.
-        if AddressSpace::of_literal(url).is_some_and(|space| space < limit) {
-            return Err(redirect::out_of_reach(url));
+
+        // IP literals are checked here. Host names are checked by the resolver.
+        if AddressSpace::from_url_literal(url).is_some_and(|space| space < limit) {
+            return Err(redirect::blocked_error(url));
         }
-        let proxy = self.settings.proxies.of(url)?;
+
+        let proxy = self.settings.proxies.for_url(url)?;
         let needs_tls = url.scheme() == "https" || proxy.is_some_and(|proxy| proxy.scheme() == "https");
-        if let Some(error) = self.no_tls.as_ref().filter(|_| needs_tls) {
+        if let Some(error) = self.tls_error.as_ref().filter(|_| needs_tls) {
             return Err(error.clone());
         }
         // A proxy resolves the name, and may itself have any address.
@@ -155,47 +176,62 @@ impl HttpClient {
         Ok(&self.clients[limit as usize])
     }
 
-    /// Sends a GET request, and follows the redirects that [`redirect`] allows. Cookies last until the last of them. The
-    /// answer may have any status.
+    /// Sends a GET request and follows the redirects that are allowed. Cookies are kept only along this chain of
+    /// redirects. The response may have any status.
+    ///
+    /// # Errors
+    /// Fails if a server is unreachable, if [`Self::client_for`] rejects a URL, or if a redirect is not allowed or
+    /// there are too many.
     pub async fn get(&self, mut url: Url, headers: &HeaderMap) -> Result<Response, RequestError> {
-        let (cookies, mut limit) = (Jar::default(), AddressSpace::Local);
-        for _ in 0..=MOST_REDIRECTS {
+        let cookies = Jar::default();
+        let mut limit = AddressSpace::Local;
+        for _ in 0..=MAX_REDIRECTS {
             let mut headers = headers.clone();
-            headers.extend(cookies.cookies(&url).map(|value| (COOKIE, value)));
-            let answer = self.send(&url, headers, limit).await?;
-            let location = answer
+            if let Some(cookie) = cookies.cookies(&url) {
+                headers.insert(COOKIE, cookie);
+            }
+            let response = self.send(&url, headers, limit).await?;
+
+            let location = response
                 .headers()
                 .get(LOCATION)
-                .filter(|_| answer.status().is_redirection());
-            let Some(location) = location else { return Ok(answer) };
-            cookies.set_cookies(&mut answer.headers().get_all(SET_COOKIE).iter(), &url);
-            let space = match self.settings.proxies.of(&url)? {
-                Some(_) => AddressSpace::of_literal(&url),
-                None => answer.remote_addr().map(|address| AddressSpace::of(address.ip())),
+                .filter(|_| response.status().is_redirection());
+            let Some(location) = location else { return Ok(response) };
+
+            cookies.set_cookies(&mut response.headers().get_all(SET_COOKIE).iter(), &url);
+            let space = match self.settings.proxies.for_url(&url)? {
+                Some(_) => AddressSpace::from_url_literal(&url),
+                None => response
+                    .remote_addr()
+                    .map(|address| AddressSpace::from_ip(address.ip())),
             };
             (url, limit) = redirect::follow(&url, space.unwrap_or(AddressSpace::Public), location.as_bytes())?;
         }
         Err(unusable(format!(
-            "the server redirected more than {MOST_REDIRECTS} times"
+            "the server redirected more than {MAX_REDIRECTS} times"
         )))
     }
 
     async fn send(&self, url: &Url, headers: HeaderMap, limit: AddressSpace) -> Result<Response, RequestError> {
         let request = self.client_within(url, limit)?.get(url.clone()).headers(headers);
-        if let Some((MOST_FAILURES.., reason)) = self.failures.lock().get(&url.origin()) {
-            return Err(RequestError::GivenUp(reason.clone()));
+        if let Some(failures) = self.failures.lock().get(&url.origin())
+            && failures.count >= MAX_CONNECT_FAILURES
+        {
+            return Err(RequestError::GivenUp(failures.last_reason.clone()));
         }
+
         let error = match request.send().await {
-            Ok(answer) => {
+            Ok(response) => {
                 self.failures.lock().remove(&url.origin());
-                return Ok(answer);
+                return Ok(response);
             }
-            Err(error) if find::<OutOfReach>(&error).is_some() => return Err(redirect::out_of_reach(url)),
+            Err(error) if find::<AddressBlocked>(&error).is_some() => return Err(redirect::blocked_error(url)),
             Err(error) => error.without_url(),
         };
         if error.is_builder() {
             return Err(unusable(format!("the URL cannot be used: {}", innermost(&error))));
         }
+
         let reason = format!(
             "{} cannot be reached{}: {}",
             host(url),
@@ -204,23 +240,27 @@ impl HttpClient {
         );
         if error.is_connect() {
             let mut failures = self.failures.lock();
-            let (count, last) = failures.entry(url.origin()).or_default();
-            (*count, *last) = (*count + 1, reason.clone());
+            let server = failures.entry(url.origin()).or_default();
+            server.count += 1;
+            server.last_reason.clone_from(&reason);
         }
         Err(RequestError::Unreachable(reason))
     }
 
-    /// See [`Proxies::route`].
+    /// Describes the proxy for `url`, for use in messages. See [`Proxies::route`].
     pub fn route(&self, url: &Url) -> String {
         self.settings.proxies.route(url)
     }
 }
 
-/// The body of an answer; `None` if it has more than `most` bytes. They are counted as they are decompressed.
-pub async fn read_at_most(answer: &mut Response, most: usize) -> reqwest::Result<Option<Bytes>> {
+/// Reads the body of a response. Returns `None` if it exceeds `max_bytes` after decompression.
+///
+/// # Errors
+/// Fails if the connection breaks or times out, or if the body cannot be decompressed.
+pub async fn read_at_most(response: &mut Response, max_bytes: usize) -> reqwest::Result<Option<Bytes>> {
     let mut body = BytesMut::new();
-    while let Some(chunk) = answer.chunk().await? {
-        if body.len() + chunk.len() > most {
+    while let Some(chunk) = response.chunk().await? {
+        if body.len() + chunk.len() > max_bytes {
             return Ok(None);
         }
         body.extend_from_slice(&chunk);
@@ -228,15 +268,16 @@ pub async fn read_at_most(answer: &mut Response, most: usize) -> reqwest::Result
     Ok(Some(body.freeze()))
 }
 
-/// A URL without user name and password, for ids and messages.
+/// Removes the user name and password from a URL, for use in IDs and messages.
 pub fn without_password(url: &str) -> String {
     match Url::parse(url) {
         Ok(mut parsed) if !parsed.username().is_empty() || parsed.password().is_some() => {
-            // They only fail for URLs without a host, which have neither.
-            let _ = (parsed.set_username(""), parsed.set_password(None));
+            // These calls fail only for URLs without a host, which cannot have credentials.
+            let _ = parsed.set_username("");
+            let _ = parsed.set_password(None);
             parsed.into()
         }
-        // As it was written: parsing may change other parts.
+        // Keep the original text, because parsing may normalize other parts.
         _ => url.to_owned(),
     }
 }

@@ -1,4 +1,4 @@
-//! Chooses the proxy of a request, as `http_proxy`, `https_proxy` and `no_proxy` say.
+//! Chooses the proxy for a request from `http_proxy`, `https_proxy` and `no_proxy`.
 
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
@@ -7,27 +7,27 @@ use url::{Position, Url};
 use super::address_space::AddressSpace;
 use super::{RequestError, host, unusable};
 
-/// A proxy's URL, or why it cannot be used. That is only an error for requests that need the proxy.
-type Setting = Option<Result<Url, RequestError>>;
+/// A proxy's URL, if one is set. An invalid URL is an error only for requests that need the proxy.
+type ProxySetting = Option<Result<Url, RequestError>>;
 
-/// The proxies that environment variables name.
+/// The proxy configuration from environment variables.
 pub struct Proxies {
-    http: Setting,
-    https: Setting,
-    exempt: Vec<Exemption>,
+    http: ProxySetting,
+    https: ProxySetting,
+    no_proxy: Vec<NoProxyEntry>,
 }
 
 /// An entry of `no_proxy`.
-struct Exemption {
-    /// Matches the hosts that the entry does not name; `None` if it names all. The matcher's own `*` leaves out
-    /// addresses.
-    others: Option<Matcher>,
+struct NoProxyEntry {
+    /// A matcher that intercepts all hosts except those of this entry. `None` stands for `*`, which is handled here
+    /// because the matcher's own `*` does not cover IP addresses.
+    matcher: Option<Matcher>,
     port: Option<u16>,
 }
 
-impl Exemption {
+impl NoProxyEntry {
     fn new(entry: &str) -> Self {
-        // The last colon of an IPv6 address is not that of a port.
+        // Split off the port. In an IPv6 address without brackets, the last colon does not start a port.
         let split = entry
             .rsplit_once(':')
             .filter(|(host, _)| !host.contains(':') || host.ends_with(']'));
@@ -35,59 +35,64 @@ impl Exemption {
         let (host, port) = split.unwrap_or((entry, None));
         let name = host.trim_start_matches("*.").trim_matches(['[', ']']);
         Self {
-            others: (host != "*").then(|| Matcher::builder().all("http://any").no(name).build()),
+            matcher: (host != "*").then(|| Matcher::builder().all("http://any").no(name).build()),
             port,
         }
     }
 
-    fn covers(&self, url: &Url) -> bool {
+    fn matches_url(&self, url: &Url) -> bool {
         let server = url.origin().ascii_serialization().parse::<Uri>().unwrap_or_default();
         self.port.is_none_or(|port| url.port_or_known_default() == Some(port))
             && self
-                .others
+                .matcher
                 .as_ref()
-                .is_none_or(|others| others.intercept(&server).is_none())
+                .is_none_or(|matcher| matcher.intercept(&server).is_none())
     }
 }
 
 impl Proxies {
-    /// `variable` returns the value of an environment variable. Names in lower case come first, and empty values count as
-    /// unset, as in curl.
+    /// Reads the configuration through `variable`, which returns the value of an environment variable. As in curl,
+    /// lowercase names take precedence and empty values count as unset.
     pub fn new(variable: impl Fn(&str) -> Option<String>) -> Self {
         let read = |name: &str| {
-            let set = |name: String| Some((variable(&name).filter(|value| !value.trim().is_empty())?, name));
-            set(name.to_owned()).or_else(|| set(name.to_uppercase()))
+            let lookup = |name: String| Some((variable(&name).filter(|value| !value.trim().is_empty())?, name));
+            lookup(name.to_owned()).or_else(|| lookup(name.to_uppercase()))
         };
         let proxy = |name| read(name).map(|(value, name)| parse(&name, value.trim()));
-        let (exempt, _) = read("no_proxy").unwrap_or_default();
-        let exempt = exempt.split(',').map(|entry| Exemption::new(entry.trim())).collect();
+        let (no_proxy, _) = read("no_proxy").unwrap_or_default();
+        let no_proxy = no_proxy
+            .split(',')
+            .map(|entry| NoProxyEntry::new(entry.trim()))
+            .collect();
         Self {
             http: proxy("http_proxy"),
             https: proxy("https_proxy"),
-            exempt,
+            no_proxy,
         }
     }
 
-    /// The proxy for `url`, if it has one. This machine and its link never have one: the proxy would ask its own.
-    pub(super) fn of(&self, url: &Url) -> Result<Option<&Url>, RequestError> {
+    /// Returns the proxy for `url`, if any. Loopback and link-local hosts are never proxied, because the proxy would
+    /// resolve them to its own machine.
+    pub(super) fn for_url(&self, url: &Url) -> Result<Option<&Url>, RequestError> {
         let is_localhost = host(url).trim_end_matches('.').rsplit('.').next() == Some("localhost");
-        let is_local = is_localhost || AddressSpace::of_literal(url) == Some(AddressSpace::Local);
-        let is_proxied = !self.exempt.iter().any(|entry| entry.covers(url));
+        let is_local = is_localhost || AddressSpace::from_url_literal(url) == Some(AddressSpace::Local);
+        let is_proxied = !self.no_proxy.iter().any(|entry| entry.matches_url(url));
         let setting = if url.scheme() == "https" {
             &self.https
         } else {
             &self.http
         };
-        setting
-            .as_ref()
-            .filter(|_| is_proxied && !is_local)
-            .map(|set| set.as_ref().map_err(Clone::clone))
-            .transpose()
+
+        match setting {
+            Some(proxy) if is_proxied && !is_local => proxy.as_ref().map(Some).map_err(Clone::clone),
+            _ => Ok(None),
+        }
     }
 
-    /// For messages about `url`: " through the proxy http://…", without its password; empty if there is no proxy.
+    /// Returns the phrase " through the proxy http://…" for messages about `url`, without the proxy's password. Returns
+    /// an empty string if there is no proxy.
     pub fn route(&self, url: &Url) -> String {
-        let Ok(Some(proxy)) = self.of(url) else {
+        let Ok(Some(proxy)) = self.for_url(url) else {
             return String::new();
         };
         format!(
@@ -98,14 +103,15 @@ impl Proxies {
     }
 }
 
-/// Leaves out the URLs, which may have passwords.
+/// Omits the URLs, which may contain passwords.
 impl std::fmt::Debug for Proxies {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Proxies").finish_non_exhaustive()
     }
 }
 
-/// The error does not repeat the value: nobody can tell which part of an invalid one is the password.
+/// Parses the `value` of the proxy variable `name`. The error omits the value, because any part of an invalid URL could
+/// be the password.
 fn parse(name: &str, value: &str) -> Result<Url, RequestError> {
     let url = Url::parse(&if value.contains("://") {
         value.to_owned()
@@ -113,7 +119,7 @@ fn parse(name: &str, value: &str) -> Result<Url, RequestError> {
         format!("http://{value}")
     });
     let is_valid = |url: &Url| {
-        // What looks like a path is the rest of a password.
+        // An `@` in the path means that an unescaped password was mistaken for a path.
         let is_server = !url[Position::BeforePath..].contains('@') && url.as_str().parse::<Uri>().is_ok();
         is_server && ["http", "https"].contains(&url.scheme())
     };
@@ -127,18 +133,16 @@ fn parse(name: &str, value: &str) -> Result<Url, RequestError> {
 mod tests {
     use super::*;
 
-    /// `variables`: `NAME=VALUE`, with spaces between them.
+    /// Returns the proxy for `url` under `variables`, a space-separated list of `NAME=VALUE`.
     fn proxy(variables: &str, url: &str) -> Result<String, RequestError> {
         let value = |name: &str| {
             variables
                 .split(' ')
-                .find_map(|one| one.strip_prefix(name)?.strip_prefix('='))
+                .find_map(|assignment| assignment.strip_prefix(name)?.strip_prefix('='))
         };
-        let (proxies, url) = (
-            Proxies::new(|name| value(name).map(str::to_owned)),
-            Url::parse(url).unwrap(),
-        );
-        proxies.of(&url)?;
+        let proxies = Proxies::new(|name| value(name).map(str::to_owned));
+        let url = Url::parse(url).unwrap();
+        proxies.for_url(&url)?;
         Ok(proxies.route(&url).replace(" through the proxy ", ""))
     }
 

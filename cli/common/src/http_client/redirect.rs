@@ -1,4 +1,4 @@
-//! Decides where a redirect may lead. Its server is often a stranger's.
+//! Decides which redirects may be followed. The redirecting server is often untrusted.
 
 use percent_encoding::{CONTROLS, percent_encode};
 use url::{Position, Url};
@@ -6,10 +6,15 @@ use url::{Position, Url};
 use super::address_space::AddressSpace;
 use super::{RequestError, unusable};
 
-/// The target of a redirect from the server at `from`, whose address is in `space`, and the most private space that the
-/// next request may reach. Only a server's redirects to itself may reach this machine.
+/// Resolves the `location` header of a redirect from `from`, whose server has an address in `space`.
+///
+/// Returns the target URL and the most private address space that the next request may reach. The local space is
+/// reachable only when a server redirects to itself.
+///
+/// # Errors
+/// Fails if the location is not a valid URL, or if it downgrades from HTTPS to HTTP.
 pub(super) fn follow(from: &Url, space: AddressSpace, location: &[u8]) -> Result<(Url, AddressSpace), RequestError> {
-    // Servers send other bytes than ASCII unescaped, and browsers escape them.
+    // Some servers send non-ASCII bytes unescaped. Percent-encode them, as browsers do.
     let to = from.join(&percent_encode(location, CONTROLS).to_string());
     let to = to.map_err(|error| unusable(format!("the server redirected to an invalid URL: {error}")))?;
     if from.scheme() == "https" && to.scheme() == "http" {
@@ -17,22 +22,22 @@ pub(super) fn follow(from: &Url, space: AddressSpace, location: &[u8]) -> Result
             "the server redirected from https to http, which is not followed",
         ));
     }
+
     let is_same_server = (from.host(), from.port()) == (to.host(), to.port());
-    Ok((
-        to,
-        if is_same_server {
-            space
-        } else {
-            space.max(AddressSpace::Private)
-        },
-    ))
+    let limit = if is_same_server {
+        space
+    } else {
+        space.max(AddressSpace::Private)
+    };
+    Ok((to, limit))
 }
 
-pub(super) fn out_of_reach(to: &Url) -> RequestError {
+/// Returns the error for a redirect to a blocked address. It omits the URL's credentials and query.
+pub(super) fn blocked_error(to: &Url) -> RequestError {
     let advice = "name that URL itself if you trust it";
-    let place = format!("{}://{}", to.scheme(), &to[Position::BeforeHost..Position::AfterPath]);
+    let target = format!("{}://{}", to.scheme(), &to[Position::BeforeHost..Position::AfterPath]);
     unusable(format!(
-        "the server redirected to {place}, which is on this machine or a private network; {advice}"
+        "the server redirected to {target}, which is on this machine or a private network; {advice}"
     ))
 }
 
@@ -42,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn redirects_lead_neither_inwards_nor_out_of_tls() {
+    fn redirects_cannot_reach_more_private_addresses_or_downgrade_tls() {
         for (from, space, location, expected) in [
             ("https://a/b?c=1", Public, "/x?y=2", Some(("https://a/x?y=2", Public))),
             ("https://a/", Public, "//cdn/z", Some(("https://cdn/z", Public))),

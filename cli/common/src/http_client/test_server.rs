@@ -5,18 +5,25 @@
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 
-/// Starts a server, and returns its URL. `answer` gets the target and the whole head of a request. It returns the status,
-/// with headers in further lines, and the body.
-pub(crate) async fn serve(mut answer: impl FnMut(&str, &str) -> (String, Vec<u8>) + Send + 'static) -> String {
+/// Starts a server and returns its URL.
+///
+/// `handler` receives the request target and the complete request head. It returns the status (followed by any headers,
+/// one per line) and the body.
+pub(crate) async fn serve(mut handler: impl FnMut(&str, &str) -> (String, Vec<u8>) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         loop {
-            let (mut stream, mut request) = (BufReader::new(listener.accept().await.unwrap().0), String::new());
+            let (tcp, _) = listener.accept().await.unwrap();
+            let mut stream = BufReader::new(tcp);
+
+            // Read up to the empty line that ends the request head.
+            let mut request = String::new();
             while stream.read_line(&mut request).await.unwrap_or(0) > "\r\n".len() {}
-            let (head, body) = answer(request.split(' ').nth(1).unwrap_or_default(), &request);
+
+            let (head, body) = handler(request.split(' ').nth(1).unwrap_or_default(), &request);
             let head = format!("HTTP/1.1 {head}\nConnection: close\nContent-Length: {}\n\n", body.len());
-            // The client may have gone.
+            // The client may have disconnected.
             let _ = stream
                 .write_all(&[head.replace('\n', "\r\n").as_bytes(), &body].concat())
                 .await;

@@ -1,7 +1,7 @@
 use super::test_server::serve;
 use super::*;
 
-/// A client with this proxy for both schemes, whatever the environment says. Empty: none.
+/// Creates a client that uses `proxy` for both schemes, regardless of the environment. An empty string means no proxy.
 fn client(proxy: &str) -> HttpClient {
     let proxies = Arc::new(Proxies::new(|name| name.starts_with("http").then(|| proxy.to_owned())));
     HttpClient::new(Settings {
@@ -21,7 +21,7 @@ async fn get(client: &HttpClient, url: &str) -> Result<String, RequestError> {
         .unwrap())
 }
 
-/// Redirects to what follows `?`, or else answers with the head of the request.
+/// Starts a server that redirects to the URL after `?`, or otherwise echoes the request head.
 async fn echo() -> String {
     serve(|target, request| match target.split_once('?') {
         Some((_, to)) => (format!("302 Found\nLocation: {to}\nSet-Cookie: seen=1"), Vec::new()),
@@ -31,8 +31,9 @@ async fn echo() -> String {
 }
 
 #[tokio::test]
-async fn no_redirect_leads_to_another_server_of_this_machine() {
-    let (server, victim) = (echo().await, echo().await);
+async fn redirects_to_other_local_servers_are_blocked() {
+    let server = echo().await;
+    let victim = echo().await;
     let port = victim.rsplit(':').next().unwrap();
     // Through a proxy, the server counts as a public one.
     for (client, server) in [
@@ -63,7 +64,7 @@ async fn no_redirect_leads_to_another_server_of_this_machine() {
         );
         assert!(
             get(&client, &victim.replace("127.0.0.1", "localhost")).await.is_ok(),
-            "the user has named it"
+            "a URL that the user chose may be local"
         );
     }
     let error = get(&client(&server), "http://stranger.invalid/?http://10.0.0.1/")
@@ -78,30 +79,36 @@ async fn no_redirect_leads_to_another_server_of_this_machine() {
 
 #[tokio::test]
 async fn cookies_and_passwords_stay_with_their_server() {
-    // "us" with the password "p", and "me" with "a@b".
+    // The proxy's credentials are `us:p`, and the server's are `me:a@b`.
     let client = client(&echo().await.replace("://", "://us:p@"));
-    let own = get(&client, "http://me:a%40b@a.invalid/?/b").await.unwrap();
+    let same_server = get(&client, "http://me:a%40b@a.invalid/?/b").await.unwrap();
     assert!(
-        own.contains("\nauthorization: Basic bWU6YUBi") && own.contains("cookie: seen=1"),
-        "{own}"
+        same_server.contains("\nauthorization: Basic bWU6YUBi") && same_server.contains("cookie: seen=1"),
+        "{same_server}"
     );
     for url in ["http://me:a%40b@a.invalid/?http://b.invalid/", "http://a.invalid/"] {
-        let other = get(&client, url).await.unwrap();
-        assert!(other.contains("proxy-authorization: Basic dXM6cA=="), "{other}");
-        assert!(!other.contains("bWU6YUBi") && !other.contains("cookie"), "{other}");
+        let other_server = get(&client, url).await.unwrap();
+        assert!(
+            other_server.contains("proxy-authorization: Basic dXM6cA=="),
+            "{other_server}"
+        );
+        assert!(
+            !other_server.contains("bWU6YUBi") && !other_server.contains("cookie"),
+            "{other_server}"
+        );
     }
 }
 
 #[tokio::test]
 async fn a_failing_proxy_is_named_without_its_password() {
-    let refusing = serve(|_, _| ("407 Proxy Authentication Required".to_owned(), Vec::new())).await;
+    let rejecting = serve(|_, _| ("407 Proxy Authentication Required".to_owned(), Vec::new())).await;
     for (proxy, url) in [
-        (refusing.as_str(), "https://a.invalid/"),
+        (rejecting.as_str(), "https://a.invalid/"),
         ("http://127.0.0.1:1", "http://a.invalid/"),
     ] {
         let mut client = client(&proxy.replace("://", "://me:secret@"));
         // No handshake is reached, so the machine needs no certificate authorities.
-        client.no_tls = None;
+        client.tls_error = None;
         let error = get(&client, url).await.unwrap_err().to_string();
         assert!(
             error.starts_with(&format!("a.invalid cannot be reached through the proxy {proxy}: ")),
@@ -112,15 +119,15 @@ async fn a_failing_proxy_is_named_without_its_password() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_away_is_not_asked_for_ever() {
+async fn the_client_gives_up_on_an_unreachable_server() {
     let client = client("");
-    for attempt in 0..MOST_FAILURES + 2 {
+    for attempt in 0..MAX_CONNECT_FAILURES + 2 {
         let error = get(&client, &format!("http://127.0.0.1:1/{attempt}"))
             .await
             .unwrap_err();
         assert_eq!(
             matches!(error, RequestError::GivenUp(_)),
-            attempt >= MOST_FAILURES,
+            attempt >= MAX_CONNECT_FAILURES,
             "{error}"
         );
         assert!(

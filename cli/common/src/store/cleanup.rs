@@ -13,65 +13,80 @@ use super::BackupLocation;
 use super::{ObjectInfo, Store, StoreError, path};
 
 impl Store {
-    /// Names of the subfolders, without links.
+    /// Returns the names of the subfolders, excluding symbolic links.
+    ///
+    /// # Errors
+    /// Fails if the location cannot be listed.
     pub async fn folders(&self) -> Result<Vec<String>, StoreError> {
-        let what = format!("list {}", self.location);
+        let action = format!("list {}", self.location);
         if let BackupLocation::Folder(root) = &self.location {
-            return on_disk(&what, root, folders).await;
+            return run_blocking(&action, root, list_folders).await;
         }
         let listed = self
             .objects
             .list_with_delimiter(None)
             .await
-            .map_err(|e| self.explain(&what, &e))?;
+            .map_err(|e| self.explain(&action, &e))?;
         Ok(listed.common_prefixes.into_iter().map(String::from).collect())
     }
 
-    /// All files, also those in subfolders, without links and what they lead to.
+    /// Lists all files recursively. Symbolic links are neither listed nor followed.
+    ///
+    /// # Errors
+    /// Fails if the location cannot be listed.
     pub async fn files(&self) -> Result<Vec<ObjectInfo>, StoreError> {
         match &self.location {
-            BackupLocation::Folder(root) => on_disk(&format!("list {}", self.location), root, files).await,
+            BackupLocation::Folder(root) => run_blocking(&format!("list {}", self.location), root, list_files).await,
             BackupLocation::Bucket { .. } => self.list().await,
         }
     }
 
-    /// Deletes a file if it exists, and the folders that become empty, up to the store's own.
+    /// Deletes a file if it exists, then the folders that become empty, up to and including the store's root.
+    ///
+    /// # Errors
+    /// Fails if the file exists and cannot be deleted.
     pub async fn delete(&self, name: &str) -> Result<(), StoreError> {
-        let what = format!("delete {}", self.location.of(name));
+        let action = format!("delete {}", self.location.of(name));
         if let BackupLocation::Folder(root) = &self.location {
             let file = root.join(name);
-            return on_disk(&what, root, move |root| delete(root, &file)).await;
+            return run_blocking(&action, root, move |root| delete_file(root, &file)).await;
         }
         match self.objects.delete(&path(name)).await {
             Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
-            Err(error) => Err(self.explain(&what, &error)),
+            Err(error) => Err(self.explain(&action, &error)),
         }
     }
 }
 
-async fn on_disk<T: Send + 'static>(
-    what: &str,
+/// Runs the file system operation `work` on a blocking thread. `action` describes it in errors.
+async fn run_blocking<T: Send + 'static>(
+    action: &str,
     root: &Path,
     work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
 ) -> Result<T, StoreError> {
     let root = PathBuf::from(root);
-    let done = tokio::task::spawn_blocking(move || work(&root)).await;
-    done.unwrap_or_else(|error| Err(error.into()))
-        .map_err(|error| StoreError::cannot(what, error))
+    let joined = tokio::task::spawn_blocking(move || work(&root)).await;
+    joined
+        .unwrap_or_else(|error| Err(error.into()))
+        .map_err(|error| StoreError::cannot(action, error))
 }
 
-fn folders(root: &Path) -> io::Result<Vec<String>> {
+fn list_folders(root: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(root)? {
         let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            names.extend(entry.file_name().into_string());
+        if !entry.file_type()?.is_dir() {
+            continue;
+        }
+        // Names that are not UTF-8 cannot belong to a backup.
+        if let Ok(name) = entry.file_name().into_string() {
+            names.push(name);
         }
     }
     Ok(names)
 }
 
-fn files(root: &Path) -> io::Result<Vec<ObjectInfo>> {
+fn list_files(root: &Path) -> io::Result<Vec<ObjectInfo>> {
     let mut files = Vec::new();
     for entry in WalkDir::new(root) {
         let entry = entry?;
@@ -79,6 +94,7 @@ fn files(root: &Path) -> io::Result<Vec<ObjectInfo>> {
         let Some(name) = name.filter(|_| entry.file_type().is_file()) else {
             continue;
         };
+
         let metadata = entry.metadata()?;
         let modified = metadata
             .modified()?
@@ -95,12 +111,13 @@ fn files(root: &Path) -> io::Result<Vec<ObjectInfo>> {
     Ok(files)
 }
 
-fn delete(root: &Path, file: &Path) -> io::Result<()> {
+fn delete_file(root: &Path, file: &Path) -> io::Result<()> {
     // The folder is synced, so that files disappear in the given order even if the power fails.
     match std::fs::remove_file(file).and_then(|()| File::open(file.parent().unwrap_or(root))?.sync_all()) {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
         _ => {}
     }
+
     for folder in file.ancestors().skip(1).take_while(|folder| folder.starts_with(root)) {
         // This fails unless the folder is empty.
         if std::fs::remove_dir(folder).is_err() {

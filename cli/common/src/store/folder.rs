@@ -1,4 +1,4 @@
-//! Backups in folders. Finished files survive a power failure.
+//! Storage in a local folder. Completed files survive a power failure.
 
 use std::fs::File;
 use std::io::{Error, ErrorKind, Result};
@@ -15,32 +15,33 @@ use crate::causes::innermost;
 /// Opens a folder. Files are written under a temporary name, synced and renamed; then the folder is synced.
 pub(super) fn open(folder: &Path, purpose: Purpose) -> Result<Arc<dyn ObjectStore>> {
     if purpose == Purpose::Writing {
-        make(folder)?;
-        clear_away(folder)?;
+        create_durably(folder)?;
+        remove_temporary_files(folder)?;
     }
     let opened = LocalFileSystem::new_with_prefix(folder).map_err(|e| Error::other(innermost(&e)))?;
     Ok(Arc::new(opened.with_fsync(true)))
 }
 
 /// Creates the folder and its parents. They are durable when this returns.
-fn make(folder: &Path) -> Result<()> {
+fn create_durably(folder: &Path) -> Result<()> {
     if folder.is_dir() {
         return Ok(());
     }
-    let above = match folder.parent() {
-        Some(above) if !above.as_os_str().is_empty() => above,
+    let parent = match folder.parent() {
+        Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),
     };
-    make(above)?;
+
+    create_durably(parent)?;
     match std::fs::create_dir(folder) {
         Err(e) if e.kind() == ErrorKind::AlreadyExists && folder.is_dir() => {}
-        made => made?,
+        result => result?,
     }
-    File::open(above)?.sync_all()
+    File::open(parent)?.sync_all()
 }
 
 /// Deletes the temporary files of interrupted writes.
-fn clear_away(folder: &Path) -> Result<()> {
+fn remove_temporary_files(folder: &Path) -> Result<()> {
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
         let name = entry.file_name();
@@ -56,11 +57,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_is_made_and_cleared_of_unfinished_files_alone() {
+    fn opening_for_writing_creates_the_folder_and_removes_only_temporary_files() {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("a").join("b");
         assert!(open(&folder, Purpose::Reading).is_err());
         open(&folder, Purpose::Writing).unwrap();
+
         let names = [
             "group-1-00000.part",
             "group-1-00000.part#1",
@@ -69,14 +71,16 @@ mod tests {
             "group-1.json#x",
             "group-#",
         ];
-        names
-            .iter()
-            .for_each(|name| std::fs::write(folder.join(name), "").unwrap());
+        for name in names {
+            std::fs::write(folder.join(name), "").unwrap();
+        }
+
         open(&folder, Purpose::Reading).unwrap();
         assert_eq!(std::fs::read_dir(&folder).unwrap().count(), names.len());
         open(&folder, Purpose::Writing).unwrap();
-        let left = |name: &str| folder.join(name).exists();
-        assert_eq!(names.map(left), [true, false, false, true, true, true]);
+        let exists_in_folder = |name: &str| folder.join(name).exists();
+        assert_eq!(names.map(exists_in_folder), [true, false, false, true, true, true]);
+
         std::fs::write(dir.path().join("file"), "").unwrap();
         assert!(open(&dir.path().join("file"), Purpose::Writing).is_err());
     }

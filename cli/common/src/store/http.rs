@@ -1,4 +1,4 @@
-//! Hands our HTTP client to `object_store`, with limits that it does not have.
+//! Adapts Omma's HTTP client to `object_store`, and adds limits on concurrency, response size and total time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,19 +13,20 @@ use url::Url;
 use super::odd_keys;
 use crate::http_client::{HttpClient, Settings};
 
-/// Concurrent requests of all clients together. More would share a slow uplink until all of them time out.
+/// Maximum number of concurrent requests across all clients. With more, a slow uplink would be split until all of them
+/// time out.
 const CONCURRENT_REQUESTS: usize = 4;
-const LARGEST_ANSWER: usize = 8 << 20;
-const TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_RESPONSE_BYTES: usize = 8 << 20;
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Makes HTTP clients that share one limit of concurrent requests.
+/// Creates HTTP clients that share one limit of concurrent requests.
 #[derive(Debug, Clone)]
-pub(super) struct WebConnector {
+pub(super) struct LimitedConnector {
     settings: Settings,
     permits: Arc<Semaphore>,
 }
 
-impl WebConnector {
+impl LimitedConnector {
     pub(super) fn new(settings: Settings) -> Self {
         Self {
             settings,
@@ -34,7 +35,7 @@ impl WebConnector {
     }
 }
 
-impl HttpConnector for WebConnector {
+impl HttpConnector for LimitedConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<client::HttpClient> {
         let duration = |key| {
             options
@@ -43,13 +44,14 @@ impl HttpConnector for WebConnector {
         };
         let allow_http = options
             .get_config_value(&ClientConfigKey::AllowHttp)
-            .is_some_and(|said| said == "true");
-        let timeout = duration(ClientConfigKey::Timeout).unwrap_or(TIMEOUT);
+            .is_some_and(|value| value == "true");
+        let timeout = duration(ClientConfigKey::Timeout).unwrap_or(DEFAULT_TIMEOUT);
+
         let client = HttpClient::new(Settings {
             plaintext: Plaintext::from_flag(allow_http),
-            connect_timeout: duration(ClientConfigKey::ConnectTimeout).unwrap_or(TIMEOUT),
+            connect_timeout: duration(ClientConfigKey::ConnectTimeout).unwrap_or(DEFAULT_TIMEOUT),
             read_timeout: timeout,
-            // Sizes and ranges are those of the stored bytes.
+            // Sizes and ranges must refer to the bytes as they are stored.
             decompress: false,
             ..self.settings.clone()
         });
@@ -57,7 +59,7 @@ impl HttpConnector for WebConnector {
             store: "S3",
             source: error.into(),
         })?;
-        Ok(client::HttpClient::new(Web {
+        Ok(client::HttpClient::new(LimitedClient {
             client,
             timeout,
             permits: self.permits.clone(),
@@ -66,55 +68,59 @@ impl HttpConnector for WebConnector {
 }
 
 #[derive(Debug)]
-struct Web {
+struct LimitedClient {
     client: HttpClient,
     timeout: Duration,
     permits: Arc<Semaphore>,
 }
 
 #[async_trait::async_trait]
-impl HttpService for Web {
+impl HttpService for LimitedClient {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let url = Url::parse(&request.uri().to_string()).map_err(|e| HttpError::new(HttpErrorKind::Unknown, e))?;
         let client = self
             .client
             .client_for(&url)
             .map_err(|e| HttpError::new(HttpErrorKind::Unknown, e))?;
+
         // Fails only if the semaphore is closed, which never happens.
         let _permit = self
             .permits
             .acquire()
             .await
             .map_err(|e| HttpError::new(HttpErrorKind::Unknown, e))?;
+
         let call = async {
             let (parts, body) = client.call(request).await?.into_parts();
-            // The limits of time and size apply to the body, too. A partial response is an error.
-            let body = Limited::new(body, LARGEST_ANSWER).collect().await;
+            // Read the body here, so that the timeout and the size limit cover it. A partial response is an error.
+            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
             let body = body
                 .map_err(|e| HttpError::new_boxed(HttpErrorKind::Interrupted, e))?
                 .to_bytes();
             if !url.query().is_some_and(|query| query.contains("list-type=2")) {
                 return Ok(HttpResponse::from_parts(parts, body.into()));
             }
+
             let page = String::from_utf8_lossy(&body);
-            if is_cut_off(&page) {
-                let why = "its list is incomplete, and the server does not say how to continue it";
-                return Err(HttpError::new_boxed(HttpErrorKind::Unknown, why.into()));
+            if is_truncated_without_token(&page) {
+                let reason = "its list is incomplete, and the server does not say how to continue it";
+                return Err(HttpError::new_boxed(HttpErrorKind::Unknown, reason.into()));
             }
             Ok(HttpResponse::from_parts(parts, odd_keys::escape_page(&page).into()))
         };
-        let late = |_| {
+
+        let timeout_error = |_| {
             HttpError::new_boxed(
                 HttpErrorKind::Timeout,
                 format!("no answer within {:?}", self.timeout).into(),
             )
         };
-        tokio::time::timeout(self.timeout, call).await.map_err(late)?
+        tokio::time::timeout(self.timeout, call).await.map_err(timeout_error)?
     }
 }
 
-/// Whether a page of a list is not the last one, although `object_store` would take it for that. Servers that only know
-/// the first version of S3's lists answer so.
-fn is_cut_off(page: &str) -> bool {
+/// Returns whether a page of a listing is truncated but has no continuation token, so that `object_store` would mistake
+/// it for the last page. Servers that support only version 1 of ListObjects respond this way.
+fn is_truncated_without_token(page: &str) -> bool {
     page.contains("<IsTruncated>true</") && !page.contains("<NextContinuationToken>")
 }

@@ -1,7 +1,7 @@
 //! Names of the files and folders of backups, on a disk and in a bucket.
 //!
 //! ```text
-//! of one collection     of all collections         a series, for --keep
+//! one collection        all collections            a series (--keep)
 //! group-1-00000.part    collections/NAME/…         TIME/origin.json
 //! group-1.json          manifest.json              TIME/…
 //! manifest.json
@@ -16,18 +16,18 @@ use super::location::BackupLocation;
 
 /// The manifest of a whole backup. It is written last and deleted first.
 pub const MANIFEST: &str = "manifest.json";
-/// Says what a backup of a series is a copy of. It is written first and deleted last.
+/// Identifies the source of a backup in a series. It is written first and deleted last.
 pub const ORIGIN: &str = "origin.json";
-/// Has a folder for each collection in a backup of all.
+/// The folder that has one subfolder per collection, in a backup of all collections.
 pub const COLLECTIONS: &str = "collections/";
 
-/// The name of the manifest of one shard group.
+/// Returns the name of the manifest of one shard group.
 pub fn group_manifest(group: u32) -> String {
     format!("group-{group}.json")
 }
 
-/// The name of a new part. A bucket has no lock, so there the name ends with a random number: no run overwrites a part that
-/// the manifest of another one names.
+/// Returns the name for a new part. Buckets cannot be locked, so there the name has a random suffix, which keeps one
+/// run from overwriting a part that another run's manifest refers to.
 pub fn part(location: &BackupLocation, group: u32, number: usize) -> String {
     match location {
         BackupLocation::Folder(_) => format!("group-{group}-{number:05}.part"),
@@ -35,40 +35,43 @@ pub fn part(location: &BackupLocation, group: u32, number: usize) -> String {
     }
 }
 
-/// The folder of one collection in a backup of all; `None` if no collection can have this name.
+/// Returns the folder of one collection in a backup of all collections, or `None` if `name` is not a valid collection
+/// name.
 pub fn collection_folder(name: &str) -> Option<String> {
     check_collection_name(name)
         .ok()
         .map(|()| format!("{COLLECTIONS}{name}"))
 }
 
-/// The folder of a backup in a series, such as `2026-11-25T030000.123456Z`. Later times have greater names. Microseconds
-/// keep two commands apart that a scheduler starts together. Some file systems refuse colons.
+/// Returns the folder name for a backup in a series, such as `2026-11-25T030000.123456Z`.
+///
+/// Names sort chronologically. Microseconds distinguish commands that a scheduler starts at the same time. Colons are
+/// omitted because some file systems reject them.
 pub fn time_folder(time: SystemTime) -> String {
     humantime::format_rfc3339_micros(time).to_string().replace(':', "")
 }
 
-/// Whether [`time_folder`] makes such names.
+/// Returns whether `name` has the format of [`time_folder`].
 pub fn is_time_folder(name: &str) -> bool {
     name.replace(|c: char| c.is_ascii_digit(), "0") == "0000-00-00T000000.000000Z"
 }
 
-/// Whether a backup writes a file with this path, which is relative to the backup's folder.
+/// Returns whether `path`, relative to the backup's folder, is a name that backups use, including temporary files.
 pub fn is_written(path: &str) -> bool {
     let file = match path.strip_prefix(COLLECTIONS).and_then(|rest| rest.split_once('/')) {
         Some((collection, file)) if check_collection_name(collection).is_ok() => file,
         _ => path,
     };
-    is_file(file) || is_temporary(file)
+    is_backup_file(file) || is_temporary(file)
 }
 
-/// Whether this is the name of a file on a disk while it is being written: its final name, `#` and a number.
+/// Returns whether `name` is a backup file that is still being written to disk: its final name, `#` and a number.
 pub fn is_temporary(name: &str) -> bool {
     name.rsplit_once('#')
-        .is_some_and(|(name, number)| is_file(name) && is_number(number))
+        .is_some_and(|(name, number)| is_backup_file(name) && is_number(number))
 }
 
-fn is_file(name: &str) -> bool {
+fn is_backup_file(name: &str) -> bool {
     match name.strip_prefix("group-").and_then(|rest| rest.split_once('.')) {
         Some((group, "json")) => is_number(group),
         Some((numbers, "part")) => numbers.contains('-') && numbers.splitn(3, '-').all(is_number),
@@ -87,9 +90,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_of_backups_are_told_from_all_others() {
+    fn only_backup_files_are_recognized() {
         let folder = collection_folder("photos-1").unwrap();
-        let [disk, bucket] = ["a", "s3://abc"].map(|place| BackupLocation::parse(place.as_ref()).unwrap());
+        let [disk, bucket] = ["a", "s3://abc"].map(|location| BackupLocation::parse(location.as_ref()).unwrap());
         assert_ne!(part(&bucket, 3, 0), part(&bucket, 3, 0));
         for file in [
             MANIFEST.into(),

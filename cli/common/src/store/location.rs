@@ -3,14 +3,14 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-const BUCKET: &str = "s3://";
+const S3_SCHEME: &str = "s3://";
 
 /// A folder, or `s3://BUCKET/PREFIX`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BackupLocation {
-    /// A folder of this machine.
+    /// A local folder.
     Folder(PathBuf),
-    /// A bucket of S3, or of a server with its API.
+    /// A bucket in S3 or an S3-compatible store.
     Bucket {
         /// Name of the bucket.
         name: String,
@@ -19,40 +19,48 @@ pub enum BackupLocation {
     },
 }
 
-/// Whether a path of the command line is the URL of a bucket.
+/// Returns whether a command-line path is an `s3://` URL.
 pub fn is_bucket(path: &Path) -> bool {
-    path.to_str().is_some_and(|text| text.starts_with(BUCKET))
+    path.to_str().is_some_and(|text| text.starts_with(S3_SCHEME))
 }
 
 impl BackupLocation {
-    /// Parses a location from the command line. An error is a whole sentence.
-    pub fn parse(given: &Path) -> Result<Self, String> {
-        let Some(text) = given.to_str().filter(|text| text.contains("://")) else {
-            return Ok(Self::Folder(given.to_owned()));
+    /// Parses a location from the command line. Anything without `://` is a folder.
+    ///
+    /// # Errors
+    /// Returns a complete error message if the scheme is not `s3`, or if the bucket name or prefix is invalid.
+    pub fn parse(argument: &Path) -> Result<Self, String> {
+        let Some(text) = argument.to_str().filter(|text| text.contains("://")) else {
+            return Ok(Self::Folder(argument.to_owned()));
         };
-        let invalid = |why| format!("{text:?} cannot be used: {why}; use a folder, or s3://BUCKET/PREFIX");
+        let invalid = |reason| format!("{text:?} cannot be used: {reason}; use a folder, or s3://BUCKET/PREFIX");
         let rest = text
-            .strip_prefix(BUCKET)
+            .strip_prefix(S3_SCHEME)
             .ok_or_else(|| invalid("only s3:// is supported"))?;
+
         let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-        let fits = |c: char| c.is_ascii_alphanumeric() || ".-_".contains(c);
-        if name.len() < 3 || name.len() > 255 || !name.chars().all(fits) {
+        let is_valid_char = |c: char| c.is_ascii_alphanumeric() || ".-_".contains(c);
+        if name.len() < 3 || name.len() > 255 || !name.chars().all(is_valid_char) {
             return Err(invalid(
                 "a bucket's name has 3 to 255 letters, digits, dots, hyphens and underscores",
             ));
         }
+
         let prefix = prefix.strip_suffix('/').unwrap_or(prefix);
-        let odd = |part: &str| part.is_empty() || part == "." || part == ".." || part.contains(char::is_control);
-        if !prefix.is_empty() && prefix.split('/').any(odd) {
+        let is_invalid_segment = |segment: &str| {
+            segment.is_empty() || segment == "." || segment == ".." || segment.contains(char::is_control)
+        };
+        if !prefix.is_empty() && prefix.split('/').any(is_invalid_segment) {
             return Err(invalid("a part of its prefix is empty, \".\" or \"..\""));
         }
+
         Ok(Self::Bucket {
             name: name.to_owned(),
             prefix: prefix.to_owned(),
         })
     }
 
-    /// The location of a subfolder.
+    /// Returns the location of a subfolder.
     pub fn join(&self, folder: &str) -> Self {
         match self {
             Self::Folder(path) => Self::Folder(path.join(folder)),
@@ -66,7 +74,7 @@ impl BackupLocation {
         }
     }
 
-    /// Full name of a file at this location, for messages.
+    /// Returns the full name of a file at this location, for messages.
     pub fn of(&self, name: &str) -> String {
         match self {
             Self::Folder(folder) => folder.join(name).display().to_string(),
@@ -79,8 +87,8 @@ impl fmt::Display for BackupLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Folder(folder) => write!(f, "{}", folder.display()),
-            Self::Bucket { name, prefix } if prefix.is_empty() => write!(f, "{BUCKET}{name}"),
-            Self::Bucket { name, prefix } => write!(f, "{BUCKET}{name}/{prefix}"),
+            Self::Bucket { name, prefix } if prefix.is_empty() => write!(f, "{S3_SCHEME}{name}"),
+            Self::Bucket { name, prefix } => write!(f, "{S3_SCHEME}{name}/{prefix}"),
         }
     }
 }
@@ -94,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn folders_and_buckets_are_told_apart() {
+    fn parses_folders_and_buckets() {
         for folder in ["a", "/a/b", "s3", "s3:/a", "./s3:a", "C:\\a"] {
             assert_eq!(
                 parse(folder).unwrap(),
@@ -102,7 +110,7 @@ mod tests {
                 "{folder}"
             );
         }
-        for (text, name, prefix, of) in [
+        for (text, name, prefix, child) in [
             ("s3://abc", "abc", "", "s3://abc/x"),
             ("s3://abc/", "abc", "", "s3://abc/x"),
             ("s3://a.b-c/d", "a.b-c", "d", "s3://a.b-c/d/x"),
@@ -117,14 +125,14 @@ mod tests {
                 },
                 "{text}"
             );
-            assert_eq!(location.of("x"), of);
-            assert_eq!(location.join("x"), parse(of).unwrap());
+            assert_eq!(location.of("x"), child);
+            assert_eq!(location.join("x"), parse(child).unwrap());
         }
         assert_eq!(BackupLocation::Folder("/a".into()).of("x"), "/a/x");
     }
 
     #[test]
-    fn other_locations_are_refused() {
+    fn invalid_locations_are_rejected() {
         for text in [
             "s3://",
             "s3:///a",
@@ -139,9 +147,12 @@ mod tests {
             "S3://abc",
             "s3a://abc",
         ] {
-            // Not only backups have a location.
-            let why = parse(text).unwrap_err();
-            assert!(why.contains("s3://BUCKET/PREFIX") && !why.contains("backup"), "{why}");
+            // The message must not mention backups, because `omma index` also parses locations.
+            let reason = parse(text).unwrap_err();
+            assert!(
+                reason.contains("s3://BUCKET/PREFIX") && !reason.contains("backup"),
+                "{reason}"
+            );
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Storage of backups, and of pictures in buckets: folders and buckets behind one interface. The only folder that names
-//! `object_store`.
+//! One interface to local folders and S3 buckets, for backups and for indexing images in buckets. This is the only
+//! module that depends on `object_store`.
 
 mod cleanup;
 mod folder;
@@ -23,14 +23,14 @@ use layout::MANIFEST;
 pub use location::{BackupLocation, is_bucket};
 pub use s3::other_endpoint;
 pub use store_error::StoreError;
-use store_error::{BucketNames, Kind, explain};
+use store_error::{BucketDetails, ErrorKind, explain};
 
-/// Bytes per request: the smallest part of an upload that S3 accepts.
-const CHUNK: u64 = 5 << 20;
-/// Concurrent requests of one reader.
+/// Bytes per request. This is the smallest part size that S3 accepts in a multipart upload.
+const CHUNK_BYTES: u64 = 5 << 20;
+/// Maximum number of concurrent requests of one reader.
 const READ_AHEAD: usize = 4;
-/// Parts of one upload that are sent while the next one fills.
-const UPLOADING: usize = 1;
+/// Number of parts of one upload that are in flight while the next part is being filled.
+const PARTS_IN_FLIGHT: usize = 1;
 
 /// Why a store is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,35 +49,39 @@ pub struct Store {
     objects: Arc<dyn ObjectStore>,
     /// Where the files are.
     pub location: BackupLocation,
-    /// Names of the bucket, if it is one.
-    names: Option<BucketNames>,
-    /// The error that makes further reads useless.
-    gone: OnceLock<StoreError>,
+    /// Details for error messages, or `None` for a folder.
+    bucket: Option<BucketDetails>,
+    /// Set when a read finds the server unavailable. Later reads then fail immediately with this error.
+    unavailable: OnceLock<StoreError>,
 }
 
-/// An object, as a list shows it.
+/// An entry of a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObjectInfo {
     /// Name without the location's prefix.
     pub name: String,
-    /// Size of the object.
+    /// Size in bytes.
     pub bytes: u64,
-    /// Nanoseconds since 1970.
+    /// Modification time in nanoseconds since the Unix epoch.
     pub modified: u64,
 }
 
 impl ObjectInfo {
-    /// Whether no request can name the object: a part of its key is empty, `.` or `..`, or has a control character.
+    /// Returns whether the object cannot be requested, because a segment of its key is empty, `.` or `..`, or contains
+    /// a control character.
     pub fn has_odd_key(&self) -> bool {
-        !self.name.is_empty() && self.name.split('/').any(odd_keys::is_odd)
+        !self.name.is_empty() && self.name.split('/').any(odd_keys::is_unsupported_segment)
     }
 }
 
 impl Store {
-    /// Opens a location and checks that it can be reached. This check fails within seconds; later requests are retried
-    /// for longer.
+    /// Opens a location and checks that it is reachable. The check fails within seconds, while later requests are
+    /// retried for longer.
+    ///
+    /// # Errors
+    /// Fails if the folder or bucket is missing or inaccessible, or if the S3 settings are invalid.
     pub async fn open(location: BackupLocation, purpose: Purpose) -> Result<Self, StoreError> {
-        let gone = OnceLock::new();
+        let unavailable = OnceLock::new();
         match &location {
             BackupLocation::Folder(path) => {
                 let opened = folder::open(path, purpose);
@@ -85,17 +89,17 @@ impl Store {
                 Ok(Self {
                     objects,
                     location,
-                    names: None,
-                    gone,
+                    bucket: None,
+                    unavailable,
                 })
             }
             BackupLocation::Bucket { name, prefix } => {
                 let opened = s3::open(name, prefix, std::env::vars())?;
                 let mut store = Self {
-                    objects: opened.first,
+                    objects: opened.probe,
                     location,
-                    names: Some(opened.names),
-                    gone,
+                    bucket: Some(opened.details),
+                    unavailable,
                 };
                 store.check_access(purpose).await?;
                 store.objects = opened.objects;
@@ -104,7 +108,11 @@ impl Store {
         }
     }
 
-    /// Keeps other backups out of a folder until the file is dropped. Buckets and some network drives have no locks.
+    /// Locks a folder against concurrent backups until the returned file is dropped. Buckets and some network drives do
+    /// not support locks, and stay unlocked.
+    ///
+    /// # Errors
+    /// Fails if another backup holds the lock.
     pub fn lock(&self) -> Result<Option<File>, StoreError> {
         let BackupLocation::Folder(path) = &self.location else {
             return Ok(None);
@@ -121,36 +129,41 @@ impl Store {
 
     /// Checks that the bucket exists and may be read.
     async fn check_access(&self, purpose: Purpose) -> Result<(), StoreError> {
-        let what = match purpose {
-            // Pictures have no manifest.
+        let action = match purpose {
+            // A bucket of images has no manifest, so the message should not mention one.
             Purpose::Pictures => format!("read {}", self.location),
-            Purpose::Writing | Purpose::Reading => self.reading(MANIFEST),
+            Purpose::Writing | Purpose::Reading => self.describe_read(MANIFEST),
         };
-        // Not `size`: the response to a HEAD request has no text that explains an error.
+
+        // Use GET instead of HEAD, because the response to HEAD has no body that explains an error.
         let Err(error) = self.objects.get_range(&path(MANIFEST), 0..1).await else {
             return Ok(());
         };
-        let explained = self.explain(&what, &error);
+        let explained = self.explain(&action, &error);
         match (explained.kind, &error) {
-            (Kind::NoBucket, _) => return Err(explained),
+            (ErrorKind::NoBucket, _) => return Err(explained),
             (_, Error::NotFound { .. }) => {}
-            (Kind::Other, _) => return Ok(()),
+            (ErrorKind::Other, _) => return Ok(()),
             _ => return Err(explained),
         }
-        // For a missing bucket some servers report a missing object, unless they are asked for a list. The credentials
-        // may not permit that; the next request will tell.
+
+        // Some servers report a missing bucket as a missing object, except in response to a list request. If the
+        // credentials do not permit listing, the next request will reveal the problem.
         let Some(Err(error)) = self.objects.list(None).next().await else {
             return Ok(());
         };
-        let explained = self.explain(&what, &error);
-        if explained.kind == Kind::NoBucket {
+        let explained = self.explain(&action, &error);
+        if explained.kind == ErrorKind::NoBucket {
             Err(explained)
         } else {
             Ok(())
         }
     }
 
-    /// Lists all objects, in pages of 1000.
+    /// Lists all objects, requesting 1,000 at a time.
+    ///
+    /// # Errors
+    /// Fails if a request fails or the server truncates the listing.
     pub async fn list(&self) -> Result<Vec<ObjectInfo>, StoreError> {
         let object = |meta: ObjectMeta| {
             let modified = meta
@@ -167,46 +180,55 @@ impl Store {
         listed.map_err(|e| self.explain(&format!("list {}", self.location), &e))
     }
 
-    /// Reads a whole file, if it exists. Fails if it has more than `most` bytes.
-    pub async fn read(&self, name: &str, most: u64) -> Result<Option<Bytes>, StoreError> {
+    /// Reads a whole file. Returns `None` if it does not exist.
+    ///
+    /// # Errors
+    /// Fails if the file is larger than `max_bytes` or cannot be read.
+    pub async fn read(&self, name: &str, max_bytes: u64) -> Result<Option<Bytes>, StoreError> {
         match self.size(name).await? {
             None => Ok(None),
-            Some(size) if size > most => {
-                let reason = format!("it has {size} bytes, and at most {most} are expected");
-                Err(StoreError::cannot(&self.reading(name), reason))
+            Some(size) if size > max_bytes => {
+                let reason = format!("it has {size} bytes, and at most {max_bytes} are expected");
+                Err(StoreError::cannot(&self.describe_read(name), reason))
             }
             Some(size) => self.read_first(name, size).await.map(Some),
         }
     }
 
-    /// The first `bytes` bytes of a file. Fails if it has fewer.
+    /// Reads the first `bytes` bytes of a file.
+    ///
+    /// # Errors
+    /// Fails if the file is shorter or cannot be read.
     pub async fn read_first(&self, name: &str, bytes: u64) -> Result<Bytes, StoreError> {
-        let whole = BytesMut::with_capacity(bytes as usize);
-        let all = self.chunks(name, bytes).try_fold(whole, async |mut all, chunk| {
-            all.extend_from_slice(&chunk);
-            Ok(all)
+        let buffer = BytesMut::with_capacity(bytes as usize);
+        let content = self.chunks(name, bytes).try_fold(buffer, async |mut content, chunk| {
+            content.extend_from_slice(&chunk);
+            Ok(content)
         });
-        all.await.map(BytesMut::freeze)
+        content.await.map(BytesMut::freeze)
     }
 
-    /// As [`Store::read_first`], chunk by chunk.
+    /// Streams the first `bytes` bytes of a file in chunks. Yields an error if the file is shorter or cannot be read.
     pub fn chunks(&self, name: &str, bytes: u64) -> impl Stream<Item = Result<Bytes, StoreError>> {
         let ranges = (0..bytes)
-            .step_by(CHUNK as usize)
-            .map(move |at| at..bytes.min(at + CHUNK));
+            .step_by(CHUNK_BYTES as usize)
+            .map(move |offset| offset..bytes.min(offset + CHUNK_BYTES));
         let read = move |range: Range<u64>| async move {
-            // Each request is tried again for a while, and there may be thousands.
-            if let Some(error) = self.gone.get() {
+            // Fail fast: each request is retried for a while, and there may be thousands of them.
+            if let Some(error) = self.unavailable.get() {
                 return Err(error.clone());
             }
             let expected = range.end - range.start;
             match self.objects.get_range(&path(name), range).await {
                 Ok(chunk) if chunk.len() as u64 == expected => Ok(chunk),
-                Ok(_) => Err(StoreError::cannot(&self.reading(name), "it is shorter than before")),
+                Ok(_) => Err(StoreError::cannot(
+                    &self.describe_read(name),
+                    "it is shorter than before",
+                )),
                 Err(error) => {
-                    let error = self.explain(&self.reading(name), &error);
+                    let error = self.explain(&self.describe_read(name), &error);
                     if error.is_unavailable() {
-                        let _ = self.gone.set(error.clone());
+                        let _ = self.unavailable.set(error.clone());
                     }
                     Err(error)
                 }
@@ -215,26 +237,35 @@ impl Store {
         stream::iter(ranges).map(read).buffered(READ_AHEAD)
     }
 
-    /// Size of a file in bytes; `None` if it does not exist.
+    /// Returns the size of a file in bytes, or `None` if it does not exist.
+    ///
+    /// # Errors
+    /// Fails if the request fails or the bucket does not exist.
     pub async fn size(&self, name: &str) -> Result<Option<u64>, StoreError> {
         let error = match self.objects.head(&path(name)).await {
             Ok(meta) => return Ok(Some(meta.size)),
             Err(error) => error,
         };
-        let explained = self.explain(&self.reading(name), &error);
-        let is_missing = matches!(error, Error::NotFound { .. }) && explained.kind != Kind::NoBucket;
+        let explained = self.explain(&self.describe_read(name), &error);
+        let is_missing = matches!(error, Error::NotFound { .. }) && explained.kind != ErrorKind::NoBucket;
         if is_missing { Ok(None) } else { Err(explained) }
     }
 
     /// Creates or replaces a file.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written.
     pub async fn write(&self, name: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
         let put = self.objects.put(&path(name), bytes.into()).await;
-        put.map(drop).map_err(|e| self.explain(&self.writing(name), &e))
+        put.map(drop).map_err(|e| self.explain(&self.describe_write(name), &e))
     }
 
-    /// Creates a file, unless there is one. Returns whether the file has these bytes now.
+    /// Creates a file unless it already exists. Returns whether the file now has exactly this content.
+    ///
+    /// # Errors
+    /// Fails if the file can neither be written nor read back.
     pub async fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool, StoreError> {
-        // Some servers ignore the condition of the request.
+        // Check first, because some servers ignore the condition of a conditional write.
         if self.size(name).await?.is_none() {
             match self
                 .objects
@@ -242,78 +273,90 @@ impl Store {
                 .await
             {
                 Ok(_) => return Ok(true),
-                // Perhaps from an earlier try of this very request.
+                // An earlier attempt of this same request may have created the file, so compare the content below.
                 Err(Error::AlreadyExists { .. }) => {}
                 Err(_) if self.size(name).await?.is_some() => {}
-                // Other servers refuse the condition, and so do file systems without hard links.
+                // Some servers do not support conditional writes, nor do file systems without hard links.
                 Err(_) => return self.write(name, bytes).await.map(|()| true),
             }
         }
+
         let length = bytes.len() as u64;
         Ok(self.size(name).await? == Some(length) && self.read_first(name, length).await? == bytes)
     }
 
     /// Starts an upload that creates or replaces a file. An existing file stays until the upload is finished.
+    ///
+    /// # Errors
+    /// Fails if the server rejects the upload or cannot be reached.
     pub async fn upload(&self, name: &str) -> Result<Upload, StoreError> {
-        let (what, names) = (self.writing(name), self.names.clone());
+        let action = self.describe_write(name);
+        let bucket = self.bucket.clone();
+
         let upload = self
             .objects
             .put_multipart(&path(name))
             .await
-            .map_err(|e| self.explain(&what, &e))?;
+            .map_err(|e| self.explain(&action, &e))?;
         Ok(Upload {
-            write: WriteMultipart::new_with_chunk_size(upload, CHUNK as usize),
-            what,
-            names,
+            writer: WriteMultipart::new_with_chunk_size(upload, CHUNK_BYTES as usize),
+            action,
+            bucket,
         })
     }
 
-    fn explain(&self, what: &str, error: &Error) -> StoreError {
-        explain(what, self.names.as_ref(), error)
+    fn explain(&self, action: &str, error: &Error) -> StoreError {
+        explain(action, self.bucket.as_ref(), error)
     }
 
-    fn reading(&self, name: &str) -> String {
+    fn describe_read(&self, name: &str) -> String {
         format!("read {}", self.location.of(name))
     }
 
-    fn writing(&self, name: &str) -> String {
+    fn describe_write(&self, name: &str) -> String {
         format!("write {}", self.location.of(name))
     }
 }
 
-/// The path of a file. What the name of an object cannot have is encoded.
+/// Converts a file name to an object path, percent-encoding it if it is not valid as it is.
 fn path(name: &str) -> Path {
     Path::parse(name).unwrap_or_else(|_| Path::from(name))
 }
 
-/// A file that is uploaded in parts. At most three of them are in memory.
+/// A multipart upload. At most three parts are in memory at a time.
 #[derive(Debug)]
 pub struct Upload {
-    write: WriteMultipart,
-    what: String,
-    names: Option<BucketNames>,
+    writer: WriteMultipart,
+    action: String,
+    bucket: Option<BucketDetails>,
 }
 
 impl Upload {
     /// Appends bytes. Waits while too many parts are being sent.
+    ///
+    /// # Errors
+    /// Fails if an earlier part could not be uploaded.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
-        let waited = self.write.wait_for_capacity(UPLOADING + 1).await;
-        waited.map_err(|e| explain(&self.what, self.names.as_ref(), &e))?;
-        self.write.write(bytes);
+        let waited = self.writer.wait_for_capacity(PARTS_IN_FLIGHT + 1).await;
+        waited.map_err(|e| explain(&self.action, self.bucket.as_ref(), &e))?;
+        self.writer.write(bytes);
         Ok(())
     }
 
     /// Finishes the upload. The file is complete and durable when this returns.
+    ///
+    /// # Errors
+    /// Fails if a part could not be uploaded or the server cannot complete the upload.
     pub async fn finish(self) -> Result<(), StoreError> {
-        let finished = self.write.finish().await;
+        let finished = self.writer.finish().await;
         finished
             .map(drop)
-            .map_err(|e| explain(&self.what, self.names.as_ref(), &e))
+            .map_err(|e| explain(&self.action, self.bucket.as_ref(), &e))
     }
 
-    /// Gives the upload up. An existing file stays.
+    /// Aborts the upload. An existing file is left unchanged.
     pub async fn abort(self) {
         // If this fails, the parts stay as after an interruption, until the bucket's lifecycle rules delete them.
-        let _ = self.write.abort().await;
+        let _ = self.writer.abort().await;
     }
 }

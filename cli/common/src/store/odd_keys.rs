@@ -1,48 +1,53 @@
-//! Keys that S3 allows and `object_store` does not, such as `a//b`. One of them would fail a whole list, so their odd parts
-//! are escaped before `object_store` reads a page, and restored afterwards.
+//! Handles keys that S3 allows but `object_store` rejects, such as `a//b`.
+//!
+//! One such key would fail a whole listing, so unsupported segments are escaped before `object_store` parses a page of
+//! results, and restored afterwards.
 
 use object_store::path::PathPart;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use quick_xml::escape as xml;
 
-/// Begins an escaped part. Unicode reserves this character for the internal use of programs.
-const MARK: char = '\u{fdd0}';
+/// The prefix of an escaped segment. It is a noncharacter, which Unicode reserves for internal use by programs.
+const ESCAPE_PREFIX: char = '\u{fdd0}';
 
-/// Whether `object_store` refuses this text between two slashes.
-pub(super) fn is_odd(part: &str) -> bool {
-    part.is_empty() || PathPart::parse(part).is_err()
+/// Returns whether `object_store` rejects this path segment.
+pub(super) fn is_unsupported_segment(segment: &str) -> bool {
+    segment.is_empty() || PathPart::parse(segment).is_err()
 }
 
-/// Escapes the keys and prefixes in a page of a list, which is XML.
+/// Escapes the keys and prefixes in one XML page of a listing.
 pub(super) fn escape_page(page: &str) -> String {
-    let element = |element: &str| match element.split_once('>') {
+    let escape_element = |element: &str| match element.split_once('>') {
         Some((tag @ ("Key" | "Prefix"), text)) if !text.is_empty() => {
-            // A reference that XML does not allow, such as `&#0;`, stays as it is written.
+            // A character reference that XML forbids, such as `&#0;`, is left as it is.
             let key = xml::unescape(text).unwrap_or(text.into());
             format!("{tag}>{}", xml::escape(escape(&key)))
         }
         _ => element.to_owned(),
     };
-    page.split('<').map(element).collect::<Vec<_>>().join("<")
+    page.split('<').map(escape_element).collect::<Vec<_>>().join("<")
 }
 
 fn escape(key: &str) -> String {
-    // Prefixes and the marks of folders end with a slash.
-    let (key, end) = key.strip_suffix('/').map_or((key, ""), |key| (key, "/"));
-    let part = |part: &str| match is_odd(part) || part.starts_with(MARK) {
-        true => format!("{MARK}{}", utf8_percent_encode(part, NON_ALPHANUMERIC)),
-        false => part.to_owned(),
+    // Prefixes and folder markers end with a slash.
+    let (key, trailing_slash) = key.strip_suffix('/').map_or((key, ""), |key| (key, "/"));
+    let escape_segment = |segment: &str| {
+        if is_unsupported_segment(segment) || segment.starts_with(ESCAPE_PREFIX) {
+            format!("{ESCAPE_PREFIX}{}", utf8_percent_encode(segment, NON_ALPHANUMERIC))
+        } else {
+            segment.to_owned()
+        }
     };
-    key.split('/').map(part).collect::<Vec<_>>().join("/") + end
+    key.split('/').map(escape_segment).collect::<Vec<_>>().join("/") + trailing_slash
 }
 
-/// The real name of a listed object.
+/// Restores the original name of a listed object.
 pub(super) fn unescape(name: &str) -> String {
-    let part = |part: &str| match part.strip_prefix(MARK) {
+    let unescape_segment = |segment: &str| match segment.strip_prefix(ESCAPE_PREFIX) {
         Some(escaped) => percent_decode_str(escaped).decode_utf8_lossy().into_owned(),
-        None => part.to_owned(),
+        None => segment.to_owned(),
     };
-    name.split('/').map(part).collect::<Vec<_>>().join("/")
+    name.split('/').map(unescape_segment).collect::<Vec<_>>().join("/")
 }
 
 #[cfg(test)]
@@ -53,15 +58,15 @@ mod tests {
 
     #[test]
     fn every_key_is_accepted_and_keeps_its_name() {
-        let parts = ["", ".", "..", "a", "a\tb", "%2E", "\u{fdd0}", "é &<"];
-        for (first, second) in parts.iter().flat_map(|first| parts.map(|second| (first, second))) {
+        let segments = ["", ".", "..", "a", "a\tb", "%2E", "\u{fdd0}", "é &<"];
+        for (first, second) in segments.iter().flat_map(|first| segments.map(|second| (first, second))) {
             let key = format!("{first}/{second}/c.jpg");
             assert_eq!(unescape(Path::parse(escape(&key)).unwrap().as_ref()), key);
         }
     }
 
     #[test]
-    fn only_odd_parts_of_a_page_change() {
+    fn only_unsupported_segments_of_a_page_are_escaped() {
         let page = "<Prefix></Prefix><Key>a&amp;b/</Key><Token>a//b</Token><Prefix>a//</Prefix><Key>a/&#9;</Key>";
         let expected = page.replace("a//<", "a/\u{fdd0}/<").replace("&#9;", "\u{fdd0}%09");
         assert_eq!(escape_page(page), expected);

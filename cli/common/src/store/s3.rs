@@ -1,4 +1,4 @@
-//! Buckets. The environment variables `AWS_…` set credentials, region and endpoint, as for other tools.
+//! S3 buckets. As in other tools, the `AWS_…` environment variables set the credentials, region and endpoint.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,45 +11,46 @@ use object_store::{BackoffConfig, ClientConfigKey, ClientOptions, ObjectStore, R
 use omma_common::tls::ServerTrust;
 use url::Url;
 
-use super::http::WebConnector;
-use super::store_error::{BucketNames, StoreError};
+use super::http::LimitedConnector;
+use super::store_error::{BucketDetails, StoreError};
 use crate::causes::innermost;
 use crate::http_client::{Settings, without_password};
 
-/// Time limit of a request of at most 5 MiB and its response. With four at once, 350 KB/s are too slow.
-const REQUEST: Duration = Duration::from_secs(60);
-const CONNECT: Duration = Duration::from_secs(5);
-/// Retries of a request after temporary errors, and the time limit of all of them.
-const RETRIES: usize = 8;
-const RETRY_FOR: Duration = Duration::from_secs(90);
-/// The same for the first request.
-const FIRST_RETRIES: usize = 3;
-const FIRST_RETRY_FOR: Duration = Duration::from_secs(15);
+/// Timeout for a request of at most 5 MiB and its response. With four concurrent requests, this needs more than 350
+/// KB/s.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of retries after transient errors, and the time limit for all of them together.
+const MAX_RETRIES: usize = 8;
+const RETRY_TIMEOUT: Duration = Duration::from_secs(90);
+/// Lower retry limits for the initial access check, so that a misconfiguration is reported quickly.
+const PROBE_MAX_RETRIES: usize = 3;
+const PROBE_RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct OpenBucket {
-    /// For the first request: it has fewer retries.
-    pub(super) first: Arc<dyn ObjectStore>,
+    /// The store for the initial access check, which has fewer retries.
+    pub(super) probe: Arc<dyn ObjectStore>,
     pub(super) objects: Arc<dyn ObjectStore>,
-    pub(super) names: BucketNames,
+    pub(super) details: BucketDetails,
 }
 
-/// The settings of the environment variables, and the file with certificate authorities that they name.
+/// Applies the `AWS_…` variables to a builder. Also returns the path in `AWS_CA_BUNDLE`, if it is set.
 fn configure(environment: impl Iterator<Item = (String, String)>) -> (AmazonS3Builder, Option<PathBuf>) {
-    // Not all servers can delete many objects with one request.
+    // Not all servers support bulk deletion.
     let mut builder = AmazonS3Builder::new().with_disable_bulk_delete(true);
-    let mut authorities = None;
+    let mut ca_bundle = None;
     for (name, value) in environment {
         // An empty variable counts as unset, as in other tools.
         if value.is_empty() || !name.starts_with("AWS_") {
             continue;
         }
         if name == "AWS_CA_BUNDLE" {
-            authorities = Some(PathBuf::from(value));
+            ca_bundle = Some(PathBuf::from(value));
         } else if let Ok(key) = name.to_ascii_lowercase().parse::<Key>() {
             builder = builder.with_config(key, value);
         }
     }
-    (builder, authorities)
+    (builder, ca_bundle)
 }
 
 fn endpoint(builder: &AmazonS3Builder) -> Option<String> {
@@ -58,45 +59,50 @@ fn endpoint(builder: &AmazonS3Builder) -> Option<String> {
         .or_else(|| builder.get_config_value(&Key::Endpoint))
 }
 
-/// The server of all buckets, without a password, if the environment names another one than Amazon's.
+/// Returns the custom S3 endpoint from the environment, without credentials, or `None` if none is set.
 pub fn other_endpoint() -> Option<String> {
-    endpoint(&configure(std::env::vars()).0).map(|url| without_password(&url).trim_end_matches('/').to_owned())
+    let (builder, _) = configure(std::env::vars());
+    let url = endpoint(&builder)?;
+    Some(without_password(&url).trim_end_matches('/').to_owned())
 }
 
-/// Opens a bucket, as the environment variables say. All names will be relative to `prefix`.
+/// Opens a bucket with the settings in `environment`. All object names are relative to `prefix`.
 pub(super) fn open(
     bucket: &str,
     prefix: &str,
     environment: impl Iterator<Item = (String, String)>,
 ) -> Result<OpenBucket, StoreError> {
-    let (builder, authorities) = configure(environment);
+    let (builder, ca_bundle) = configure(environment);
     let allow_http = builder.get_config_value(&Key::Client(ClientConfigKey::AllowHttp));
     let options = ClientOptions::new()
-        .with_allow_http(allow_http.is_some_and(|said| said.eq_ignore_ascii_case("true")))
-        .with_timeout(REQUEST)
-        .with_connect_timeout(CONNECT);
+        .with_allow_http(allow_http.is_some_and(|value| value.eq_ignore_ascii_case("true")))
+        .with_timeout(REQUEST_TIMEOUT)
+        .with_connect_timeout(CONNECT_TIMEOUT);
+
     let region = builder
         .get_config_value(&Key::Region)
         .unwrap_or_else(|| "us-east-1".to_owned());
     let endpoint = endpoint(&builder).unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
     let settings = Settings {
-        trust: ServerTrust { ca: authorities },
+        trust: ServerTrust { ca: ca_bundle },
         ..Settings::default()
     };
     let route = Url::parse(&endpoint)
         .map(|url| settings.proxies.route(&url))
         .unwrap_or_default();
-    let names = BucketNames {
+    let details = BucketDetails {
         bucket: bucket.to_owned(),
         endpoint,
         route,
         region,
     };
-    let connector = WebConnector::new(settings);
+
+    let connector = LimitedConnector::new(settings);
     let builder = builder
         .with_bucket_name(bucket)
         .with_client_options(options)
         .with_http_connector(connector);
+
     let prefix = Path::parse(prefix).map_err(StoreError::settings)?;
     let build = |max_retries, retry_timeout| {
         let backoff = BackoffConfig {
@@ -116,9 +122,9 @@ pub(super) fn open(
         Ok::<Arc<dyn ObjectStore>, StoreError>(Arc::new(PrefixStore::new(store, prefix.clone())))
     };
     Ok(OpenBucket {
-        first: build(FIRST_RETRIES, FIRST_RETRY_FOR)?,
-        objects: build(RETRIES, RETRY_FOR)?,
-        names,
+        probe: build(PROBE_MAX_RETRIES, PROBE_RETRY_TIMEOUT)?,
+        objects: build(MAX_RETRIES, RETRY_TIMEOUT)?,
+        details,
     })
 }
 
@@ -136,19 +142,19 @@ mod tests {
         )
     }
 
-    fn context(variables: &[(&str, &str)]) -> (String, String) {
-        let names = open(variables).unwrap().names;
-        (names.endpoint, names.region)
+    fn endpoint_and_region(variables: &[(&str, &str)]) -> (String, String) {
+        let details = open(variables).unwrap().details;
+        (details.endpoint, details.region)
     }
 
     #[test]
     fn environment_variables_set_endpoint_region_and_keys() {
-        let (endpoint, region) = context(&[]);
+        let (endpoint, region) = endpoint_and_region(&[]);
         assert_eq!(
             (endpoint.as_str(), region.as_str()),
             ("https://s3.us-east-1.amazonaws.com", "us-east-1")
         );
-        let (endpoint, region) = context(&[("AWS_REGION", "eu-west-1"), ("AWS_ENDPOINT_URL", "")]);
+        let (endpoint, region) = endpoint_and_region(&[("AWS_REGION", "eu-west-1"), ("AWS_ENDPOINT_URL", "")]);
         assert_eq!(
             (endpoint.as_str(), region.as_str()),
             ("https://s3.eu-west-1.amazonaws.com", "eu-west-1")
@@ -158,10 +164,13 @@ mod tests {
             ("AWS_ENDPOINT_URL_S3", "http://b:2"),
             ("HOME", "/"),
         ];
-        assert_eq!(context(&both).0, "http://b:2");
-        let half = open(&[("AWS_ACCESS_KEY_ID", "a")]).err().unwrap().to_string();
-        assert!(half.contains("SecretAccessKey"), "{half}");
+        assert_eq!(endpoint_and_region(&both).0, "http://b:2");
+        let missing_secret = open(&[("AWS_ACCESS_KEY_ID", "a")]).err().unwrap().to_string();
+        assert!(missing_secret.contains("SecretAccessKey"), "{missing_secret}");
         assert!(open(&[("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")]).is_ok());
-        assert!(open(&[("AWS_CA_BUNDLE", "/nowhere")]).is_ok(), "read when it is needed");
+        assert!(
+            open(&[("AWS_CA_BUNDLE", "/nowhere")]).is_ok(),
+            "the bundle is read only when TLS is needed"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Explains errors of folders and object stores, and says what to do about them.
+//! Turns errors of folders and object stores into messages that say what to do.
 
 use std::fmt::Display;
 
@@ -12,56 +12,70 @@ use crate::http_client::RequestError;
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{text}")]
 pub struct StoreError {
-    pub(super) kind: Kind,
+    pub(super) kind: ErrorKind,
     text: String,
 }
 
-/// What callers tell apart.
+/// The classes of errors that callers handle differently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum ErrorKind {
     NoBucket,
     /// The server cannot be reached, or is not available.
     Unavailable,
-    /// Settings, credentials or rights are wrong.
-    Refused,
+    /// Settings, credentials or permissions are wrong.
+    Rejected,
     Other,
 }
 
 impl StoreError {
-    pub(super) fn cannot(what: &str, reason: impl Display) -> Self {
+    pub(super) fn cannot(action: &str, reason: impl Display) -> Self {
         Self {
-            kind: Kind::Other,
-            text: format!("cannot {what}: {reason}"),
+            kind: ErrorKind::Other,
+            text: format!("cannot {action}: {reason}"),
         }
     }
 
     pub(super) fn settings(reason: impl Display) -> Self {
         Self {
-            kind: Kind::Refused,
+            kind: ErrorKind::Rejected,
             text: format!("the settings of the object store cannot be used: {reason}"),
         }
     }
 
-    /// Whether a later attempt may succeed.
+    fn rejected(text: String) -> Self {
+        Self {
+            kind: ErrorKind::Rejected,
+            text,
+        }
+    }
+
+    fn unavailable(text: String) -> Self {
+        Self {
+            kind: ErrorKind::Unavailable,
+            text,
+        }
+    }
+
+    /// Returns whether the error is transient, so that a later attempt may succeed.
     pub fn is_unavailable(&self) -> bool {
-        self.kind == Kind::Unavailable
+        self.kind == ErrorKind::Unavailable
     }
 }
 
-/// Names of a bucket, for messages.
+/// Details of a bucket, for error messages.
 #[derive(Debug, Clone)]
-pub(super) struct BucketNames {
+pub(super) struct BucketDetails {
     pub(super) bucket: String,
     pub(super) endpoint: String,
-    /// The words that name the proxy on the way to the endpoint; empty without one.
+    /// A phrase that names the proxy used for the endpoint. Empty if there is none.
     pub(super) route: String,
     pub(super) region: String,
 }
 
-/// Addresses at which cloud machines look up the credentials of their role.
-const METADATA: [&str; 3] = ["169.254.169.254", "169.254.170.", "fd00:ec2::254"];
-/// S3's codes for credentials that are unknown or have expired.
-const CREDENTIALS: [&str; 7] = [
+/// Addresses of the instance metadata services, from which cloud machines get the credentials of their role.
+const METADATA_ADDRESSES: [&str; 3] = ["169.254.169.254", "169.254.170.", "fd00:ec2::254"];
+/// S3 error codes for invalid or expired credentials.
+const CREDENTIAL_ERROR_CODES: [&str; 7] = [
     "InvalidAccessKeyId",
     "SignatureDoesNotMatch",
     "InvalidToken",
@@ -71,77 +85,80 @@ const CREDENTIALS: [&str; 7] = [
     "InvalidSecurity",
 ];
 
-/// Explains `error`, which came of an attempt to do `what`. `names`: those of the bucket; `None` for a folder.
-pub(super) fn explain(what: &str, names: Option<&BucketNames>, error: &Error) -> StoreError {
-    let Some(BucketNames {
-        bucket,
-        endpoint,
-        route,
-        region,
-    }) = names
-    else {
-        return StoreError::cannot(what, innermost(error));
+/// Converts `error`, which occurred during `action` (such as "read s3://bucket/file"), into a message with advice.
+/// `details` is `None` for a folder.
+pub(super) fn explain(action: &str, details: Option<&BucketDetails>, error: &Error) -> StoreError {
+    let Some(details) = details else {
+        return StoreError::cannot(action, innermost(error));
     };
-    let said = error.to_string();
-    let refused = |text: String| StoreError {
-        kind: Kind::Refused,
-        text,
-    };
-    let unavailable = |text: String| StoreError {
-        kind: Kind::Unavailable,
-        text,
-    };
-    if METADATA.iter().any(|address| said.contains(address)) {
-        return refused(format!(
+    let BucketDetails { endpoint, route, .. } = details;
+
+    let message = error.to_string();
+    if METADATA_ADDRESSES.iter().any(|address| message.contains(address)) {
+        return StoreError::rejected(format!(
             "there are no credentials for {endpoint}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or run this \
              where the machine has a role; profiles are not read (aws configure export-credentials --format env prints \
              one as variables)"
         ));
     }
+
     if let Some(failure) = find::<HttpError>(error) {
         let reason = innermost(failure);
         return match find::<RequestError>(failure) {
-            Some(RequestError::Plaintext(_)) => refused(format!(
+            Some(RequestError::Plaintext(_)) => StoreError::rejected(format!(
                 "{reason}: use https, or set AWS_ALLOW_HTTP=true, which lets everybody on the network read what is sent"
             )),
             Some(_) => StoreError::settings(reason),
-            None => unavailable(format!(
-                "cannot {what}: {endpoint} cannot be reached{route}: {reason}; check AWS_ENDPOINT_URL and AWS_REGION"
+            None => StoreError::unavailable(format!(
+                "cannot {action}: {endpoint} cannot be reached{route}: {reason}; check AWS_ENDPOINT_URL and AWS_REGION"
             )),
         };
     }
-    match (element(&said, "Code").unwrap_or_default(), status(&said)) {
+
+    explain_response(action, details, &message)
+}
+
+/// Explains an error response from S3, based on the error code and HTTP status that `message` contains.
+fn explain_response(action: &str, details: &BucketDetails, message: &str) -> StoreError {
+    let BucketDetails {
+        bucket,
+        endpoint,
+        route,
+        region,
+    } = details;
+
+    match (xml_element(message, "Code").unwrap_or_default(), http_status(message)) {
         ("NoSuchBucket", _) => {
             let advice = "make it, or check its name, AWS_ENDPOINT_URL and AWS_REGION";
             StoreError {
-                kind: Kind::NoBucket,
+                kind: ErrorKind::NoBucket,
                 text: format!("there is no bucket {bucket:?} at {endpoint}: {advice}"),
             }
         }
-        (code, _) if CREDENTIALS.contains(&code) => refused(format!(
+        (code, _) if CREDENTIAL_ERROR_CODES.contains(&code) => StoreError::rejected(format!(
             "{endpoint} does not accept the credentials ({code}): check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, \
              if they are temporary ones, AWS_SESSION_TOKEN"
         )),
-        ("RequestTimeTooSkewed" | "RequestExpired", _) => refused(format!(
+        ("RequestTimeTooSkewed" | "RequestExpired", _) => StoreError::rejected(format!(
             "{endpoint} refuses requests because this machine's clock is wrong: set it"
         )),
         (code, status)
             if ["AuthorizationHeaderMalformed", "PermanentRedirect", "TemporaryRedirect"].contains(&code)
                 || matches!(status, Some(300..=399))
-                || said.contains("redirect without LOCATION") =>
+                || message.contains("redirect without LOCATION") =>
         {
-            let expected = element(&said, "Region")
+            let expected = xml_element(message, "Region")
                 .map(|region| format!("={region}"))
                 .unwrap_or_default();
-            refused(format!(
+            StoreError::rejected(format!(
                 "the bucket {bucket:?} is not in the region {region}: set AWS_REGION{expected}"
             ))
         }
-        (_, Some(407)) => refused(format!(
-            "cannot {what}{route}: the proxy wants another user name or password"
+        (_, Some(407)) => StoreError::rejected(format!(
+            "cannot {action}{route}: the proxy wants another user name or password"
         )),
-        ("AccessDenied" | "AllAccessDisabled", _) | (_, Some(401 | 403)) => refused(format!(
-            "cannot {what}{route}: access was denied; the credentials need s3:GetObject, s3:ListBucket and, for a \
+        ("AccessDenied" | "AllAccessDisabled", _) | (_, Some(401 | 403)) => StoreError::rejected(format!(
+            "cannot {action}{route}: access was denied; the credentials need s3:GetObject, s3:ListBucket and, for a \
              backup, s3:PutObject and s3:AbortMultipartUpload, and with --keep s3:DeleteObject"
         )),
         (code, Some(status @ (429 | 500..))) => {
@@ -151,22 +168,22 @@ pub(super) fn explain(what: &str, names: Option<&BucketNames>, error: &Error) ->
                 code.to_owned()
             };
             let advice = "run the command again later to continue";
-            unavailable(format!(
-                "cannot {what}: {endpoint} is not available{route} ({code}); {advice}"
+            StoreError::unavailable(format!(
+                "cannot {action}: {endpoint} is not available{route} ({code}); {advice}"
             ))
         }
-        _ => StoreError::cannot(what, element(&said, "Message").unwrap_or(&said)),
+        _ => StoreError::cannot(action, xml_element(message, "Message").unwrap_or(message)),
     }
 }
 
-/// Text of an element in the XML of an S3 error.
-fn element<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+/// Returns the text of the element `name` in the XML body of an S3 error.
+fn xml_element<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let (_, rest) = text.split_once(&format!("<{name}>"))?;
     rest.split_once("</").map(|(value, _)| value)
 }
 
-/// HTTP status in the text of an error.
-fn status(text: &str) -> Option<u16> {
+/// Extracts the HTTP status from an `object_store` error message.
+fn http_status(text: &str) -> Option<u16> {
     let (_, rest) = text.split_once("status code: ")?;
     rest.get(..3)?.parse().ok()
 }
@@ -175,8 +192,8 @@ fn status(text: &str) -> Option<u16> {
 mod tests {
     use super::*;
 
-    fn names() -> BucketNames {
-        BucketNames {
+    fn details() -> BucketDetails {
+        BucketDetails {
             bucket: "abc".into(),
             endpoint: "http://here".into(),
             route: String::new(),
@@ -184,18 +201,18 @@ mod tests {
         }
     }
 
-    fn said(text: &str) -> StoreError {
+    fn explain_message(text: &str) -> StoreError {
         let error = Error::Generic {
             store: "S3",
             source: text.into(),
         };
-        explain("read x", Some(&names()), &error)
+        explain("read x", Some(&details()), &error)
     }
 
-    fn answered(status: &str, code: &str, more: &str) -> StoreError {
-        said(&format!(
+    fn explain_s3_error(status: &str, code: &str, extra_xml: &str) -> StoreError {
+        explain_message(&format!(
             "Error performing GET http://here/abc/x in 1ms - Server returned non-2xx status code: {status}: \
-             <Error><Code>{code}</Code><Message>m</Message>{more}</Error>"
+             <Error><Code>{code}</Code><Message>m</Message>{extra_xml}</Error>"
         ))
     }
 
@@ -213,10 +230,10 @@ mod tests {
             ("502 Bad Gateway", "", "502"),
             ("400 Bad Request", "EntityTooSmall", "cannot read x: m"),
         ] {
-            let text = answered(status, code, "").to_string();
+            let text = explain_s3_error(status, code, "").to_string();
             assert!(text.contains(hint), "{status} {code}: {text}");
         }
-        let region = answered(
+        let region = explain_s3_error(
             "400 Bad Request",
             "AuthorizationHeaderMalformed",
             "<Region>eu-1</Region>",
@@ -224,16 +241,19 @@ mod tests {
         .to_string();
         assert!(region.contains("AWS_REGION=eu-1") && region.contains("r1"), "{region}");
         assert!(
-            answered("301 Moved Permanently", "", "")
+            explain_s3_error("301 Moved Permanently", "", "")
                 .to_string()
                 .contains("AWS_REGION")
         );
         assert!(
-            said("Received redirect without LOCATION, this")
+            explain_message("Received redirect without LOCATION, this")
                 .to_string()
                 .ends_with("AWS_REGION")
         );
-        assert!(answered("503 x", "", "").is_unavailable() && !answered("404 x", "NoSuchBucket", "").is_unavailable());
+        assert!(
+            explain_s3_error("503 x", "", "").is_unavailable()
+                && !explain_s3_error("404 x", "NoSuchBucket", "").is_unavailable()
+        );
     }
 
     #[test]
@@ -242,7 +262,7 @@ mod tests {
             let source = HttpError::new_boxed(object_store::client::HttpErrorKind::Connect, source);
             explain(
                 "read x",
-                Some(&names()),
+                Some(&details()),
                 &Error::Generic {
                     store: "S3",
                     source: Box::new(source),
@@ -254,15 +274,15 @@ mod tests {
         let plain = http(RequestError::Plaintext("1.2.3.4:9000".into()).into());
         assert!(plain.to_string().contains("AWS_ALLOW_HTTP=true"), "{plain}");
         assert!(
-            said("PUT http://169.254.169.254/latest/api/token")
+            explain_message("PUT http://169.254.169.254/latest/api/token")
                 .to_string()
                 .contains("no credentials")
         );
-        let full = Error::Generic {
+        let disk_full = Error::Generic {
             store: "L",
             source: std::io::Error::other("no space left").into(),
         };
-        let text = explain("write /a/x", None, &full).to_string();
+        let text = explain("write /a/x", None, &disk_full).to_string();
         assert_eq!(text, "cannot write /a/x: no space left");
     }
 }
