@@ -1,10 +1,10 @@
-//! Cache of decoded ids and embeddings, in bounded memory.
+//! A size-bounded cache of decoded image ids and embeddings.
 //!
-//! A search ranks its candidates by their stored embeddings. Reading one from the store takes two look-ups of some
-//! microseconds, most of them waits for memory in the tree of keys. For all candidates, that is more than the whole search
-//! of the graph.
+//! A search rescores its candidates with their stored embeddings. Reading one from the store takes two lookups of a few
+//! microseconds each, mostly spent on CPU cache misses. For all candidates together, that costs more than the graph search.
 //!
-//! A value never changes under its version. The cache does not know which snapshots have it: the caller checks that.
+//! Entries are keyed by version, and a version's value never changes, so they cannot become stale. The cache does not know
+//! in which snapshots a version is visible; the caller checks that.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,7 +16,7 @@ use quick_cache::sync::Cache;
 
 use crate::images::store::keys::Version;
 
-/// Bytes that an entry takes besides the id and the embedding: its key and slot, an `Arc`, three allocations.
+/// Memory that an entry uses in addition to its id and embeddings: its key, its slot, an `Arc` and three allocations.
 const ENTRY_OVERHEAD_BYTES: usize = 160;
 /// Assumed size of an entry in bytes, for the initial capacity.
 const TYPICAL_ENTRY_BYTES: usize = 1024;
@@ -28,7 +28,7 @@ pub(crate) struct CachedRecord {
     pub(in crate::images) embeddings: Embeddings,
 }
 
-/// Id of the reader, uid of the collection, id of the field, and version of the value.
+/// The id of the [`CachePart`], the collection uid, the field id and the version of the value.
 type CacheKey = (u64, u64, FieldId, Version);
 
 #[derive(Debug, Clone)]
@@ -40,12 +40,12 @@ impl Weighter<CacheKey, Arc<CachedRecord>> for ByteWeighter {
     }
 }
 
-/// The cache that all states of a process share. Clones share it, too.
+/// A cache that all replicas in a process share. Clones refer to the same cache.
 #[derive(Debug, Clone)]
 pub struct RecordCache(Arc<Cache<CacheKey, Arc<CachedRecord>, ByteWeighter>>);
 
 impl RecordCache {
-    /// A cache of about `bytes` bytes. quick_cache decides which entries stay (S3-FIFO, Yang et al., 2023).
+    /// Creates a cache of about `bytes` bytes. Eviction is left to `quick_cache` (S3-FIFO, Yang et al., 2023).
     pub fn new(bytes: usize) -> Self {
         Self(Arc::new(Cache::with_weighter(
             bytes / TYPICAL_ENTRY_BYTES,
@@ -54,7 +54,7 @@ impl RecordCache {
         )))
     }
 
-    /// The part of the cache for one table. It shares no entries with other parts.
+    /// Creates a namespace for one table. It shares the cache's capacity with other parts, but none of their entries.
     pub(in crate::images) fn part(&self) -> CachePart {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         CachePart {
@@ -64,10 +64,10 @@ impl RecordCache {
     }
 }
 
-/// The uid of a collection, the id of a field, and the version of a value.
+/// Identifies a value by collection uid, field id and version.
 pub(in crate::images) type ValuePlace = (u64, FieldId, Version);
 
-/// See [`RecordCache::part`].
+/// The entries of one table in a [`RecordCache`].
 #[derive(Clone)]
 pub(in crate::images) struct CachePart {
     cache: RecordCache,
@@ -102,12 +102,17 @@ mod tests {
     #[test]
     fn parts_share_the_memory_but_no_entries() {
         let cache = RecordCache::new(1 << 20);
-        let (ours, theirs) = (cache.part(), cache.part());
+        let ours = cache.part();
+        let theirs = cache.part();
         ours.insert((1, 1, 1), record());
         assert!(ours.get((1, 1, 1)).is_some() && theirs.get((1, 1, 1)).is_none());
         ours.remove((1, 1, 1));
         assert!(ours.get((1, 1, 1)).is_none());
-        (0..10_000).for_each(|version| [&ours, &theirs][version % 2].insert((1, 1, version as u64), record()));
+
+        for version in 0..10_000 {
+            let part = if version % 2 == 0 { &ours } else { &theirs };
+            part.insert((1, 1, version), record());
+        }
         assert!((1 << 19..=1 << 20).contains(&cache.0.weight()), "{}", cache.0.weight());
     }
 }

@@ -1,8 +1,9 @@
-//! Changes of the indexes of a collection.
+//! Updates to the indexes of a collection, and the queue of deferred updates to its attribute index.
 //!
-//! A read keeps the attribute index locked while it evaluates a filter, which its sender can make slow. Applying entries must not wait
-//! for that, since all collections of the group would. So it defers the changes, and the next read of this collection makes them.
-//! The same goes for dropping a field, which reads the attributes of all images.
+//! A read holds the attribute index's lock while it evaluates a filter, and a client can send a filter that is slow. If
+//! applying entries waited for that lock, every collection in the group would stall. Instead the updates are queued, and
+//! the next read of the collection applies them first. Dropping a field is always deferred, because it scans the
+//! attributes of all images.
 
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
@@ -19,48 +20,54 @@ use crate::images::store::documents::values_from;
 use crate::images::store::keys::{DocId, Version};
 use crate::store::{Table, TableView};
 
-/// What a batch changes in the indexes of a collection.
+/// One update to the indexes of a collection.
 pub(in crate::images) enum IndexChange {
+    /// Adds a new document to the attribute index.
     Insert {
         doc: DocId,
         record: StoredRecord,
         attributes: Attributes,
     },
+    /// Replaces a document's attributes in the attribute index.
     Update {
         doc: DocId,
         old: Attributes,
         new: Attributes,
     },
+    /// Removes a document from the attribute index.
     Remove(DocId),
-    /// A field with this name is dropped.
+    /// Removes the attribute with this name from all documents, because its field was dropped.
     DropAttribute(String),
+    /// Adds a value to the vector index of its field.
     AddEmbeddings {
         field: FieldId,
         doc: DocId,
         value: StoredValue,
     },
-    RemoveEmbeddings {
-        field: FieldId,
-        version: Version,
-    },
+    /// Removes a value from the vector index of its field.
+    RemoveEmbeddings { field: FieldId, version: Version },
 }
 
-/// The changes of one batch that the attribute index lacks.
+/// The updates of one batch that have not been applied to the attribute index yet.
 pub(in crate::images) struct Deferred {
     /// The last log index of the batch.
     applied: u64,
     changes: Vec<IndexChange>,
-    /// The table after the batch, if that drops a field.
+    /// A snapshot of the table after the batch. Present only if the batch drops a field.
     table: Option<TableView>,
 }
 
 impl Indexes {
-    /// Queues the changes of the batch that `table` has just got. Returns whether all that are queued can be made quickly.
+    /// Queues the updates of the batch that was just written to `table`.
+    ///
+    /// Returns whether the whole queue can be applied quickly, which it can unless it drops a field.
     pub(in crate::images) fn defer(&self, applied: u64, changes: Vec<IndexChange>, table: &Table) -> bool {
-        let drops = changes
+        let drops_field = changes
             .iter()
             .any(|change| matches!(change, IndexChange::DropAttribute(_)));
-        let (table, mut deferred) = (drops.then(|| table.view().pinned()), self.deferred.lock());
+        let table = drops_field.then(|| table.view().pinned());
+
+        let mut deferred = self.deferred.lock();
         deferred.push_back(Deferred {
             applied,
             changes,
@@ -69,33 +76,37 @@ impl Indexes {
         deferred.iter().all(|batch| batch.table.is_none())
     }
 
-    /// Whether the changes that are queued wait for the drop of a field.
+    /// Whether any queued update drops a field.
     pub(in crate::images) fn has_deferred_drop(&self) -> bool {
         self.deferred.lock().iter().any(|batch| batch.table.is_some())
     }
 
-    /// Approximate memory of the queued changes, in bytes.
+    /// Approximate memory of the queued updates, in bytes.
     pub(super) fn deferred_bytes(&self) -> usize {
-        const OF_ATTRIBUTE: usize = 128;
-        let of = |all: &Attributes| -> usize {
-            all.iter()
-                .map(|(name, value)| OF_ATTRIBUTE + name.len() + value.encoded_len())
+        const OVERHEAD_BYTES_PER_ATTRIBUTE: usize = 128;
+
+        let attribute_bytes = |attributes: &Attributes| -> usize {
+            attributes
+                .iter()
+                .map(|(name, value)| OVERHEAD_BYTES_PER_ATTRIBUTE + name.len() + value.encoded_len())
                 .sum()
         };
-        let bytes = |change: &IndexChange| match change {
-            IndexChange::Insert { attributes, .. } => of(attributes),
-            IndexChange::Update { old, new, .. } => of(old) + of(new),
+        let heap_bytes = |change: &IndexChange| match change {
+            IndexChange::Insert { attributes, .. } => attribute_bytes(attributes),
+            IndexChange::Update { old, new, .. } => attribute_bytes(old) + attribute_bytes(new),
             IndexChange::AddEmbeddings { value, .. } => value.bytes.len(),
             _ => 0,
         };
-        let all = self.deferred.lock();
-        all.iter()
+
+        let deferred = self.deferred.lock();
+        deferred
+            .iter()
             .flat_map(|batch| &batch.changes)
-            .map(|change| size_of::<IndexChange>() + bytes(change))
+            .map(|change| size_of::<IndexChange>() + heap_bytes(change))
             .sum()
     }
 
-    /// Whether the attribute index lacks changes of the entries up to `applied`.
+    /// Whether any update up to log index `applied` is still queued.
     pub(in crate::images) fn is_behind(&self, applied: u64) -> bool {
         self.deferred
             .lock()
@@ -103,34 +114,39 @@ impl Indexes {
             .is_some_and(|batch| batch.applied <= applied)
     }
 
-    /// Makes those changes in the locked attribute index.
+    /// Applies the queued updates up to log index `applied` to `attributes`, the write-locked attribute index.
+    ///
+    /// If the table cannot be read, the failed batch stays queued.
     pub(in crate::images) fn catch_up(&self, attributes: &mut AttributeIndex, applied: u64) -> Result<(), StateError> {
-        let next = || self.deferred.lock().pop_front_if(|batch| batch.applied <= applied);
-        while let Some(batch) = next() {
-            match batch.namesakes(self.uid) {
-                Ok(namesakes) => [batch.changes, namesakes]
-                    .iter()
-                    .for_each(|own| change_attributes(attributes, own)),
+        let pop_next = || self.deferred.lock().pop_front_if(|batch| batch.applied <= applied);
+        while let Some(batch) = pop_next() {
+            let restorations = match batch.restore_shadowed_attributes(self.uid) {
+                Ok(restorations) => restorations,
                 Err(error) => {
                     self.deferred.lock().push_front(batch);
                     return Err(error);
                 }
-            }
+            };
+            change_attributes(attributes, &batch.changes);
+            change_attributes(attributes, &restorations);
         }
         Ok(())
     }
 
-    /// The same, unless that would have to wait. Returns whether the index has them now.
+    /// Applies the queued updates up to log index `applied`, unless the attribute index is locked. Returns whether the index
+    /// is now up to date.
     pub(in crate::images) fn try_catch_up(&self, applied: u64) -> Result<bool, StateError> {
         if !self.is_behind(applied) {
             return Ok(true);
         }
-        self.attributes
-            .try_write()
-            .map_or(Ok(false), |mut own| self.catch_up(&mut own, applied).map(|()| true))
+        let Some(mut attributes) = self.attributes.try_write() else {
+            return Ok(false);
+        };
+        self.catch_up(&mut attributes, applied)?;
+        Ok(true)
     }
 
-    /// The attribute index with at least the entries up to `applied`, which are published.
+    /// Read-locks the attribute index, after applying the queued updates up to log index `applied`, which must be published.
     pub(in crate::images) fn attributes_as_of(
         &self,
         applied: u64,
@@ -143,36 +159,42 @@ impl Indexes {
 }
 
 impl Deferred {
-    /// A put that has raced with the addition of a field may have an attribute of its name, which must outlast the field's column.
-    fn namesakes(&self, uid: u64) -> Result<Vec<IndexChange>, StateError> {
-        let mut kept = Vec::new();
+    /// Returns updates that restore the client attributes that have the same name as a field that this batch drops.
+    ///
+    /// A write that raced with the creation of a field may have set an attribute of the same name. Dropping the field removes
+    /// that name from the whole index, but the attribute must survive.
+    fn restore_shadowed_attributes(&self, uid: u64) -> Result<Vec<IndexChange>, StateError> {
+        let mut updates = Vec::new();
         for change in &self.changes {
             let (IndexChange::DropAttribute(name), Some(table)) = (change, &self.table) else {
                 continue;
             };
             for entry in values_from(table, uid, ATTRIBUTES, 0) {
                 let (doc, value) = entry?;
-                let mut own = values::attributes_value(&[(ATTRIBUTES, value.bytes)].into(), ATTRIBUTES).attributes;
-                let Some(namesake) = own.remove_entry(name) else {
+                let mut attributes =
+                    values::attributes_value(&[(ATTRIBUTES, value.bytes)].into(), ATTRIBUTES).attributes;
+                let Some(attribute) = attributes.remove_entry(name) else {
                     continue;
                 };
-                // A later change of the batch may have added it already.
-                kept.push(IndexChange::Update {
+
+                // Remove the attribute first, because a later change in the batch may already have added it again.
+                updates.push(IndexChange::Update {
                     doc,
-                    old: [namesake.clone()].into(),
+                    old: [attribute.clone()].into(),
                     new: Attributes::new(),
                 });
-                kept.push(IndexChange::Update {
+                updates.push(IndexChange::Update {
                     doc,
                     old: Attributes::new(),
-                    new: [namesake].into(),
+                    new: [attribute].into(),
                 });
             }
         }
-        Ok(kept)
+        Ok(updates)
     }
 }
 
+/// Applies `changes` to an attribute index, ignoring those for vector indexes.
 fn change_attributes(index: &mut AttributeIndex, changes: &[IndexChange]) {
     for change in changes {
         match change {

@@ -1,8 +1,8 @@
-//! Checkpoints: a collection's HNSW graphs and its attribute index on disk, so that a restart need not build them again.
+//! Checkpoints: a collection's HNSW graphs and attribute index, saved to disk so that a restart need not rebuild them.
 //!
-//! Each checkpoint is a folder that is written once: first its files, then its manifest. Then the previous checkpoint is
-//! deleted. So the newest one with a manifest is complete, whenever the process dies. A damaged checkpoint costs a rebuild,
-//! never data.
+//! Each checkpoint is a write-once directory named `<uid in hex>.<sequence number>`. Its data is written first, then its
+//! manifest, and only then is the previous checkpoint deleted. The newest checkpoint with a manifest is therefore complete,
+//! no matter when the process crashes. A corrupt checkpoint causes a rebuild, but never data loss.
 
 use std::fs;
 use std::io::{ErrorKind, Write};
@@ -20,22 +20,22 @@ use crate::store::StoreError;
 
 /// This file is written last. A folder without it is not a complete checkpoint.
 const MANIFEST: &str = "manifest";
-/// The manifest while it is written. It gets its name once it is complete and durable.
+/// Temporary name of the manifest, which is renamed after it is complete and durable.
 const UNFINISHED_MANIFEST: &str = "manifest.new";
-/// The folder of the graphs and the attribute index.
+/// The subdirectory that holds the graphs and the attribute index.
 const FILES: &str = "files";
 
 /// What a checkpoint covers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::images) struct CheckpointExtent {
-    /// It covers all live embeddings with versions up to this one.
+    /// The checkpoint contains all live embeddings up to this version.
     pub(in crate::images) watermark: Version,
     /// Number of embeddings in its graphs.
     pub(in crate::images) count: usize,
 }
 
 impl CheckpointExtent {
-    fn of(graphs: &[CheckpointGraph]) -> Self {
+    fn from_graphs(graphs: &[CheckpointGraph]) -> Self {
         let watermark = graphs.iter().map(|graph| graph.watermark).min().unwrap_or(0);
         Self {
             watermark,
@@ -48,44 +48,45 @@ fn path(folder: &Path, uid: u64, number: u64) -> PathBuf {
     folder.join(format!("{uid:016x}.{number}"))
 }
 
-/// The folders in `folder` whose names are two numbers with a dot between them, ascending. The first has base `radix`.
+/// Parses the entries of `folder` that are named `<first>.<second>`, and returns the pairs in ascending order.
+///
+/// `first` is parsed in base `radix`, and `second` in base 10. A missing `folder` counts as empty.
 pub(in crate::images) fn numbered_folders(folder: &Path, radix: u32) -> Result<Vec<(u64, u64)>, StateError> {
     let entries = match fs::read_dir(folder) {
-        Err(e) if e.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries.map_err(at(folder))?,
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.map_err(with_path(folder))?,
     };
     let parse = |(first, second): (&str, &str)| u64::from_str_radix(first, radix).ok().zip(second.parse().ok());
     let mut found = Vec::new();
     for entry in entries {
-        found.extend(
-            entry
-                .map_err(at(folder))?
-                .file_name()
-                .to_string_lossy()
-                .split_once('.')
-                .and_then(parse),
-        );
+        let name = entry.map_err(with_path(folder))?.file_name();
+        if let Some(pair) = name.to_string_lossy().split_once('.').and_then(parse) {
+            found.push(pair);
+        }
     }
     found.sort_unstable();
     Ok(found)
 }
 
-/// The numbers of a collection's checkpoints on disk, ascending.
-fn numbers(folder: &Path, uid: u64) -> Result<Vec<u64>, StateError> {
+/// The sequence numbers of a collection's checkpoints on disk, in ascending order.
+fn sequence_numbers(folder: &Path, uid: u64) -> Result<Vec<u64>, StateError> {
     Ok(numbered_folders(folder, 16)?
         .into_iter()
-        .filter(|(of, _)| *of == uid)
+        .filter(|(checkpoint_uid, _)| *checkpoint_uid == uid)
         .map(|(_, number)| number)
         .collect())
 }
 
-pub(in crate::images) fn at(path: &Path) -> impl FnOnce(std::io::Error) -> StateError {
+/// Returns a function that adds `path` to an I/O error.
+pub(in crate::images) fn with_path(path: &Path) -> impl FnOnce(std::io::Error) -> StateError {
     let path = path.to_owned();
     move |source| StateError::File { path, source }
 }
 
-/// Writes the next checkpoint of a collection. `export` writes the graph of one of the `fields`. `attributes` then writes the
-/// attribute index, and returns once all that the indexes have is durable.
+/// Writes a new checkpoint of a collection, and deletes the older ones.
+///
+/// `export` is called for each of `fields`, and writes its graph. `attributes` is called last. It writes the attribute
+/// index, and must not return until all data in the indexes is durable in the table.
 pub(in crate::images) fn write(
     folder: &Path,
     collection: &StoredCollection,
@@ -94,12 +95,17 @@ pub(in crate::images) fn write(
     attributes: impl Fn(&mut dyn Write) -> std::io::Result<()>,
 ) -> Result<CheckpointExtent, StateError> {
     let uid = collection.uid;
-    let number = numbers(folder, uid)?.last().map_or(1, |last| last + 1);
+    let number = sequence_numbers(folder, uid)?.last().map_or(1, |last| last + 1);
     let path = path(folder, uid, number);
-    fs::create_dir_all(&path).map_err(at(&path))?;
+    fs::create_dir_all(&path).map_err(with_path(&path))?;
+
+    // Part 0 is the attribute index, and the graphs follow. The parts are written in descending order.
     let mut graphs: Vec<CheckpointGraph> = Vec::new();
     let files = checkpoint_store::write(&path.join(FILES), 1 + fields.len() as u8, |part, out| {
-        let Some(&field_id) = usize::from(part).checked_sub(1).and_then(|at| fields.get(at)) else {
+        let Some(&field_id) = usize::from(part)
+            .checked_sub(1)
+            .and_then(|position| fields.get(position))
+        else {
             return attributes(out);
         };
         let Exported { watermark, count } = export(field_id, out)?;
@@ -113,61 +119,73 @@ pub(in crate::images) fn write(
         );
         Ok(())
     });
-    let covered = CheckpointExtent::of(&graphs);
+
+    let covered = CheckpointExtent::from_graphs(&graphs);
     let manifest = |files| CheckpointManifest {
         graphs,
         files: Some(files),
         collection: Some(collection.clone()),
     };
-    if let Err(error) = files.and_then(|files| write_durably(&path, &message_with_checksum(&manifest(files)))) {
-        // Frees the space of the incomplete checkpoint, as the disk may be full.
+    if let Err(error) = files.and_then(|files| write_manifest(&path, &message_with_checksum(&manifest(files)))) {
+        // Free the space of the incomplete checkpoint, because the disk may be full.
         drop(remove_folder(&path));
         return Err(StoreError::from_io(&path, error).into());
     }
-    fs::File::open(folder)
-        .and_then(|folder| folder.sync_all())
-        .map_err(at(folder))?;
-    for old in numbers(folder, uid)?.into_iter().filter(|g| *g < number) {
+    sync_folder(folder).map_err(with_path(folder))?;
+
+    for old in sequence_numbers(folder, uid)?.into_iter().filter(|old| *old < number) {
         remove_folder(&self::path(folder, uid, old))?;
     }
     Ok(covered)
 }
 
-fn write_durably(folder: &Path, manifest: &[u8]) -> std::io::Result<()> {
+/// Atomically and durably creates the manifest in `folder`.
+fn write_manifest(folder: &Path, manifest: &[u8]) -> std::io::Result<()> {
     let unfinished = folder.join(UNFINISHED_MANIFEST);
     let mut file = fs::File::create(&unfinished)?;
     file.write_all(manifest)?;
     file.sync_all()?;
+
     fs::rename(unfinished, folder.join(MANIFEST))?;
+    sync_folder(folder)
+}
+
+/// Makes the creation, renaming and removal of the entries in `folder` durable.
+fn sync_folder(folder: &Path) -> std::io::Result<()> {
     fs::File::open(folder)?.sync_all()
 }
 
-/// A checkpoint on disk.
+/// A verified checkpoint that is ready to be loaded.
 pub(in crate::images) struct Checkpoint {
     pub(in crate::images) covered: CheckpointExtent,
-    /// The collection at that time.
+    /// The collection as it was when the checkpoint was written.
     pub(in crate::images) collection: Option<StoredCollection>,
     pub(in crate::images) graphs: Vec<(FieldId, PartReader)>,
     pub(in crate::images) attributes: PartReader,
 }
 
-/// The newest checkpoint of a collection; `None` if there is none.
+/// Opens the newest complete checkpoint of a collection, if there is one.
+///
+/// # Errors
+/// Returns [`StateError::Damaged`] if the checkpoint is corrupt. Fails if its directory cannot be read.
 pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoint>, StateError> {
-    for number in numbers(folder, uid)?.into_iter().rev() {
+    for number in sequence_numbers(folder, uid)?.into_iter().rev() {
         let path = path(folder, uid, number);
-        let sealed = match fs::read(path.join(MANIFEST)) {
+        let encoded = match fs::read(path.join(MANIFEST)) {
             // This checkpoint was never finished, so the previous one still exists.
             Err(error) if error.kind() == ErrorKind::NotFound => continue,
-            read => read.map_err(at(&path))?,
+            read => read.map_err(with_path(&path))?,
         };
+
         let name = path.display().to_string();
-        let manifest: CheckpointManifest = open_message(&name, &sealed)?;
+        let manifest: CheckpointManifest = open_message(&name, &encoded)?;
         let parts = checkpoint_store::read(&path.join(FILES), &manifest.files.unwrap_or_default());
-        let mut parts = parts.map_err(|e| damaged(&name, e.to_string()))?.into_iter();
+        let mut parts = parts.map_err(|error| damaged(&name, error.to_string()))?.into_iter();
         let attributes = parts.next().filter(|_| parts.len() == manifest.graphs.len());
         let attributes = attributes.ok_or_else(|| damaged(&name, "a graph or its attribute index is missing"))?;
+
         let graphs = manifest.graphs.iter().map(|graph| graph.field_id).zip(parts).collect();
-        let covered = CheckpointExtent::of(&manifest.graphs);
+        let covered = CheckpointExtent::from_graphs(&manifest.graphs);
         return Ok(Some(Checkpoint {
             covered,
             collection: manifest.collection,
@@ -178,13 +196,14 @@ pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoi
     Ok(None)
 }
 
-/// Removes what a process that died has left of all collections' checkpoints: unfinished ones, and those that a newer one
-/// has replaced. No checkpoint may be written meanwhile.
+/// Removes the unfinished and superseded checkpoints that a crash has left behind, for all collections.
+///
+/// No checkpoint may be written during this call.
 pub(in crate::images) fn remove_leftovers(folder: &Path) -> Result<(), StateError> {
     let mut kept_uid = None;
     for (uid, number) in numbered_folders(folder, 16)?.into_iter().rev() {
         let path = path(folder, uid, number);
-        if kept_uid != Some(uid) && path.join(MANIFEST).try_exists().map_err(at(&path))? {
+        if kept_uid != Some(uid) && path.join(MANIFEST).try_exists().map_err(with_path(&path))? {
             kept_uid = Some(uid);
         } else {
             remove_folder(&path)?;
@@ -196,39 +215,40 @@ pub(in crate::images) fn remove_leftovers(folder: &Path) -> Result<(), StateErro
 /// Removes a folder, if it exists.
 pub(in crate::images) fn remove_folder(path: &Path) -> Result<(), StateError> {
     match fs::remove_dir_all(path) {
-        Err(e) if e.kind() != ErrorKind::NotFound => Err(at(path)(e)),
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(with_path(path)(error)),
         _ => Ok(()),
     }
 }
 
-/// Removes a collection's checkpoints durably, the newest last: an older one must not take its place.
+/// Durably removes all checkpoints of a collection. The newest goes last, so that a crash cannot expose an older one.
 pub(in crate::images) fn remove(folder: &Path, uid: u64) -> Result<(), StateError> {
-    let numbers = numbers(folder, uid)?;
+    let numbers = sequence_numbers(folder, uid)?;
     if numbers.is_empty() {
         return Ok(());
     }
-    numbers
-        .into_iter()
-        .try_for_each(|number| remove_folder(&path(folder, uid, number)))?;
-    fs::File::open(folder)
-        .and_then(|folder| folder.sync_all())
-        .map_err(at(folder))
+
+    for number in numbers {
+        remove_folder(&path(folder, uid, number))?;
+    }
+    sync_folder(folder).map_err(with_path(folder))
 }
 
-/// A new checkpoint needs at least this many new images. A graph of fewer is rebuilt as quickly as it is read.
+/// Minimum number of new images for a new checkpoint. A smaller graph can be rebuilt about as quickly as it can be loaded.
 pub(in crate::images) const MIN_NEW_IMAGES: usize = 2_000;
 
-/// Whether a new checkpoint is due. Its cost is proportional to the size of the graph, so the number of new images must be,
-/// too. If the group is `idle`, fewer are enough: a restart would take longer to add them to the graph again.
+/// Whether a new checkpoint is due for graphs that now hold `graph` images.
+///
+/// The cost of a checkpoint is proportional to the size of the graphs, so the required number of new images is too. The
+/// threshold is lower if the group is `idle`, since the checkpoint then costs less than reindexing after a restart.
 pub(in crate::images) fn is_due(covered: CheckpointExtent, graph: usize, idle: bool) -> bool {
-    /// A restart reads so many images from the store in a few seconds.
-    const QUICKLY_READ: usize = 150_000;
-    let new_images = if idle {
+    /// Number of images that a restart can replay from the store in a few seconds.
+    const QUICK_REPLAY_IMAGES: usize = 150_000;
+    let required = if idle {
         covered.count / 64
     } else {
-        QUICKLY_READ.clamp(covered.count / 32, covered.count / 4)
+        QUICK_REPLAY_IMAGES.clamp(covered.count / 32, covered.count / 4)
     };
-    graph.saturating_sub(covered.count) >= MIN_NEW_IMAGES.max(new_images)
+    graph.saturating_sub(covered.count) >= MIN_NEW_IMAGES.max(required)
 }
 
 #[cfg(test)]
@@ -239,7 +259,7 @@ pub(in crate::images) mod tests {
 
     /// Corrupts a collection's newest checkpoint.
     pub(in crate::images) fn corrupt(folder: &Path, uid: u64) {
-        let newest = *numbers(folder, uid).unwrap().last().unwrap();
+        let newest = *sequence_numbers(folder, uid).unwrap().last().unwrap();
         let files = checkpoint_store::files(&path(folder, uid, newest).join(FILES)).unwrap();
         let largest = files
             .into_iter()
@@ -251,6 +271,7 @@ pub(in crate::images) mod tests {
         fs::write(&largest, bytes).unwrap();
     }
 
+    /// A fake graph export of `len` bytes.
     fn export(len: usize, watermark: u64) -> (Vec<u8>, Exported) {
         (
             (0..len).map(|i| (i * i / 7) as u8).collect(),
@@ -263,13 +284,13 @@ pub(in crate::images) mod tests {
 
     fn write(
         folder: &Path,
-        of: &StoredCollection,
+        collection: &StoredCollection,
         graph: &(Vec<u8>, Exported),
         attributes: &[u8],
     ) -> Result<CheckpointExtent, StateError> {
         super::write(
             folder,
-            of,
+            collection,
             &[1],
             |_, out| out.write_all(&graph.0).map(|()| graph.1),
             |out| out.write_all(attributes),
@@ -283,12 +304,14 @@ pub(in crate::images) mod tests {
         }
     }
 
-    fn whole(folder: &Path) -> Option<(CheckpointExtent, Vec<u8>, Vec<u8>)> {
+    /// The extent, graph bytes and attribute bytes of the newest checkpoint.
+    fn read_newest(folder: &Path) -> Option<(CheckpointExtent, Vec<u8>, Vec<u8>)> {
         Some(bytes_of(read(folder, 1).unwrap()?))
     }
 
     fn bytes_of(mut found: Checkpoint) -> (CheckpointExtent, Vec<u8>, Vec<u8>) {
-        let (mut graph, mut attributes) = (Vec::new(), Vec::new());
+        let mut graph = Vec::new();
+        let mut attributes = Vec::new();
         found.graphs[0].1.read_to_end(&mut graph).unwrap();
         found.attributes.read_to_end(&mut attributes).unwrap();
         (found.covered, graph, attributes)
@@ -298,10 +321,14 @@ pub(in crate::images) mod tests {
     fn a_new_checkpoint_replaces_the_old_one() {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("checkpoints");
-        assert!(whole(&folder).is_none());
-        let (a, b) = (export(3_000_000, 5), export(200_000, 9));
+        assert!(read_newest(&folder).is_none());
+        let a = export(3_000_000, 5);
+        let b = export(200_000, 9);
         let first = write(&folder, &collection(), &a, b"attributes").unwrap();
-        assert_eq!(whole(&folder).unwrap(), (first, a.0.clone(), b"attributes".to_vec()));
+        assert_eq!(
+            read_newest(&folder).unwrap(),
+            (first, a.0.clone(), b"attributes".to_vec())
+        );
         let second = write(&folder, &collection(), &b, &[]).unwrap();
         assert_eq!(
             second,
@@ -310,11 +337,11 @@ pub(in crate::images) mod tests {
                 count: 2000
             }
         );
-        assert_eq!(whole(&folder).unwrap(), (second, b.0.clone(), Vec::new()));
-        assert_eq!(numbers(&folder, 1).unwrap(), [2]);
+        assert_eq!(read_newest(&folder).unwrap(), (second, b.0.clone(), Vec::new()));
+        assert_eq!(sequence_numbers(&folder, 1).unwrap(), [2]);
         remove(&folder, 1).unwrap();
         remove(&folder, 1).unwrap();
-        assert!(whole(&folder).is_none());
+        assert!(read_newest(&folder).is_none());
     }
 
     #[test]
@@ -324,17 +351,17 @@ pub(in crate::images) mod tests {
         let a = export(200_000, 5);
         let first = write(&folder, &collection(), &a, &[]).unwrap();
         checkpoint_store::write(&path(&folder, 1, 2).join(FILES), 1, |_, out| out.write_all(b"begun")).unwrap();
-        assert_eq!(whole(&folder).unwrap(), (first, a.0.clone(), Vec::new()));
+        assert_eq!(read_newest(&folder).unwrap(), (first, a.0.clone(), Vec::new()));
         let second = write(&folder, &collection(), &a, &[]).unwrap();
         assert_eq!(
-            (whole(&folder).unwrap().0, numbers(&folder, 1).unwrap()),
+            (read_newest(&folder).unwrap().0, sequence_numbers(&folder, 1).unwrap()),
             (second, vec![3])
         );
     }
 
-    /// The process dies at each step of the second checkpoint in turn.
+    /// Simulates a crash after each step of writing a second checkpoint.
     #[test]
-    fn only_the_newest_complete_checkpoint_is_left_after_a_death() {
+    fn only_the_newest_complete_checkpoint_is_left_after_a_crash() {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("checkpoints");
         let first = write(&folder, &collection(), &export(1_000, 5), &[]).unwrap();
@@ -352,27 +379,30 @@ pub(in crate::images) mod tests {
             &|| fs::write(second.join(UNFINISHED_MANIFEST), "").unwrap(),
         ];
         for done in 1..=steps.len() {
-            steps[..done].iter().for_each(|step| step());
+            for step in &steps[..done] {
+                step();
+            }
             remove_leftovers(&folder).unwrap();
             assert_eq!(numbered_folders(&folder, 16).unwrap(), [(1, 1), (2, 1)]);
-            assert_eq!(whole(&folder).unwrap().0, first);
+            assert_eq!(read_newest(&folder).unwrap().0, first);
         }
         fs::create_dir(&second).unwrap();
-        write_durably(&second, b"complete").unwrap();
+        write_manifest(&second, b"complete").unwrap();
         remove_leftovers(&folder).unwrap();
         assert_eq!(numbered_folders(&folder, 16).unwrap(), [(1, 2), (2, 1)]);
     }
 
-    /// Flips a byte of the largest files in turn, at a few places.
+    /// Flips one bit at a few offsets in each of the largest files.
     #[test]
     fn damage_is_reported_or_harmless() {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("checkpoints");
         write(&folder, &collection(), &export(200_000, 9), &[7; 1_000]).unwrap();
-        let expected = whole(&folder).unwrap();
+        let expected = read_newest(&folder).unwrap();
         let mut files = checkpoint_store::files(&folder).unwrap();
         files.sort_by_key(|file| std::cmp::Reverse(file.metadata().unwrap().len()));
-        let (mut tries, mut noticed) = (0, 0);
+        let mut tries = 0;
+        let mut noticed = 0;
         for file in files.iter().take(4) {
             let len = file.metadata().unwrap().len() as usize;
             for at in [0, len / 3, len / 2].into_iter().filter(|at| *at < len) {

@@ -1,8 +1,8 @@
-//! Stores the parts of a checkpoint in a sled store that is written once. This is the only file that names sled.
+//! Stores the *parts* of a checkpoint, which are byte streams, in a write-once sled database. No other file uses sled.
 //!
-//! sled hangs, or allocates memory without bound, on damaged files. So the digest of its large files is checked before
-//! sled opens them. sled rewrites its few small files whenever it opens a store, so their contents are kept with the
-//! digest and restored each time.
+//! On corrupt files, sled can hang or allocate memory without bound. The digest of its large files is therefore verified
+//! before sled opens them. sled rewrites its few small files on every open, so these cannot be checksummed. Instead their
+//! contents are saved with the digest, and restored before each open.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
@@ -17,32 +17,36 @@ use xxhash_rust::xxh3::Xxh3;
 
 type Db = sled::Db<LEAF_FANOUT>;
 
-/// Entries per leaf. A change of one entry rewrites its leaf. Part of the format.
+/// Number of entries in a sled leaf. Changing one entry rewrites its whole leaf. This value is part of the on-disk format.
 const LEAF_FANOUT: usize = 16;
-/// Bytes of a part per entry. Smaller ones are slow to write.
-const CHUNK: usize = 8 << 10;
-/// sled keeps much of what it has written in memory until it is closed, flushed or not, however small its cache. So it is opened anew
-/// after so many entries; in tests after few, so that all of them see that.
+/// Number of bytes of a part stored in one entry. Smaller entries are slow to write.
+const CHUNK_BYTES: usize = 8 << 10;
+/// Number of entries after which the database is closed and reopened.
+///
+/// sled keeps much of what it has written in memory until it is closed, regardless of flushes and cache size. Tests use a
+/// small value so that they all exercise reopening.
 const CHUNKS_PER_OPENING: u32 = if cfg!(test) { 64 } else { 4096 };
-/// A flush copies what it writes.
+/// Number of entries between flushes. A flush copies the data that it writes, so this bounds its memory.
 const CHUNKS_PER_FLUSH: u32 = CHUNKS_PER_OPENING / 4;
-/// The most memory that writing takes, with what the allocator has not returned yet. Measured: 150 MiB.
+/// Upper bound on the memory that writing uses, including freed memory that the allocator retains. Measured: 150 MiB.
 const MAX_MEMORY_BYTES: usize = 160 << 20;
 const CACHE_BYTES: usize = 8 << 20;
-/// zstd's level. Embeddings hardly compress, and higher levels take longer.
+/// The zstd level. Embeddings barely compress, and higher levels are slower.
 const COMPRESSION_LEVEL: i32 = -7;
-/// While a store is written, a flush compacts each file of which less than this share is used.
+/// While the database is written, a flush compacts each file in which less than this fraction is in use.
 const MIN_FILL: f32 = 0.9;
-/// sled's folder of large files, which opening a store does not change.
-const LARGE: &str = "slabs";
+/// The directory of sled's large files, which opening the database does not modify.
+const LARGE_FILES_DIR: &str = "slabs";
 
-/// The most memory that writing parts of so many `bytes` takes.
+/// Upper bound on the memory needed to write parts with a total size of `bytes`.
 pub(in crate::images) fn memory_bytes(bytes: usize) -> usize {
     (2 * bytes).min(MAX_MEMORY_BYTES)
 }
 
-/// Writes so many `parts` into `folder`, which must not exist; they are on disk when this returns. `fill` writes one part, in
-/// large pieces. It gets the last number first.
+/// Durably writes `parts` parts into `folder`, which must not exist. Returns what [`read`] needs to verify and open them.
+///
+/// `fill` is called with each part number in descending order. It should write in large pieces, since each write becomes
+/// at least one entry.
 pub(in crate::images) fn write(
     folder: &Path,
     parts: u8,
@@ -56,7 +60,8 @@ pub(in crate::images) fn write(
         all_chunks: 0,
     };
     let written = (0..parts).rev().try_for_each(|part| {
-        (writer.part, writer.chunks) = (part, 0);
+        writer.part = part;
+        writer.chunks = 0;
         fill(part, &mut writer)
     });
     if let Err(error) = written.and_then(|()| writer.close()) {
@@ -64,8 +69,9 @@ pub(in crate::images) fn write(
         std::mem::forget(writer.db);
         return Err(error);
     }
-    let small = files(folder)?.into_iter().filter(|file| !is_large(folder, file));
-    let small = small.map(|file| {
+
+    let small_files = files(folder)?.into_iter().filter(|file| !is_large(folder, file));
+    let small = small_files.map(|file| {
         let name = file
             .strip_prefix(folder)
             .map_err(Error::other)?
@@ -83,19 +89,24 @@ pub(in crate::images) fn write(
     })
 }
 
+/// Splits the bytes of a part into database entries.
 struct PartWriter<'a> {
     folder: &'a Path,
-    /// `None` while it is closed.
+    /// `None` while the database is closed.
     db: Option<Db>,
+    /// The number of the part that is being written.
     part: u8,
-    /// Entries of this part, and of all parts.
+    /// Number of entries written for this part.
     chunks: u32,
+    /// Number of entries written for all parts.
     all_chunks: u32,
 }
 
 impl PartWriter<'_> {
     fn close(&mut self) -> Result<()> {
-        self.db.as_ref().map(|db| db.flush()).transpose()?;
+        if let Some(db) = &self.db {
+            db.flush()?;
+        }
         self.db = None;
         Ok(())
     }
@@ -107,9 +118,11 @@ impl Write for PartWriter<'_> {
             Some(db) => db,
             closed => closed.insert(open(self.folder, MIN_FILL)?),
         };
-        let chunk = &bytes[..bytes.len().min(CHUNK)];
+        let chunk = &bytes[..bytes.len().min(CHUNK_BYTES)];
         db.insert(key(self.part, self.chunks), chunk)?;
-        (self.chunks, self.all_chunks) = (self.chunks + 1, self.all_chunks + 1);
+        self.chunks += 1;
+        self.all_chunks += 1;
+
         if self.all_chunks.is_multiple_of(CHUNKS_PER_OPENING) {
             self.close()?;
         } else if self.all_chunks.is_multiple_of(CHUNKS_PER_FLUSH) {
@@ -118,34 +131,35 @@ impl Write for PartWriter<'_> {
         Ok(chunk.len())
     }
 
-    /// The store is flushed once it has all parts.
+    /// Does nothing. The database is flushed after all parts are written.
     fn flush(&mut self) -> Result<()> {
         Ok(())
     }
 }
 
-/// Reads a part from its beginning to its end.
+/// Reads one part sequentially.
 pub(in crate::images) struct PartReader {
-    /// `None` only while this is dropped.
+    /// `None` only while the reader is being dropped.
     chunks: Option<Receiver<Result<InlineArray>>>,
-    /// Reads ahead: unpacking the chunks takes about as long as using them.
+    /// The read-ahead thread. Decompressing the chunks takes about as long as processing them.
     thread: Option<JoinHandle<()>>,
     chunk: InlineArray,
-    /// Number of bytes of `chunk` that were read.
-    at: usize,
+    /// Number of bytes of `chunk` that have been read.
+    offset: usize,
 }
 
 impl PartReader {
     fn new(db: &Db, part: u8) -> Result<Self> {
         /// Chunks to read ahead.
-        const AHEAD: usize = 32;
-        let (sender, chunks) = sync_channel(AHEAD);
-        // Without an end, because sled reads all entries behind it, too.
+        const READ_AHEAD_CHUNKS: usize = 32;
+        let (sender, chunks) = sync_channel(READ_AHEAD_CHUNKS);
+        // The range has no upper bound, because sled would read all entries beyond such a bound as well.
         let entries = db.range(key(part, 0)..);
         let read = move || {
-            let is_of_part = |entry: &Result<(InlineArray, _)>| entry.as_ref().map_or(true, |(key, _)| key[0] == part);
-            for entry in entries.take_while(is_of_part) {
-                // It fails if nobody reads any more.
+            let belongs_to_part =
+                |entry: &Result<(InlineArray, _)>| entry.as_ref().map_or(true, |(key, _)| key[0] == part);
+            for entry in entries.take_while(belongs_to_part) {
+                // Sending fails after the reader has been dropped.
                 if sender.send(entry.map(|(_, chunk)| chunk)).is_err() {
                     return;
                 }
@@ -156,35 +170,41 @@ impl PartReader {
             chunks: Some(chunks),
             thread: Some(thread),
             chunk: InlineArray::default(),
-            at: 0,
+            offset: 0,
         })
     }
 }
 
-/// Waits for the thread: the store cannot be opened again before it has ended.
+/// Waits for the read-ahead thread, because the database cannot be reopened until that has ended.
 impl Drop for PartReader {
     fn drop(&mut self) {
-        // Then the thread has nobody to send to.
+        // Closing the channel makes the thread's next send fail.
         self.chunks = None;
-        let _ = self.thread.take().map(JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
     }
 }
 
 impl Read for PartReader {
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize> {
-        while self.at == self.chunk.len() {
+        while self.offset == self.chunk.len() {
             let Some(Ok(chunk)) = self.chunks.as_ref().map(Receiver::recv) else {
                 return Ok(0);
             };
-            (self.chunk, self.at) = (chunk?, 0);
+            self.chunk = chunk?;
+            self.offset = 0;
         }
-        let count = (&self.chunk[self.at..]).read(buffer)?;
-        self.at += count;
+        let count = (&self.chunk[self.offset..]).read(buffer)?;
+        self.offset += count;
         Ok(count)
     }
 }
 
-/// Opens the parts that were written into `folder`. Fails with [`ErrorKind::InvalidData`] if the files have changed.
+/// Opens the parts in `folder`, and returns a reader for each in ascending order.
+///
+/// # Errors
+/// Fails with [`ErrorKind::InvalidData`] if the files have changed since they were written.
 pub(in crate::images) fn read(folder: &Path, written: &CheckpointFiles) -> Result<Vec<PartReader>> {
     if digest(folder)? != written.digest {
         return Err(Error::new(
@@ -192,22 +212,26 @@ pub(in crate::images) fn read(folder: &Path, written: &CheckpointFiles) -> Resul
             "its files have changed since they were written",
         ));
     }
+
     for file in files(folder)?.into_iter().filter(|file| !is_large(folder, file)) {
         fs::remove_file(file)?;
     }
     for SmallFile { name, content } in &written.small {
         fs::write(folder.join(name), content)?;
     }
-    // Closing a store flushes it. If that compacted a file, the next start would take the checkpoint for damaged.
+
+    // Disable compaction. Closing the database flushes it, and a compacted file would fail the next digest check.
     let db = open(folder, 0.0)?;
     (0..written.parts as u8)
         .map(|part| PartReader::new(&db, part))
         .collect()
 }
 
-/// Waits a little for the store's lock: a child process that is just starting may still have a copy of one that was closed.
+/// Opens the database, waiting briefly for its file lock. A child process that is just starting may still hold an
+/// inherited descriptor of a database that was closed.
 fn open(folder: &Path, min_fill: f32) -> Result<Db> {
-    const PATIENCE: Duration = Duration::from_secs(2);
+    /// How long to wait for the lock of the database.
+    const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
     let config = sled::Config {
         path: folder.to_owned(),
         cache_capacity_bytes: CACHE_BYTES,
@@ -216,28 +240,32 @@ fn open(folder: &Path, min_fill: f32) -> Result<Db> {
         target_heap_file_fill_ratio: min_fill,
         ..sled::Config::default()
     };
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         match config.open() {
-            Err(error) if error.kind() == ErrorKind::WouldBlock && begun.elapsed() < PATIENCE => sleep(PATIENCE / 200),
+            Err(error) if error.kind() == ErrorKind::WouldBlock && started.elapsed() < LOCK_TIMEOUT => {
+                sleep(LOCK_TIMEOUT / 200)
+            }
             opened => return opened,
         }
     }
 }
 
+/// The key of an entry: the part number, followed by the big-endian chunk number.
 fn key(part: u8, chunk: u32) -> [u8; 5] {
-    let [a, b, c, d] = chunk.to_be_bytes();
-    [part, a, b, c, d]
+    let mut key = [part; 5];
+    key[1..].copy_from_slice(&chunk.to_be_bytes());
+    key
 }
 
 fn is_large(folder: &Path, file: &Path) -> bool {
-    file.starts_with(folder.join(LARGE))
+    file.starts_with(folder.join(LARGE_FILES_DIR))
 }
 
 /// Digest of the names and contents of all large files.
 fn digest(folder: &Path) -> Result<Vec<u8>> {
     let mut hasher = Xxh3::new();
-    for file in files(&folder.join(LARGE))? {
+    for file in files(&folder.join(LARGE_FILES_DIR))? {
         hasher.update(file.file_name().unwrap_or_default().as_encoded_bytes());
         hasher.update(&file.metadata()?.len().to_le_bytes());
         let mut content = BufReader::with_capacity(256 << 10, File::open(&file)?);
@@ -255,9 +283,10 @@ pub(super) fn files(folder: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        match path.is_dir() {
-            true => found.extend(files(&path)?),
-            false => found.push(path),
+        if path.is_dir() {
+            found.extend(files(&path)?);
+        } else {
+            found.push(path);
         }
     }
     found.sort_unstable();
@@ -270,21 +299,19 @@ mod tests {
 
     use super::*;
 
-    /// Leaves that compress differently lie in different files, some of which then have holes.
+    /// Leaves that compress differently are stored in different files. Some of these then have holes, which invite compaction.
     #[test]
-    fn reading_a_store_never_spoils_it_for_the_next_start() {
+    fn a_database_still_passes_its_digest_check_after_being_read() {
         for chunks in [20, 70, 150, 200, 290, 420] {
             let byte = |i: usize| {
-                if i % CHUNK < i / chunks {
+                if i % CHUNK_BYTES < i / chunks {
                     xxh3_64(&i.to_le_bytes()) as u8
                 } else {
                     0
                 }
             };
-            let (bytes, root) = (
-                Vec::from_iter((0..chunks * CHUNK).map(byte)),
-                tempfile::tempdir().unwrap(),
-            );
+            let bytes: Vec<u8> = (0..chunks * CHUNK_BYTES).map(byte).collect();
+            let root = tempfile::tempdir().unwrap();
             let folder = root.path().join("store");
             let written = write(&folder, 2, |_, out| out.write_all(&bytes)).unwrap();
             for start in 0..2 {

@@ -17,50 +17,52 @@ use super::checkpoint_store;
 use super::config::ImagesConfig;
 use super::vector::VectorIndex;
 
-/// What makes a collection searchable.
+/// How long measuring memory waits for the lock of the attribute index.
+const MEASURE_LOCK_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// The attribute index and the vector indexes of one collection.
 #[derive(Default)]
 pub(crate) struct Indexes {
     pub(in crate::images) uid: u64,
-    /// The client as which it takes turns in maintenance; 0 while that is unknown.
+    /// The tenant that owns the collection, used to share indexing time fairly; 0 until it is known.
     pub(in crate::images) tenant: AtomicU64,
-    /// A field gets its index with its first embedding.
+    /// The vector index of each field. An index is created when its field gets its first embedding.
     pub(in crate::images) vectors: RwLock<BTreeMap<FieldId, Arc<VectorIndex>>>,
-    /// It lacks the `deferred` changes: see [`Indexes::attributes_as_of`].
+    /// The attribute index, without the `deferred` updates. Use [`Indexes::attributes_as_of`] for an up-to-date one.
     pub(in crate::images) attributes: RwLock<AttributeIndex>,
-    /// Its latest known size.
+    /// The last measured size of the attribute index.
     attribute_bytes: AtomicUsize,
-    /// The oldest first.
+    /// The batches that have not been applied to the attribute index yet, oldest first.
     pub(in crate::images) deferred: Mutex<VecDeque<Deferred>>,
     /// What the newest checkpoint covers.
     pub(in crate::images) covered: Mutex<CheckpointExtent>,
     /// Approximate number of documents under [`keys::changed_documents`](crate::images::store::keys::changed_documents).
     pub(in crate::images) changed: AtomicU64,
-    /// The collection at the time of the checkpoint that this was read from.
+    /// The collection as of the checkpoint from which these indexes were loaded; the default value if there was none.
     pub(in crate::images) restored: StoredCollection,
 }
 
 impl Indexes {
-    /// Those of an empty collection.
+    /// Creates the indexes of an empty collection.
     pub(in crate::images) fn new(uid: u64) -> Self {
         Self { uid, ..Self::default() }
     }
 
-    /// Reads a checkpoint into memory, without the graphs of fields that `stored` lacks. If its attribute index is unusable, that
-    /// index begins empty.
+    /// Loads a checkpoint into memory, skipping the graphs of fields that `stored` no longer has.
+    ///
+    /// The attribute index is loaded on a second thread. If it is unusable, it starts empty.
     pub(in crate::images) fn restore(
         stored: &StoredCollection,
         config: &ImagesConfig,
-        from: Checkpoint,
+        checkpoint: Checkpoint,
     ) -> Result<Self, IndexError> {
-        let (
-            uid,
-            Checkpoint {
-                covered,
-                graphs,
-                mut attributes,
-                collection,
-            },
-        ) = (stored.uid, from);
+        let uid = stored.uid;
+        let Checkpoint {
+            covered,
+            graphs,
+            mut attributes,
+            collection,
+        } = checkpoint;
         let read_attributes = || {
             AttributeIndex::restore(&mut attributes).unwrap_or_else(|error| {
                 tracing::warn!(collection_uid = uid, %error, "building the attribute index again from records");
@@ -71,22 +73,19 @@ impl Indexes {
             let index = LiveIndex::restore(config.index(stored, id)?, graph);
             Some(index.map(|index| (id, Arc::new(VectorIndex::new(index)))))
         };
+
         let (attributes, vectors) = std::thread::scope(|scope| {
-            let attributes = scope.spawn(read_attributes);
+            let thread = scope.spawn(read_attributes);
             let vectors: Result<BTreeMap<_, _>, _> = graphs.into_iter().filter_map(read_graph).collect();
-            (
-                attributes
-                    .join()
-                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
-                vectors,
-            )
+            let attributes = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            (attributes, vectors)
         });
-        let (vectors, attributes, covered) = (vectors?.into(), attributes.into(), covered.into());
+
         Ok(Self {
             uid,
-            vectors,
-            attributes,
-            covered,
+            vectors: RwLock::new(vectors?),
+            attributes: RwLock::new(attributes),
+            covered: Mutex::new(covered),
             restored: collection.unwrap_or_default(),
             ..Self::default()
         })
@@ -97,7 +96,7 @@ impl Indexes {
         self.vectors.read().get(&id).cloned()
     }
 
-    /// The index of a field, or a new one. Only one thread at a time may call this.
+    /// Returns the index of a field, creating it if needed. Must not be called concurrently.
     pub(in crate::images) fn vector_or_new(
         &self,
         id: FieldId,
@@ -116,45 +115,49 @@ impl Indexes {
         self.vectors.read().values().cloned().collect()
     }
 
-    /// Sizes of all vector indexes together.
+    /// The sums of the `graph`, `unindexed` and `removed` counts of all vector indexes.
     pub(in crate::images) fn stats(&self) -> IndexStats {
-        self.all_vectors()
-            .iter()
-            .map(|vector| vector.index.stats())
-            .fold(IndexStats::default(), |sum, one| IndexStats {
-                graph: sum.graph + one.graph,
-                unindexed: sum.unindexed + one.unindexed,
-                removed: sum.removed + one.removed,
-                ..sum
-            })
+        let mut total = IndexStats::default();
+        for vector in self.all_vectors() {
+            let stats = vector.index.stats();
+            total.graph += stats.graph;
+            total.unindexed += stats.unindexed;
+            total.removed += stats.removed;
+        }
+        total
     }
 
     /// Approximate memory of all indexes, with ids and attributes, in bytes.
     pub(in crate::images) fn memory_bytes(&self) -> u64 {
         let vectors: usize = self.all_vectors().iter().map(|vector| vector.memory_bytes()).sum();
-        // This does not queue behind a writer that waits for a slow read, nor wait for the drop of a field.
-        if let Some(attributes) = self.attributes.try_read_recursive_for(Duration::from_millis(50)) {
+        // A recursive read does not queue behind a writer that is waiting for a slow read. The timeout avoids waiting for the
+        // drop of a field; the last measured size is used instead.
+        if let Some(attributes) = self.attributes.try_read_recursive_for(MEASURE_LOCK_TIMEOUT) {
             self.attribute_bytes.store(attributes.memory_bytes(), Ordering::Relaxed);
         }
         (vectors + self.deferred_bytes() + self.attribute_bytes.load(Ordering::Relaxed)) as u64
     }
 
-    /// Approximate memory that writing a checkpoint takes besides, in bytes.
+    /// Approximate additional memory needed to write a checkpoint, in bytes.
     pub(in crate::images) fn checkpoint_bytes(&self) -> usize {
-        /// The copy of one attribute, and the new number of the row.
-        const PER_RECORD: usize = 40;
-        let graphs = self
+        /// Exporting the attribute index holds a copy of one attribute, and a new row number, for each record.
+        const BYTES_PER_RECORD: usize = 40;
+
+        // The parts are exported one at a time, so only the largest counts.
+        let graph_bytes = self
             .all_vectors()
             .iter()
             .map(|vector| vector.index.export_bytes())
-            .max();
-        let records = self.attributes.read().len();
-        graphs.unwrap_or(0).max(records * PER_RECORD) + checkpoint_store::memory_bytes(self.memory_bytes() as usize)
+            .max()
+            .unwrap_or(0);
+        let attribute_bytes = self.attributes.read().len() * BYTES_PER_RECORD;
+        graph_bytes.max(attribute_bytes) + checkpoint_store::memory_bytes(self.memory_bytes() as usize)
     }
 }
 
-/// The position of an image in the order of insertion over all groups. It stays the same when the image gets another document
-/// or moves to another group.
+/// The position of an image in the cluster-wide insertion order: its creation time, with a hash of its id to break ties.
+///
+/// The position does not change when the image is replaced or moves to another group.
 pub(in crate::images) fn inserted(record: &StoredRecord) -> Inserted {
     let hash = blake3::hash(record.id.as_bytes());
     let tie_break = hash

@@ -1,4 +1,4 @@
-//! The settings of indexes, and of the work on them.
+//! The configuration of a replica's indexes and their maintenance.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::stored::has_embeddings;
@@ -18,19 +18,20 @@ const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
 /// Settings of a replica's image state.
 #[derive(Debug, Clone)]
 pub struct ImagesConfig {
-    /// Precision of the vectors in the index; `None`: the default. The stored embeddings rank the hits.
+    /// Scalar quantization for collections that do not choose one; `None` selects the default. Hits are always rescored with
+    /// the stored embeddings.
     pub precision: Option<omma_index::Quantization>,
-    /// Threads that build the graph of one collection while no search is running.
+    /// Number of threads that build the graph of one collection while no search is running.
     pub index_threads: usize,
-    /// Searches scan smaller collections instead of searching their graphs.
+    /// Indexes with fewer rows than this are searched exactly, without their graph.
     pub exact_below: usize,
-    /// Larger indexes keep codes: see [`omma_index::IndexConfig`].
+    /// Indexes larger than this are quantized to compact codes. See [`omma_index::IndexConfig`].
     pub codes_above_bytes: usize,
-    /// Size of the first segments of an index: see [`omma_index::IndexConfig`].
+    /// Number of rows in the first segments of an index. See [`omma_index::IndexConfig`].
     pub segment_rows: usize,
-    /// What the indexes tune themselves for. All groups share it.
+    /// The recall targets to which indexes are tuned, shared by all groups.
     pub goals: Goals,
-    /// Rebuilds and checkpoints wait while too little is free.
+    /// The node's memory budget. Rebuilds and checkpoints wait while too little memory is free.
     pub memory: Memory,
     /// Checkpoints are written only while the disk has enough free space.
     pub disk_space: DiskSpace,
@@ -61,14 +62,10 @@ impl Default for ImagesConfig {
 }
 
 impl ImagesConfig {
-    /// The configuration of the index of a collection's `field`; `None` if it has no such field with embeddings.
+    /// The index configuration for `field`, or `None` if the collection has no such field or it does not hold embeddings.
     pub(in crate::images) fn index(&self, stored: &StoredCollection, field: FieldId) -> Option<IndexConfig> {
         let schema = schema_of(stored);
-        let dimension = schema
-            .fields
-            .get(&field)
-            .filter(|field| has_embeddings(field))?
-            .dimension as usize;
+        let field = schema.fields.get(&field).filter(|field| has_embeddings(field))?;
         let precision = match schema.quantization() {
             Quantization::Unspecified => self.precision.unwrap_or_default(),
             Quantization::I16 => omma_index::Quantization::I16,
@@ -87,7 +84,7 @@ impl ImagesConfig {
             exact_below,
             codes_above_bytes,
             segment_rows,
-            ..IndexConfig::new(dimension)
+            ..IndexConfig::new(field.dimension as usize)
         })
     }
 }

@@ -1,4 +1,6 @@
-//! What the indexes of a node tune themselves for. The cluster's metadata says that, and no group's own log.
+//! The recall targets to which the vector indexes of a node are tuned.
+//!
+//! They come from the cluster metadata, not from a group's collection log.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,25 +14,26 @@ use parking_lot::RwLock;
 
 use crate::images::slots::slot_set;
 
-/// Clones share it.
+/// The tuning targets of all groups on a node. Clones share the same state.
 #[derive(Debug, Clone, Default)]
-pub struct Goals(Arc<RwLock<Known>>);
+pub struct Goals(Arc<RwLock<Targets>>);
 
 #[derive(Debug, Default)]
-struct Known {
-    /// By the uids of the collections that ask for one.
+struct Targets {
+    /// The target recall of each collection that sets one, by uid.
     recalls: HashMap<u64, f64>,
-    /// Of the groups that have slots.
+    /// The fraction of all slots that each group owns. Groups without slots are omitted.
     shares: HashMap<GroupId, f32>,
 }
 
 impl Goals {
+    /// Replaces the targets with those in `metadata`.
     pub(crate) fn follow(&self, metadata: &Metadata) {
         let collections = metadata.collections.iter().flat_map(|entry| &entry.collection);
         let groups = metadata.groups.iter().filter(|group| !group.slots.is_empty());
-        *self.0.write() = Known {
+        *self.0.write() = Targets {
             recalls: collections
-                .filter_map(|own| Some((own.uid, own.target_recall?)))
+                .filter_map(|collection| Some((collection.uid, collection.target_recall?)))
                 .collect(),
             shares: groups
                 .map(|group| (group.group_id, slot_set(&group.slots).len() as f32 / SLOTS as f32))
@@ -38,13 +41,13 @@ impl Goals {
         };
     }
 
-    /// That of a collection in a group.
+    /// The tuning target for the part of a collection that is in `group`.
     pub(in crate::images) fn get(&self, uid: u64, group: GroupId) -> Goal {
-        let known = self.0.read();
-        let recall = known.recalls.get(&uid).copied().unwrap_or(DEFAULT_TARGET_RECALL) as f32;
+        let targets = self.0.read();
+        let recall = targets.recalls.get(&uid).copied().unwrap_or(DEFAULT_TARGET_RECALL) as f32;
         Goal {
             recall,
-            share: known.shares.get(&group).copied().unwrap_or(1.0),
+            share: targets.shares.get(&group).copied().unwrap_or(1.0),
         }
     }
 }

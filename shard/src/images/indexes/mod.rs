@@ -1,5 +1,8 @@
-//! The indexes of each [`collection`]: one for the attributes that filters see, and a [`vector`] index for each field with
-//! embeddings. A [`checkpoint`] keeps them on disk.
+//! The in-memory indexes of each [`collection`]: an attribute index for filters, and a [`vector`] index for each field
+//! with embeddings.
+//!
+//! The indexes are derived from the replica's table and can always be rebuilt from it. A [`checkpoint`] saves them to
+//! disk, which makes restarts faster.
 
 pub(super) mod cache;
 pub(super) mod changes;

@@ -1,6 +1,8 @@
-//! The index of one field with embeddings. Its keys are the versions of their values.
+//! The vector index of one field.
 //!
-//! A removed value is *retired* first: it stays in the index for the snapshots that still have it.
+//! The index is keyed by the version of each value, so the old and the new embeddings of a document can coexist. The
+//! version usually equals the document id; [`LaterVersions`] maps the exceptions. A removed value is first *retired*: it
+//! stays in the index, hidden from new snapshots, until no older snapshot needs it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::RangeInclusive;
@@ -16,17 +18,18 @@ use crate::images::DocId;
 use crate::images::store::keys::{self, Version};
 use crate::memory::Memory;
 
-/// The versions in the index that are not the ids of their documents, in both directions.
+/// A two-way map between documents and those of their versions that were written after the document was created.
 #[derive(Default)]
 struct LaterVersions {
     docs: HashMap<Version, DocId>,
     by_doc: BTreeSet<(DocId, Version)>,
 }
 
+/// A [`LiveIndex`] with the bookkeeping that snapshot isolation needs.
 pub(in crate::images) struct VectorIndex {
     pub(in crate::images) index: LiveIndex,
     later: RwLock<LaterVersions>,
-    /// The first log index whose snapshots lack each retired version.
+    /// For each retired version, the log index from which it is no longer visible.
     retired: RwLock<HashMap<Version, u64>>,
 }
 
@@ -39,7 +42,7 @@ impl VectorIndex {
         }
     }
 
-    /// Notes the document of a version.
+    /// Records that `version` belongs to the document `doc`.
     pub(in crate::images) fn note(&self, doc: DocId, version: Version) {
         if version != doc {
             let mut later = self.later.write();
@@ -48,11 +51,11 @@ impl VectorIndex {
         }
     }
 
-    /// Inserts a value. Versions must ascend.
+    /// Inserts the embeddings of one value. Values must be inserted in ascending order of version.
     pub(in crate::images) fn insert(&self, doc: DocId, version: Version, embeddings: &Embeddings) {
         self.note(doc, version);
         self.index
-            .insert_all(version, embeddings.iter().map(|(_, numbers)| numbers));
+            .insert_all(version, embeddings.iter().map(|(_, embedding)| embedding));
     }
 
     /// Hides a value from the snapshots at log `index` and later.
@@ -60,7 +63,7 @@ impl VectorIndex {
         self.retired.write().insert(version, index);
     }
 
-    /// Removes a value that no snapshot has.
+    /// Removes a value that no snapshot can see any more.
     pub(in crate::images) fn remove(&self, version: Version) {
         self.index.remove(version);
         let mut later = self.later.write();
@@ -71,36 +74,40 @@ impl VectorIndex {
         self.retired.write().remove(&version);
     }
 
-    /// Whether the snapshot at log index `applied` may have this version. After its removal, only the store says that it has not.
+    /// Whether `version` may be visible in the snapshot at log index `applied`.
+    ///
+    /// This is also true of a value that was removed completely, so the caller must confirm it with the table.
     pub(in crate::images) fn is_visible(&self, version: Version, applied: u64) -> bool {
         keys::index_of(version) <= applied && self.retired.read().get(&version).is_none_or(|since| applied < *since)
     }
 
-    /// Whether a removed value still takes memory, also in exports.
+    /// Whether a removed value is still in memory, and would therefore be part of an export.
     pub(in crate::images) fn holds_removed(&self, version: Version) -> bool {
         self.retired.read().contains_key(&version) || self.index.is_removed(version)
     }
 
-    /// The document of a version.
+    /// The document to which `version` belongs.
     pub(in crate::images) fn doc_of(&self, version: Version) -> DocId {
         self.later.read().docs.get(&version).copied().unwrap_or(version)
     }
 
-    /// Calls `each` with the versions that a document may have in some snapshot.
+    /// Calls `each` with every version of `doc` that some snapshot may see, in ascending order.
     pub(in crate::images) fn versions_of(&self, doc: DocId, mut each: impl FnMut(Version)) {
         let later = self.later.read();
-        let mut own = later
+        let mut later_versions = later
             .by_doc
             .range((doc, 0)..=(doc, Version::MAX))
             .map(|(_, version)| *version)
             .peekable();
-        if own.peek().is_none() || self.retired.read().contains_key(&doc) {
+        if later_versions.peek().is_none() || self.retired.read().contains_key(&doc) {
             each(doc);
         }
-        own.for_each(each);
+        later_versions.for_each(each);
     }
 
-    /// Searches the embeddings of the `selected` documents; `None`: of all. `exact`: see [`LiveIndex::search`].
+    /// Searches the embeddings of the `selected` documents, or of all documents if `selected` is `None`.
+    ///
+    /// `exact` rescores candidates, as described for [`LiveIndex::search`].
     pub(in crate::images) fn search(
         &self,
         query: &[f32],
@@ -108,21 +115,22 @@ impl VectorIndex {
         selected: Option<&Selection>,
         exact: impl FnMut(&[Version]) -> Result<Vec<Option<f32>>, StateError>,
     ) -> Result<Vec<Hit>, StateError> {
-        let has_later = !self.later.read().docs.is_empty();
-        let translated = selected.filter(|_| has_later).map(|docs| Allowed {
-            of: self,
+        // If every version equals its document id, the selection can be used without translation.
+        let needs_translation = !self.later.read().docs.is_empty();
+        let translated = selected.filter(|_| needs_translation).map(|docs| AllowedVersions {
+            vector: self,
             docs,
             keys: OnceLock::new(),
         });
-        let allowed = translated
-            .as_ref()
-            .map(|keys| keys as &dyn AllowList)
-            .or(selected.map(|s| s as &dyn AllowList));
+        let allowed = match &translated {
+            Some(versions) => Some(versions as &dyn AllowList),
+            None => selected.map(|docs| docs as &dyn AllowList),
+        };
         self.index.search(query, &SearchOptions { allowed, ..options }, exact)
     }
 
-    /// Changes over to codes if the index is large, or while there is still room for that in a node that is filling up. Returns
-    /// whether it did.
+    /// Quantizes the index to compact codes if it is large, or if the node's memory is filling up and there is still room for
+    /// the conversion. Returns whether it did.
     pub(in crate::images) fn shorten_if_due(&self, memory: &Memory) -> bool {
         self.index.shorten_if_due(memory.is_half_full())
     }
@@ -133,46 +141,48 @@ impl VectorIndex {
     }
 }
 
-/// The versions of some documents.
-struct Allowed<'a> {
-    of: &'a VectorIndex,
+/// Translates a selection of documents into an allow list of versions.
+struct AllowedVersions<'a> {
+    vector: &'a VectorIndex,
     docs: &'a Selection,
-    /// Ascending.
+    /// The versions of `docs` in ascending order, computed on first use.
     keys: OnceLock<Vec<Version>>,
 }
 
-impl Allowed<'_> {
+impl AllowedVersions<'_> {
     fn keys(&self, within: RangeInclusive<Version>) -> &[Version] {
         let keys = self.keys.get_or_init(|| {
             let mut keys = Vec::with_capacity(self.docs.len());
-            self.docs
-                .keys()
-                .for_each(|doc| self.of.versions_of(doc, |version| keys.push(version)));
+            for doc in self.docs.keys() {
+                self.vector.versions_of(doc, |version| keys.push(version));
+            }
             keys.sort_unstable();
             keys
         });
-        &keys[keys.partition_point(|key| key < within.start())..keys.partition_point(|key| key <= within.end())]
+
+        let start = keys.partition_point(|key| key < within.start());
+        let end = keys.partition_point(|key| key <= within.end());
+        &keys[start..end]
     }
 }
 
-impl AllowList for Allowed<'_> {
+impl AllowList for AllowedVersions<'_> {
     fn contains(&self, key: u64) -> bool {
-        self.docs.contains(self.of.doc_of(key))
+        self.docs.contains(self.vector.doc_of(key))
     }
 
-    fn count(&self, within: RangeInclusive<u64>, of_keys: usize) -> usize {
-        /// Sorting more keys would take longer than most searches.
-        const MOST_COUNTED: usize = 50_000;
+    fn count(&self, within: RangeInclusive<u64>, key_count: usize) -> usize {
+        /// From this many documents on, the count is estimated: sorting their keys would take longer than most searches.
+        const EXACT_COUNT_LIMIT: usize = 50_000;
         match self.docs.len() {
-            ..MOST_COUNTED => self.keys(within).len(),
-            _ => (of_keys as f64 * self.docs.share()).ceil() as usize,
+            ..EXACT_COUNT_LIMIT => self.keys(within).len(),
+            _ => (key_count as f64 * self.docs.share()).ceil() as usize,
         }
     }
 
     fn for_each(&self, within: RangeInclusive<u64>, each: &mut dyn FnMut(usize, u64)) {
-        self.keys(within)
-            .iter()
-            .enumerate()
-            .for_each(|(position, key)| each(position, *key));
+        for (position, key) in self.keys(within).iter().enumerate() {
+            each(position, *key);
+        }
     }
 }

@@ -75,10 +75,7 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     };
     let state = open(&dir);
     assert!(state.stats().checkpoint >= covered);
-    assert!(
-        state.stats().graph > 0,
-        "nothing is built again that was checkpointed"
-    );
+    assert!(state.stats().graph > 0, "nothing is built again that was checkpointed");
     expect_all(&state);
     drop(state);
 
