@@ -1,4 +1,4 @@
-//! Does many reads of the store as one batch, so that their waits for the disk overlap.
+//! Runs a batch of store reads, in parallel if they turn out to be waiting for the disk.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
@@ -6,14 +6,16 @@ use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
 
-/// A read that takes longer has waited for the disk.
-const SLOW: Duration = Duration::from_micros(60);
-/// Other threads help after so many slow reads. While all is in memory, they would only cost.
+/// A read that takes longer than this is assumed to have waited for the disk.
+const SLOW_READ_TIME: Duration = Duration::from_micros(60);
+/// Number of slow reads after which worker threads are started. While all data is in memory, workers only add overhead.
 const SLOW_READS: usize = 2;
-/// Most reads at the same time, and the fewest that are worth a thread.
+/// Maximum number of concurrent reads, including the calling thread.
 const MAX_THREADS: usize = 8;
+/// Minimum number of reads that justifies another thread.
 const READS_PER_THREAD: usize = 4;
 
+/// A queue of keys to read, shared by the calling thread and its workers.
 struct Reads<F> {
     keys: Vec<u64>,
     read: F,
@@ -22,7 +24,7 @@ struct Reads<F> {
 }
 
 impl<R, F: Fn(u64) -> R> Reads<F> {
-    /// Reads keys, each once among all threads, and returns their positions and results.
+    /// Claims and reads keys until none is left, and yields the position and result of each. No key is claimed twice.
     fn take(&self) -> impl Iterator<Item = (usize, R)> {
         std::iter::from_fn(|| {
             let position = self.next.fetch_add(1, Ordering::Relaxed);
@@ -31,38 +33,51 @@ impl<R, F: Fn(u64) -> R> Reads<F> {
     }
 }
 
-/// The results of `read` for all `keys`, in their order. The helpers are the runtime's blocking threads: a new thread would cost as much
-/// as a read. It never waits for a helper that has not begun.
+/// Calls `read` for each of `keys`, and returns the results in the same order.
+///
+/// The calling thread reads alone until it sees slow reads. It then adds workers from the runtime's blocking pool, since
+/// creating a thread would cost as much as a read. It never waits for a worker that has not started.
 pub(super) fn read_all<R: Send + 'static>(keys: &[u64], read: impl Fn(u64) -> R + Send + Sync + 'static) -> Vec<R> {
     let reads = Arc::new(Reads {
         keys: keys.to_vec(),
         read,
         next: AtomicUsize::new(0),
     });
-    let (sender, helped) = mpsc::channel();
-    let (mut done, mut slow, mut begun) = (Vec::from_iter(keys.iter().map(|_| None)), 0, Instant::now());
+    let (sender, worker_results) = mpsc::channel();
+    let mut results: Vec<Option<R>> = keys.iter().map(|_| None).collect();
+
+    let mut slow_reads = 0;
+    let mut read_started = Instant::now();
     for (position, result) in reads.take() {
-        done[position] = Some(result);
-        if std::mem::replace(&mut begun, Instant::now()).elapsed() <= SLOW {
+        results[position] = Some(result);
+        let is_slow = read_started.elapsed() > SLOW_READ_TIME;
+        read_started = Instant::now();
+        if !is_slow {
             continue;
         }
-        slow += 1;
-        let Some(runtime) = (slow == SLOW_READS).then(|| Handle::try_current().ok()).flatten() else {
-            continue;
-        };
-        for _ in 1..((keys.len() - position) / READS_PER_THREAD).min(MAX_THREADS) {
-            let (reads, sender) = (reads.clone(), sender.clone());
-            runtime.spawn_blocking(move || reads.take().try_for_each(|one| sender.send(one)).is_ok());
+
+        slow_reads += 1;
+        if slow_reads == SLOW_READS
+            && let Ok(runtime) = Handle::try_current()
+        {
+            let threads = ((keys.len() - position) / READS_PER_THREAD).min(MAX_THREADS);
+            for _ in 1..threads {
+                let reads = reads.clone();
+                let sender = sender.clone();
+                runtime.spawn_blocking(move || reads.take().try_for_each(|result| sender.send(result)).is_ok());
+            }
         }
     }
     drop(sender);
-    let missing = done.iter().filter(|result| result.is_none()).count();
-    helped
-        .iter()
-        .take(missing)
-        .for_each(|(position, result)| done[position] = Some(result));
-    // A result is only missing now if its helper has panicked.
-    done.into_iter()
+
+    let claimed_by_workers = results.iter().filter(|result| result.is_none()).count();
+    for (position, result) in worker_results.iter().take(claimed_by_workers) {
+        results[position] = Some(result);
+    }
+
+    // A result can only be missing now if its worker panicked.
+    results
+        .into_iter()
         .zip(keys)
         .map(|(result, key)| result.unwrap_or_else(|| (reads.read)(*key)))
         .collect()
@@ -77,14 +92,15 @@ mod tests {
 
     use super::*;
 
-    /// The number of threads that took part.
+    /// Runs `count` slow reads, which panic on threads for which `is_broken` is true. Returns the number of threads used.
     fn read_slowly(count: u64, is_broken: impl Fn(ThreadId) -> bool + Send + Sync + 'static) -> usize {
         let slowly = move |key| {
             sleep(Duration::from_millis(5));
             assert!(!is_broken(current().id()));
             (key, current().id())
         };
-        let (keys, threads): (Vec<_>, HashSet<_>) = read_all(&Vec::from_iter(0..count), slowly).into_iter().unzip();
+        let requested: Vec<u64> = (0..count).collect();
+        let (keys, threads): (Vec<_>, HashSet<_>) = read_all(&requested, slowly).into_iter().unzip();
         assert!(keys.into_iter().eq(0..count));
         threads.len()
     }
@@ -100,12 +116,13 @@ mod tests {
     }
 
     #[test]
-    fn all_is_read_if_helpers_are_missing_or_busy_or_panic() {
+    fn all_keys_are_read_if_workers_are_unavailable_or_panic() {
         assert_eq!(read_slowly(20, |_| false), 1);
         let runtime = Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
-        let (_entered, own) = (runtime.enter(), current().id());
-        assert_eq!(read_slowly(20, move |thread| thread != own), 1);
-        let (_until_the_end, busy) = mpsc::channel::<()>();
+        let _entered = runtime.enter();
+        let caller = current().id();
+        assert_eq!(read_slowly(20, move |thread| thread != caller), 1);
+        let (_keep_pool_busy, busy) = mpsc::channel::<()>();
         runtime.spawn_blocking(move || busy.recv());
         assert_eq!(read_slowly(20, |_| false), 1);
     }

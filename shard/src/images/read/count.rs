@@ -1,4 +1,5 @@
-//! Counts the images that satisfy a filter, and their attribute values; finds images for updates and deletes by filter.
+//! Counts the images that match a filter and their attribute values (facets), and finds the images for updates and deletes
+//! by filter.
 
 use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::schema::stored;
@@ -15,16 +16,20 @@ use crate::group::state_machine::StateError;
 use crate::images::state::ImageState;
 use crate::images::{DocId, Expiry};
 
-/// Most values that are counted per attribute.
+/// Maximum number of distinct values counted for one attribute.
 const MAX_VALUES: usize = 1000;
-/// Once its values have this many bytes, the rarer ones are left out.
+/// Size limit for the counted values of one attribute. When it is reached, the rarer values are omitted.
 const MAX_VALUE_BYTES: usize = 512 << 10;
-/// Most images that one command deletes.
+/// Maximum number of images that one command deletes by filter.
 pub const MAX_DELETES: usize = 1000;
 
 impl ImageState {
-    /// Counts the images of a collection that satisfy `filter`, and how many have each value of `attributes`. Only those of
-    /// `slots` count; `None`: of all slots that the group serves.
+    /// Counts the images that match `filter`, and how many of them have each value of each of `attributes`.
+    ///
+    /// Only images in `slots` are counted, or in all slots that the group serves if `slots` is `None`.
+    ///
+    /// # Errors
+    /// Fails if the collection is dropped, the group does not serve all of `slots`, or the table cannot be read.
     pub fn count(
         &self,
         uid: u64,
@@ -35,7 +40,7 @@ impl ImageState {
         self.count_by(uid, filter, attributes, Period::Unspecified, slots)
     }
 
-    /// The same, with each time as the beginning of its `period`.
+    /// Counts like [`Self::count`], but rounds each timestamp down to the start of its `period`.
     pub(crate) fn count_by(
         &self,
         uid: u64,
@@ -44,25 +49,25 @@ impl ImageState {
         period: Period,
         slots: Option<&SlotSet>,
     ) -> Result<CountGroupResponse, StateError> {
-        let (snapshot, (image_count, counted)) = self.snapshot_with(uid, slots, |now| {
-            let selection = now.select(filter.unwrap_or(&Filter::default()), None);
-            (
-                selection.len() as u64,
-                Vec::from_iter(
-                    attributes
-                        .iter()
-                        .map(|name| now.index.counts(name, &selection, period, MAX_VALUES)),
-                ),
-            )
+        let (snapshot, (image_count, facets)) = self.snapshot_with(uid, slots, |selector| {
+            let selection = selector.select(filter.unwrap_or(&Filter::default()), None);
+            let facets: Vec<_> = attributes
+                .iter()
+                .map(|name| selector.index.counts(name, &selection, period, MAX_VALUES))
+                .collect();
+            (selection.len() as u64, facets)
         })?;
-        let mut counts = CountGroupResponse {
+
+        let mut response = CountGroupResponse {
             image_count,
             ..CountGroupResponse::default()
         };
-        for (name, (found, truncated)) in attributes.iter().zip(counted) {
-            let (mut values, mut bytes, mut found) = (Vec::new(), 0, found.into_iter());
+        for (name, (counts, truncated)) in attributes.iter().zip(facets) {
+            let mut remaining = counts.into_iter();
+            let mut values = Vec::new();
+            let mut bytes = 0;
             while bytes < MAX_VALUE_BYTES
-                && let Some((value, image_count)) = found.next()
+                && let Some((value, image_count)) = remaining.next()
             {
                 let count = ValueCount {
                     value: snapshot.value_of(name, value)?,
@@ -71,63 +76,67 @@ impl ImageState {
                 bytes += count.encoded_len();
                 values.push(count);
             }
-            let truncated = truncated || found.len() > 0;
-            counts.attributes.push(AttributeCounts {
+
+            let truncated = truncated || remaining.len() > 0;
+            response.attributes.push(AttributeCounts {
                 attribute: name.clone(),
                 values,
                 truncated,
             });
         }
-        Ok(counts)
+        Ok(response)
     }
 
-    /// Returns a command that deletes up to 1,000 images that satisfy a filter, in writable slots. It keeps images that change
-    /// before it is applied. Fails unless the slots `owned` are writable.
+    /// Returns a command that deletes up to [`MAX_DELETES`] images that match `filter` and are in writable slots.
+    ///
+    /// The command skips any image that changes before the command is applied.
+    ///
+    /// # Errors
+    /// Fails if the collection is dropped, any of the slots `owned` is not writable, or the table cannot be read.
     pub fn matching(&self, uid: u64, filter: &Filter, owned: &SlotSet) -> Result<DeleteRecords, StateError> {
-        let (snapshot, selection) = self.snapshot_with(uid, None, |now| now.satisfying(filter))?;
+        let (snapshot, selection) = self.snapshot_with(uid, None, |selector| selector.satisfying(filter))?;
         snapshot.check_owned(owned)?;
-        let (images, mut found) = (snapshot.images(), DeleteRecords::default());
+
+        let images = snapshot.images();
+        let mut command = DeleteRecords::default();
         for doc in selection.keys() {
-            if found.ids.len() == MAX_DELETES {
+            if command.ids.len() == MAX_DELETES {
                 break;
             }
             let record = images.known_record(doc)?;
-            if snapshot.moment.slots.is_writable(slot_of(&record.id)) {
+            if snapshot.view.slots.is_writable(slot_of(&record.id)) {
                 let document = images.with_values(doc, record, stored::filterable(images.schema()))?;
-                found.versions.push(document.versions_digest(images.schema()));
-                found.ids.push(document.record.id);
+                command.versions.push(document.versions_digest(images.schema()));
+                command.ids.push(document.record.id);
             }
         }
-        Ok(found)
+        Ok(command)
     }
 
-    /// The next `most` images of `slots` after the document `cursor` that satisfy a filter, and how many follow them. Fails unless
-    /// these slots are writable.
+    /// Finds up to `limit` images in `slots` that match `filter`, after the document `cursor`.
+    ///
+    /// Returns their document ids and image ids, and the number of matches that follow them. Fails unless all of `slots`
+    /// are writable.
     pub(crate) fn next_matching(
         &self,
         uid: u64,
         filter: &Filter,
         slots: &SlotSet,
         cursor: DocId,
-        most: usize,
+        limit: usize,
     ) -> Result<(Vec<(DocId, String)>, usize), StateError> {
-        let (snapshot, selection) = self.snapshot_with(uid, Some(slots), |now| now.select(filter, None))?;
+        let (snapshot, selection) = self.snapshot_with(uid, Some(slots), |selector| selector.select(filter, None))?;
         snapshot.check_owned(slots)?;
-        let with_id = |doc| Ok((doc, snapshot.images().known_record(doc)?.id));
-        let found = selection
-            .keys_after(cursor)
-            .take(most)
-            .map(with_id)
-            .collect::<Result<Vec<_>, StateError>>()?;
-        Ok((
-            found,
-            selection
-                .count(cursor.saturating_add(1)..=DocId::MAX, usize::MAX)
-                .saturating_sub(most),
-        ))
+
+        let mut matches = Vec::new();
+        for doc in selection.keys_after(cursor).take(limit) {
+            matches.push((doc, snapshot.images().known_record(doc)?.id));
+        }
+        let after_cursor = selection.count(cursor.saturating_add(1)..=DocId::MAX, usize::MAX);
+        Ok((matches, after_cursor.saturating_sub(limit)))
     }
 
-    /// The mean size of the attributes of a collection's images, and that of all their values. Fast.
+    /// The mean size in bytes of an image's attributes, and the sum of the mean sizes of all fields. Does not read the table.
     pub(crate) fn mean_bytes(&self, uid: u64) -> (usize, usize) {
         let mean = |totals: &FieldTotals| totals.bytes.checked_div(totals.image_count).unwrap_or(0) as usize;
         let Some(stored) = self.collection(uid) else {
@@ -139,37 +148,41 @@ impl ImageState {
         )
     }
 
-    /// See `StoredCollection.largest_attribute_bytes`. Fast.
+    /// The collection's [`largest_attribute_bytes`](omma_proto::internal::v1::StoredCollection::largest_attribute_bytes).
+    /// Does not read the table.
     pub(crate) fn largest_bytes(&self, uid: u64) -> usize {
         self.collection(uid)
             .map_or(0, |stored| stored.largest_attribute_bytes as usize)
     }
 
-    /// Whether a collection has expired images that are not deleted yet. Fast.
+    /// Whether a collection has expired images that are not deleted yet. This is a cheap check of the attribute index.
     pub fn has_expired(&self, uid: u64, expiry: &Expiry) -> bool {
-        self.ask_index(uid, |index| index.has_time_until(&expiry.attribute, &expiry.until))
+        self.check_index(uid, |index| index.has_time_until(&expiry.attribute, &expiry.until))
     }
 
-    /// A failure counts as a yes, so that the caller reads on and meets it.
-    fn ask_index(&self, uid: u64, question: impl FnOnce(&AttributeIndex) -> bool) -> bool {
+    /// Evaluates `predicate` on the attribute index of a collection. Returns `false` if the collection has no indexes.
+    ///
+    /// Returns `true` if the index cannot be brought up to date, so that the caller goes on to a read that reports the error.
+    fn check_index(&self, uid: u64, predicate: impl FnOnce(&AttributeIndex) -> bool) -> bool {
         let data = self.data();
         let indexes = data.collections.live(uid);
-        indexes.is_some_and(|own| {
-            own.attributes_as_of(data.applied())
-                .map_or(true, |index| question(&index))
+        indexes.is_some_and(|indexes| {
+            indexes
+                .attributes_as_of(data.applied())
+                .map_or(true, |index| predicate(&index))
         })
     }
 }
 
 impl Snapshot {
-    /// A counted value as it is stored.
+    /// Resolves a counted value of the attribute `name`. A string that the index does not hold is read from the table.
     fn value_of(&self, name: &str, value: CountedValue) -> Result<Option<AttributeValue>, StateError> {
         match value {
             CountedValue::Known(known) => Ok(Some(known)),
             CountedValue::StringOf(doc, _) => Ok(self
                 .attributes(doc)?
                 .get(name)
-                .and_then(|all| value.text_in(all))
+                .and_then(|stored| value.text_in(stored))
                 .map(string)),
         }
     }

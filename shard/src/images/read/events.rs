@@ -1,4 +1,4 @@
-//! Reads events: for their readers, for their removal, and for the group that takes them over.
+//! Reads subscription events: to deliver them, to expire them, and to hand them over to another group.
 
 use omma_proto::internal::v1::{
     AdoptEvents, EventCursor, EventPlace, ForgetEvents, ListGroupEventsResponse, PollEventsResponse, StoredEvent,
@@ -11,26 +11,29 @@ use crate::images::store::events::{END, events_between, place_of};
 use crate::images::store::keys;
 use crate::store::TableView;
 
-/// Calls `each` with the head of each log from `first` to `last`, until it returns `false`. A log without one gets an empty head.
-fn each_log(
+/// Calls `visit` with the head of each event log from `first` to `last`, until it returns `false`.
+///
+/// A log without a stored head is given an empty one.
+fn for_each_log(
     table: &TableView,
     uid: u64,
-    (mut first, last): (EventPlace, EventPlace),
-    mut each: impl FnMut(StoredEvent) -> Result<bool, StateError>,
+    mut first: EventPlace,
+    last: EventPlace,
+    mut visit: impl FnMut(StoredEvent) -> Result<bool, StateError>,
 ) -> Result<(), StateError> {
-    while let Some(found) = events_between(table, uid, first, last).next().transpose()? {
+    while let Some(entry) = events_between(table, uid, first, last).next().transpose()? {
         let place = EventPlace {
             key: 0,
-            ..place_of(&found)
+            ..place_of(&entry)
         };
         let head = StoredEvent {
             place: Some(place),
-            forgotten_key: found.forgotten_key,
+            forgotten_key: entry.forgotten_key,
             ..StoredEvent::default()
         };
-        // No write has this version.
+        // Skip to the next log. No event has the maximum key.
         first = EventPlace { key: u64::MAX, ..place };
-        if !each(head)? {
+        if !visit(head)? {
             break;
         }
     }
@@ -44,61 +47,68 @@ fn events_after(
     head: &StoredEvent,
     after: u64,
 ) -> impl Iterator<Item = Result<StoredEvent, StateError>> + use<> {
-    let at = |key| EventPlace { key, ..place_of(head) };
-    events_between(table, uid, at(after.saturating_add(1)), at(u64::MAX))
+    let place_at = |key| EventPlace { key, ..place_of(head) };
+    events_between(table, uid, place_at(after.saturating_add(1)), place_at(u64::MAX))
 }
 
 impl ImageState {
-    /// The head of each log of a subscription, and up to `count` of its events after the cursor.
+    /// Reads the events of a subscription. For each of its logs, returns the head and up to `count` events after the cursor.
+    ///
+    /// # Errors
+    /// Fails if the table cannot be read.
     pub fn events(&self, after: &EventCursor, count: usize) -> Result<ListGroupEventsResponse, StateError> {
-        let (data, uid, subscription_id) = (self.data(), after.collection_uid, after.subscription_id);
-        let (last_key, table) = (
-            keys::version(data.applied(), RECORDS_PER_COMMAND - 1),
-            data.table.view(),
-        );
-        let (logs, mut events) = (
-            (
-                EventPlace {
-                    subscription_id,
-                    origin: 0,
-                    key: 0,
-                },
-                EventPlace { subscription_id, ..END },
-            ),
-            Vec::new(),
-        );
-        each_log(&table, uid, logs, |head| {
-            let known = after
-                .keys
-                .get(&place_of(&head).origin)
-                .map_or(0, |key| *key)
-                .max(head.forgotten_key);
-            let next = events_after(&table, uid, &head, known)
+        let data = self.data();
+        let uid = after.collection_uid;
+        let subscription_id = after.subscription_id;
+        // Read the applied index before taking the view, so that the view has every event up to `last_key`.
+        let last_key = keys::version(data.applied(), RECORDS_PER_COMMAND - 1);
+        let table = data.table.view();
+
+        let first = EventPlace {
+            subscription_id,
+            origin: 0,
+            key: 0,
+        };
+        let last = EventPlace { subscription_id, ..END };
+        let mut events = Vec::new();
+        for_each_log(&table, uid, first, last, |head| {
+            let last_seen = after.keys.get(&place_of(&head).origin).copied().unwrap_or(0);
+            let new_events = events_after(&table, uid, &head, last_seen.max(head.forgotten_key))
                 .take(count)
                 .collect::<Result<Vec<_>, _>>()?;
-            events.extend(std::iter::once(head).chain(next));
+            events.push(head);
+            events.extend(new_events);
             Ok(true)
         })?;
         Ok(ListGroupEventsResponse { events, last_key })
     }
 
-    /// The subscriptions that may have got events after log `index`. Does not block.
+    /// Lists the subscriptions that may have received events after log `index`. Does not read the table.
     pub fn poll_events(&self, index: u64) -> PollEventsResponse {
         let data = self.data();
         let applied = data.applied();
         data.recent_events.lock().after(index, applied)
     }
 
-    /// Some events to remove. `kept_from` is the time in microseconds from which those of a subscription are kept; `None` if it is gone.
+    /// Finds a batch of events to remove from a collection.
+    ///
+    /// `kept_from` maps a subscription id to the time, in microseconds since the Unix epoch, from which its events are kept.
+    /// It returns `None` for a deleted subscription, whose events and log heads are all removed.
+    ///
+    /// # Errors
+    /// Fails if the table cannot be read.
     pub fn old_events(&self, uid: u64, kept_from: impl Fn(u64) -> Option<i64>) -> Result<ForgetEvents, StateError> {
-        let (table, mut old) = (self.data().table.view(), ForgetEvents::default());
-        each_log(&table, uid, (EventPlace::default(), END), |head| {
-            let (place, room) = (
-                place_of(&head),
-                RECORDS_PER_COMMAND - 1 - old.expired.len() - old.orphaned.len(),
-            );
+        /// Leaves room in the command for one log head.
+        const MAX_EVENTS: usize = RECORDS_PER_COMMAND - 1;
+
+        let table = self.data().table.view();
+        let mut old = ForgetEvents::default();
+        for_each_log(&table, uid, EventPlace::default(), END, |head| {
+            let place = place_of(&head);
+            let room = MAX_EVENTS - old.expired.len() - old.orphaned.len();
             let kept_from = kept_from(place.subscription_id);
-            // A head that came with a move may be ahead of events that an earlier move has brought.
+
+            // Start at the beginning of the log: a head imported by one move may be ahead of events imported by an earlier one.
             for event in events_after(&table, uid, &head, 0).take(room) {
                 let event = event?;
                 match kept_from {
@@ -107,37 +117,45 @@ impl ImageState {
                     None => old.orphaned.push(place_of(&event)),
                 }
             }
-            old.orphaned.extend(kept_from.is_none().then_some(place));
-            Ok(old.expired.len() + old.orphaned.len() < RECORDS_PER_COMMAND - 1)
+            if kept_from.is_none() {
+                old.orphaned.push(place);
+            }
+            Ok(old.expired.len() + old.orphaned.len() < MAX_EVENTS)
         })?;
         Ok(old)
     }
 
-    /// The next events of one collection after a place in the collection `after`, with its uid; `None` if there are no more.
+    /// Reads the next batch of events to hand over to another group.
+    ///
+    /// `after` is the collection uid and position of the last exported event. Returns the uid of one collection with a batch
+    /// of its events, or `None` if no events are left.
+    ///
+    /// # Errors
+    /// Fails if the table cannot be read.
     pub fn export_events(&self, after: (u64, EventPlace)) -> Result<Option<(u64, AdoptEvents)>, StateError> {
-        let (data, mut collections) = (self.data(), self.data().collections.all_stored());
-        collections.retain(|collection| !collection.dropped && collection.uid >= after.0);
+        let (after_uid, after_place) = after;
+        let data = self.data();
+        let mut collections = self.data().collections.all_stored();
+        collections.retain(|collection| !collection.dropped && collection.uid >= after_uid);
         collections.sort_by_key(|collection| collection.uid);
+
         for collection in collections {
-            let next = EventPlace {
-                key: after.1.key.saturating_add(1),
-                ..after.1
-            };
-            let first = if collection.uid == after.0 {
-                next
+            let first = if collection.uid == after_uid {
+                EventPlace {
+                    key: after_place.key.saturating_add(1),
+                    ..after_place
+                }
             } else {
                 EventPlace::default()
             };
             let events = events_between(&data.table.view(), collection.uid, first, END).take(RECORDS_PER_COMMAND);
             let events = events.collect::<Result<Vec<_>, _>>()?;
             if !events.is_empty() {
-                return Ok(Some((
-                    collection.uid,
-                    AdoptEvents {
-                        schema: collection.schema,
-                        events,
-                    },
-                )));
+                let batch = AdoptEvents {
+                    schema: collection.schema,
+                    events,
+                };
+                return Ok(Some((collection.uid, batch)));
             }
         }
         Ok(None)

@@ -1,4 +1,4 @@
-//! Reads what earlier tries of a put have done.
+//! Looks up the outcome of earlier attempts of a write request, so that a retry can skip the work of preparing it again.
 
 use std::sync::atomic::Ordering;
 
@@ -10,43 +10,42 @@ use crate::images::apply::{command, retry};
 use crate::images::state::ImageState;
 use crate::images::store::{keys, outcomes};
 
-/// What a group remembers of a put.
+/// What a group remembers about earlier attempts of a write request.
 #[derive(Default)]
 pub(crate) struct FirstTry {
-    /// For each record: its effect, if it was written. Empty if the request is new.
+    /// The effect on each record, or `None` for a record that was not written. Empty if the request is new.
     pub(crate) effects: Vec<Option<i32>>,
-    /// Only its duplicates and remarks.
+    /// The duplicates and remarks that earlier attempts reported. The other fields are unset.
     pub(crate) outcome: ImageOutcome,
-    /// The log index from which reads see all of it.
+    /// The log index from which reads see the effects of all earlier attempts.
     pub(crate) index: u64,
 }
 
 impl ImageState {
-    /// Whether a request id has been used before, with this scope or else in this collection. It reads one key.
+    /// Whether `request_id` has been used in `request_scope`, or in the collection `uid` if the scope is 0. Reads one key.
     pub(crate) fn knows_request(&self, request_scope: u64, uid: u64, request_id: &str) -> Result<bool, StateError> {
         let key = keys::request(outcomes::scope(request_scope, uid), request_id);
         Ok(!request_id.is_empty() && self.data().table.get(key)?.is_some())
     }
 
-    /// Looks up `records` that have their intents. Blocks.
+    /// Looks up the effects of earlier attempts on `records`, each of which must have its `intent` set. Blocks.
     pub(crate) fn first_try(
         &self,
         header: &GroupRequestHeader,
         request_id: &str,
         records: &[PutRecord],
     ) -> Result<FirstTry, StateError> {
-        let (data, scope) = (
-            self.data(),
-            outcomes::scope(header.request_scope, header.collection_uid),
-        );
-        // In this order, because outcomes are removed only after they are forgotten.
-        let (applied, table, forgotten) = (
-            data.applied(),
-            data.table.view(),
-            data.forgotten.load(Ordering::Relaxed),
-        );
+        let data = self.data();
+        let scope = outcomes::scope(header.request_scope, header.collection_uid);
+
+        // Read `forgotten` after taking the view. Outcomes are removed only after they are forgotten, so the view then has
+        // every outcome above that index.
+        let applied = data.applied();
+        let table = data.table.view();
+        let forgotten = data.forgotten.load(Ordering::Relaxed);
         let mut stored = outcomes::find_by_request(&table, forgotten, scope, request_id)?;
-        // The first answer must not tell of images that are gone with their collection.
+
+        // Ignore outcomes that describe the images of a collection that has since been dropped.
         let is_dropped = |uid| {
             data.collections
                 .stored(uid)
@@ -56,6 +55,7 @@ impl ImageState {
         let Some(index) = stored.iter().map(|outcome| outcome.index).max() else {
             return Ok(FirstTry::default());
         };
+
         let parts = command::parts(&Command::Put(PutRecords {
             records: records.to_vec(),
             ..Default::default()

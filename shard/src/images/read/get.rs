@@ -1,9 +1,8 @@
-//! Reads by id.
+//! Reads images by id.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED, THUMBNAIL};
-use omma_common::schema::stored::follows_from_thumbnail;
-use omma_common::schema::stored::is_sent;
+use omma_common::schema::stored::{follows_from_thumbnail, is_sent};
 use omma_common::schema::values::Values;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{GroupImage, Origin, StoredRecord};
@@ -15,30 +14,34 @@ use crate::images::store::etag;
 use crate::images::{DocId, Document, Expiry, image_count_of, schema_of};
 
 impl ImageState {
-    /// Whether images with these `ids` can be written now. This only avoids useless work: the decision is made when the
-    /// command is applied.
+    /// Whether the slots of all `ids` are currently writable. This check only avoids wasted work; the binding check happens
+    /// when the command is applied.
     pub fn may_write(&self, ids: &[String]) -> bool {
         let slots = self.data().slots();
         ids.iter().all(|id| slots.is_writable(slot_of(id)))
     }
 
-    /// The image with this id, with its values of some `fields`; `None` if there is none. Fails unless the group serves its slot.
+    /// Reads an image with its values for `fields`, or returns `None` if it does not exist.
+    ///
+    /// # Errors
+    /// Fails if the collection is dropped, the group does not serve the image's slot, or the table cannot be read.
     pub fn get(&self, uid: u64, id: &str, fields: &[FieldId]) -> Result<Option<GroupImage>, StateError> {
         self.snapshot_of(uid)?.get(id, fields, None)
     }
 }
 
 impl Snapshot {
-    /// As [`ImageState::get`]; also `None` if the image has expired.
+    /// Reads an image like [`ImageState::get`], but also returns `None` if it has expired.
     pub(crate) fn get(
         &self,
         id: &str,
         fields: &[FieldId],
         expiry: Option<&Expiry>,
     ) -> Result<Option<GroupImage>, StateError> {
-        if !self.moment.slots.is_readable(slot_of(id)) {
+        if !self.view.slots.is_readable(slot_of(id)) {
             return Err(StateError::SlotsMoved);
         }
+
         let Some(doc) = self.doc_of(id)? else { return Ok(None) };
         let is_expired = match expiry {
             Some(expiry) => expiry.includes(&self.values(doc, &[ATTRIBUTES])?),
@@ -47,7 +50,7 @@ impl Snapshot {
         (!is_expired).then(|| self.image(doc, fields)).transpose()
     }
 
-    /// The image with this id, with its values of some `fields` and their versions, whatever its slot and its expiry.
+    /// Reads a document with its values and versions for `fields`, without checking its slot or its expiry.
     pub(crate) fn document(
         &self,
         id: &str,
@@ -56,22 +59,24 @@ impl Snapshot {
         self.images().find(id, fields)
     }
 
-    /// The image of a document that an id or an index names.
+    /// Reads the image of a document that is known to exist, with its etag and its values for `fields`.
     pub(super) fn image(&self, doc: DocId, fields: &[FieldId]) -> Result<GroupImage, StateError> {
-        let (images, schema) = (self.images(), schema_of(self.collection()));
+        let images = self.images();
+        let schema = schema_of(self.collection());
         let record = images.known_record(doc)?;
-        let sent = schema
+
+        // The etag covers all values that the client sent, even those that were not requested.
+        let etag_fields = schema
             .fields
             .iter()
             .filter(|(_, field)| is_sent(field, &record.content_digest))
             .map(|(id, _)| *id);
         let mut values = images
-            .with_values(doc, StoredRecord::default(), sent.chain(fields.iter().copied()))?
+            .with_values(doc, StoredRecord::default(), etag_fields.chain(fields.iter().copied()))?
             .values;
-        let (etag, needs_picture) = (
-            etag::compute(schema, &record.content_digest, &values),
-            self.needs_picture(doc, &values)?,
-        );
+        let etag = etag::compute(schema, &record.content_digest, &values);
+        let needs_picture = self.needs_picture(doc, &values)?;
+
         values.retain(|field, _| fields.contains(field));
         let StoredRecord {
             id,
@@ -88,11 +93,12 @@ impl Snapshot {
         })
     }
 
-    /// Whether a document lacks a field that no job can give it. `read` are some of its values.
-    fn needs_picture(&self, doc: DocId, read: &Values) -> Result<bool, StateError> {
+    /// Whether a document lacks a field that no job can compute from stored data, so that the client must send the image file
+    /// again. `loaded` holds the values that were already read.
+    fn needs_picture(&self, doc: DocId, loaded: &Values) -> Result<bool, StateError> {
         let collection = self.collection();
         let lacks = |field| {
-            let may_lack = image_count_of(collection, field) < collection.image_count && !read.contains_key(&field);
+            let may_lack = image_count_of(collection, field) < collection.image_count && !loaded.contains_key(&field);
             Ok::<_, StateError>(may_lack && self.images().value(field, doc)?.is_none())
         };
         for (id, field) in schema_of(collection).fields.range(LAST_RESERVED + 1..) {

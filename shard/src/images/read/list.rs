@@ -1,4 +1,4 @@
-//! Lists images in pages, by id, by the time of their insertion or by an attribute.
+//! Lists images with pagination, ordered by id, by creation time, by an attribute, or shuffled.
 
 use std::ops::Bound;
 
@@ -16,88 +16,95 @@ use crate::images::DocId;
 use crate::images::state::ImageState;
 use crate::images::store::keys;
 
-/// A page ends once its images have this many bytes.
+/// A page ends after its images exceed this size.
 const PAGE_BYTES: usize = 4 << 20;
-/// Most ids that a page skips in the table. This takes about a millisecond.
+/// Maximum number of non-matching ids that a table scan skips before the attribute index is used instead. Skipping this many
+/// takes about a millisecond.
 const MAX_SKIPPED: usize = 1_000;
 
-/// What to list.
+/// The parameters of a list request.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ListOptions<'a> {
     /// Only images that satisfy this filter.
     pub filter: Option<&'a Filter>,
     /// Only ids with this prefix.
     pub id_prefix: &'a str,
-    /// The sort order; `None`: by id.
+    /// The sort order, or `None` to sort by id.
     pub order: Option<&'a ImageOrder>,
     /// The sort key of the previous page's last image; empty for the first page.
     pub after: &'a [u8],
-    /// Most images of the page.
+    /// Maximum number of images in the page.
     pub count: usize,
     /// The fields whose values to return.
     pub fields: &'a [FieldId],
-    /// Only images in these slots; `None`: in all that the group serves.
+    /// Only images in these slots. `None` means all slots that the group serves.
     pub slots: Option<&'a SlotSet>,
 }
 
 impl ImageState {
-    /// Returns the next page of a collection. A page may be short although more images follow.
+    /// Returns the next page of a collection's images. A page can have fewer than `count` images even if more follow.
+    ///
+    /// # Errors
+    /// Fails if the collection is dropped, the group does not serve the requested slots, or the table cannot be read.
     pub fn list(&self, uid: u64, options: &ListOptions<'_>) -> Result<Page, StateError> {
         let (snapshot, found) = self.listed(uid, options)?;
         page(&snapshot, found, options)
     }
 
-    /// The documents of that page, and one more if there is one.
+    /// Finds the sort keys and documents of the next page, plus one extra document if more follow.
     pub(super) fn listed(
         &self,
         uid: u64,
         options: &ListOptions<'_>,
     ) -> Result<(Snapshot, Vec<(SortKey, DocId)>), StateError> {
-        let select = |now: Selecting| options.filter.map(|filter| now.satisfying(filter));
+        let select = |selector: Selecting| options.filter.map(|filter| selector.satisfying(filter));
         if options.order.is_none() {
             let (snapshot, selection) = self.snapshot_with(uid, options.slots, select)?;
             if let Some(found) = ids_in_order(&snapshot, selection.as_ref(), options)? {
                 return Ok((snapshot, found));
             }
         }
-        self.snapshot_with(uid, options.slots, |now| {
-            let is_wanted = &|id: &str| id.starts_with(options.id_prefix) && now.wants(id);
-            let selection = select(now);
-            let asked = PageOptions {
+
+        self.snapshot_with(uid, options.slots, |selector| {
+            let is_wanted = &|id: &str| id.starts_with(options.id_prefix) && selector.wants(id);
+            let selection = select(selector);
+            let page_options = PageOptions {
                 among: selection.as_ref(),
                 is_wanted,
                 after: options.after,
                 count: options.count + 1,
             };
+
             let Some(order) = options.order else {
-                return now.index.page_by_id(asked);
+                return selector.index.page_by_id(page_options);
             };
             if order.shuffled {
-                return now.index.page_shuffled(asked);
+                return selector.index.page_shuffled(page_options);
             }
             let attribute = if order.by_create_time {
                 INSERTION
             } else {
                 &order.attribute
             };
-            now.index.page(
+            selector.index.page(
                 Order {
                     attribute,
                     descending: order.descending,
                 },
-                asked,
+                page_options,
             )
         })
     }
 }
 
-/// Reads the images that were `found`. With one more than requested, more follow.
+/// Reads the `found` documents into a page. Sets `more` if there are more of them than the page can hold.
 pub(super) fn page(
     snapshot: &Snapshot,
     found: Vec<(SortKey, DocId)>,
     options: &ListOptions<'_>,
 ) -> Result<Page, StateError> {
-    let (mut page, mut bytes) = (Page::default(), 0);
+    let mut page = Page::default();
+    let mut bytes = 0;
     for (sort_key, doc) in found {
         page.more = page.images.len() >= options.count || bytes > PAGE_BYTES;
         if page.more {
@@ -113,8 +120,9 @@ pub(super) fn page(
     Ok(page)
 }
 
-/// The next ids in the table with their documents, one more than requested if there are enough. `None` if more than
-/// [`MAX_SKIPPED`] other ids lie between them.
+/// Scans the table in id order for the next page, plus one extra document if more follow.
+///
+/// Gives up and returns `None` after skipping more than [`MAX_SKIPPED`] ids that do not match.
 fn ids_in_order(
     snapshot: &Snapshot,
     selection: Option<&Selection>,
@@ -123,20 +131,22 @@ fn ids_in_order(
     let uid = snapshot.collection().uid;
     let prefix = keys::id(uid, options.id_prefix);
     let after = keys::id(uid, options.after);
-    // An image's id may equal the prefix.
-    let is_behind = !options.after.is_empty() && after >= prefix;
-    let from = if is_behind {
+    // On the first page the bound is inclusive, because an image's id may equal the prefix.
+    let continues_within_prefix = !options.after.is_empty() && after >= prefix;
+    let from = if continues_within_prefix {
         Bound::Excluded(after)
     } else {
         Bound::Included(prefix.clone())
     };
-    let (mut ids, mut skipped) = (Vec::new(), 0);
-    for entry in snapshot.moment.table.range((from, Bound::Unbounded)) {
-        let (id, doc) = entry?;
-        if !id.starts_with(&prefix) || ids.len() > options.count {
+
+    let mut ids = Vec::new();
+    let mut skipped = 0;
+    for entry in snapshot.view.table.range((from, Bound::Unbounded)) {
+        let (key, value) = entry?;
+        if !key.starts_with(&prefix) || ids.len() > options.count {
             break;
         }
-        let (id, doc) = keys::open_id(&id, &doc)?;
+        let (id, doc) = keys::open_id(&key, &value)?;
         if snapshot.wants(&id) && selection.is_none_or(|selection| selection.contains(doc)) {
             ids.push((id.into_bytes(), doc));
             continue;

@@ -1,4 +1,4 @@
-//! Reads of one replica. Each works on one [`snapshot`].
+//! The read operations of one replica. Each runs on a single [`snapshot`], so concurrent writes do not affect its result.
 
 mod batch;
 pub(super) mod count;

@@ -1,5 +1,7 @@
-//! The nearest images by one field: its index returns candidates, and their stored embeddings rank them. So the scores are the
-//! same on every replica.
+//! Nearest-neighbor search on one field.
+//!
+//! The vector index returns candidates, which are then rescored with their stored embeddings. The scores are therefore
+//! identical on every replica, even though the indexes differ.
 
 use std::sync::Arc;
 
@@ -9,7 +11,7 @@ use omma_common::topk::TopK;
 use omma_index::SearchOptions;
 
 use super::batch::read_all;
-use super::neighbours::{Nearest, Neighbour, Scope, best_part};
+use super::neighbours::{EmbeddingReader, Nearest, Neighbour, Scope, best_part};
 use super::snapshot::Snapshot;
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
@@ -17,8 +19,78 @@ use crate::images::indexes::cache::CachedRecord;
 use crate::images::indexes::vector::VectorIndex;
 use crate::images::store::keys::Version;
 
+/// Computes the exact scores of the candidates of one search.
+struct Rescorer<'a> {
+    snapshot: &'a Snapshot,
+    scope: &'a Scope,
+    vector: &'a Arc<VectorIndex>,
+    reader: EmbeddingReader,
+    query: Arc<[f32]>,
+    /// Whether to read each candidate's record along with its embeddings. Checking its slot requires that.
+    reads_records: bool,
+}
+
+impl Rescorer<'_> {
+    /// The exact score of each of `versions`, or `None` for a version that the search must not return.
+    fn rescore(&self, versions: &[Version]) -> Result<Vec<Option<f32>>, StateError> {
+        let wanted: Vec<Version> = versions
+            .iter()
+            .copied()
+            .filter(|version| self.is_wanted(*version))
+            .collect();
+        let mut scores = wanted.iter().zip(self.read_scores(&wanted)?).peekable();
+
+        // `wanted` is a subsequence of `versions`, so one pass aligns them.
+        let aligned = versions.iter().map(|version| {
+            let (_, score) = scores.next_if(|(scored, _)| *scored == version)?;
+            score.map(|score| score.value)
+        });
+        Ok(aligned.collect())
+    }
+
+    /// Whether `version` is visible in the snapshot, and its document is not excluded.
+    fn is_wanted(&self, version: Version) -> bool {
+        let skipped = &self.scope.skipped;
+        self.vector.is_visible(version, self.snapshot.view.applied)
+            && (skipped.is_empty() || !skipped.contains(&self.vector.doc_of(version)))
+    }
+
+    /// Reads and scores the embeddings of `versions`. The score is `None` if the value is gone or outside the requested slots.
+    fn read_scores(&self, versions: &[Version]) -> Result<Vec<Option<Score>>, StateError> {
+        if self.reads_records {
+            let score = |record: Option<Arc<CachedRecord>>| {
+                let record = record.filter(|record| self.snapshot.wants(&record.id))?;
+                best_part(&self.query, &record.embeddings)
+            };
+            return self
+                .read_records(versions)
+                .into_iter()
+                .map(|record| record.map(score))
+                .collect();
+        }
+
+        let reader = self.reader.clone();
+        let vector = self.vector.clone();
+        let query = self.query.clone();
+        let scores = read_all(versions, move |version| {
+            reader.score(vector.doc_of(version), version, &query)
+        });
+        scores.into_iter().collect()
+    }
+
+    /// Reads the image id and the embeddings of each of `versions`.
+    fn read_records(&self, versions: &[Version]) -> Vec<Result<Option<Arc<CachedRecord>>, StateError>> {
+        let reader = self.reader.clone();
+        let vector = self.vector.clone();
+        read_all(versions, move |version| reader.record(vector.doc_of(version), version))
+    }
+}
+
 impl Snapshot {
-    /// The nearest images, the best first. Fails if the field is dropped.
+    /// Finds the nearest images within `scope`, in descending order of score.
+    ///
+    /// # Errors
+    /// Fails if the field is dropped, or if an embedding cannot be read.
     pub(crate) fn nearest(&self, query: Nearest, scope: &Scope) -> Result<Vec<Neighbour>, StateError> {
         let Nearest {
             field,
@@ -28,45 +100,23 @@ impl Snapshot {
             accuracy,
         } = query;
         self.check_field(field)?;
-        let Some(vector) = self.moment.vectors.get(&field) else {
+        let Some(vector) = self.view.vectors.get(&field) else {
             return Ok(Vec::new());
         };
-        let (reader, shared) = (self.reader(field), Arc::<[f32]>::from(embedding));
-        // Without codes, nearly all candidates are hits, whose records are needed anyway.
-        let needs_record = self.only.is_some() || !vector.index.has_codes();
-        let is_wanted = |version: &Version| {
-            vector.is_visible(*version, self.moment.applied)
-                && (scope.skipped.is_empty() || !scope.skipped.contains(&vector.doc_of(*version)))
+        let rescorer = Rescorer {
+            snapshot: self,
+            scope,
+            vector,
+            reader: self.reader(field),
+            query: Arc::from(embedding),
+            // Without quantization nearly all candidates become hits, whose records are needed anyway.
+            reads_records: self.only.is_some() || !vector.index.has_codes(),
         };
-        let record = |versions: &[Version]| {
-            let (reader, vector) = (reader.clone(), vector.clone());
-            read_all(versions, move |version| reader.record(vector.doc_of(version), version))
-        };
-        let exact = |versions: &[Version]| {
-            let wanted = Vec::from_iter(versions.iter().copied().filter(is_wanted));
-            let scores: Result<Vec<Option<Score>>, StateError> = if needs_record {
-                let score = |found: Option<Arc<CachedRecord>>| {
-                    best_part(embedding, &found.filter(|own| self.wants(&own.id))?.embeddings)
-                };
-                record(&wanted).into_iter().map(|found| found.map(score)).collect()
-            } else {
-                let (reader, vector, query) = (reader.clone(), vector.clone(), shared.clone());
-                read_all(&wanted, move |version| {
-                    reader.score(vector.doc_of(version), version, &query)
-                })
-                .into_iter()
-                .collect()
-            };
-            let mut scores = wanted.iter().zip(scores?).peekable();
-            Ok(versions
-                .iter()
-                .map(|own| Some(scores.next_if(|(version, _)| *version == own)?.1?.value))
-                .collect())
-        };
-        let usual = SearchOptions::new(k);
+
+        let defaults = SearchOptions::new(k);
         let max_ties = scope
             .max_ties
-            .map_or(usual.max_ties, |most| usual.max_ties.min(most as usize));
+            .map_or(defaults.max_ties, |limit| defaults.max_ties.min(limit as usize));
         let left_out = scope.left_out.and_then(|doc| self.version_of(vector, doc));
         let options = SearchOptions {
             accuracy,
@@ -74,16 +124,21 @@ impl Snapshot {
             least,
             max_ties,
             left_out,
-            ..usual
+            ..defaults
         };
-        let hits = vector.search(embedding, options, scope.allowed.as_ref(), exact)?;
-        let (versions, mut top) = (
-            Vec::from_iter(hits.iter().filter(|hit| hit.score >= least).map(|hit| hit.key)),
-            TopK::new(k),
-        );
-        for (version, found) in versions.iter().zip(record(&versions)) {
-            if let Some((score, record)) =
-                found?.and_then(|record| Some((best_part(embedding, &record.embeddings)?, record)))
+        let hits = vector.search(embedding, options, scope.allowed.as_ref(), |versions| {
+            rescorer.rescore(versions)
+        })?;
+
+        let versions: Vec<Version> = hits
+            .iter()
+            .filter(|hit| hit.score >= least)
+            .map(|hit| hit.key)
+            .collect();
+        let mut top = TopK::new(k);
+        for (version, record) in versions.iter().zip(rescorer.read_records(&versions)) {
+            if let Some(record) = record?
+                && let Some(score) = best_part(embedding, &record.embeddings)
             {
                 top.push(Neighbour {
                     doc: vector.doc_of(*version),
@@ -95,9 +150,9 @@ impl Snapshot {
         Ok(top.into_sorted())
     }
 
-    /// The score of a document by a field; `None` if it has no value.
+    /// The similarity between `embedding` and a document's value for `field`, or `None` if the document has no such value.
     pub(crate) fn score(&self, field: FieldId, embedding: &[f32], doc: DocId) -> Result<Option<Score>, StateError> {
-        let Some(vector) = self.moment.vectors.get(&field) else {
+        let Some(vector) = self.view.vectors.get(&field) else {
             return Ok(None);
         };
         let Some(version) = self.version_of(vector, doc) else {
@@ -109,11 +164,12 @@ impl Snapshot {
             .and_then(|record| best_part(embedding, &record.embeddings)))
     }
 
+    /// The newest version of a document's embeddings that is visible in this snapshot.
     fn version_of(&self, vector: &VectorIndex, doc: DocId) -> Option<Version> {
         let mut versions = Vec::new();
         vector.versions_of(doc, |version| versions.push(version));
         versions
             .into_iter()
-            .rfind(|version| vector.is_visible(*version, self.moment.applied))
+            .rfind(|version| vector.is_visible(*version, self.view.applied))
     }
 }

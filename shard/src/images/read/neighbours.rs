@@ -1,4 +1,4 @@
-//! What a search of one field asks and finds, and how it reads the embeddings of its candidates.
+//! The query and result types of a nearest-neighbor search on one field, and the reader that loads candidates for rescoring.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -19,15 +19,15 @@ use crate::images::store::documents::{Images, open_embeddings};
 use crate::images::store::keys::Version;
 use crate::store::TableView;
 
-/// What to look for in the index of a field.
+/// A k-nearest-neighbor query on one field.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Nearest<'a> {
     pub(crate) field: FieldId,
-    /// Of unit length.
+    /// The query vector, normalized to unit length.
     pub(crate) embedding: &'a [f32],
-    /// Most images.
+    /// Maximum number of hits.
     pub(crate) k: usize,
-    /// Images that score less may be missing.
+    /// The score threshold. Images with a lower score may be omitted.
     pub(crate) least: f32,
     /// See [`omma_index::SearchOptions::accuracy`].
     pub(crate) accuracy: f32,
@@ -36,11 +36,11 @@ pub(crate) struct Nearest<'a> {
 /// The documents that a search may return.
 #[derive(Clone, Default)]
 pub(crate) struct Scope {
-    /// `None`: all.
+    /// The documents that match the filter, or `None` if there is no filter.
     pub(crate) allowed: Option<Selection>,
-    /// But not these. The index does not know of them, and so searches as quickly as without a filter.
+    /// Documents to exclude. They are dropped during rescoring, so the index search is as fast as one without a filter.
     pub(crate) skipped: HashSet<DocId>,
-    /// One of them that the index does not even visit: see `Query.leave_one_out`.
+    /// An excluded document that the graph search does not even visit. See `Query.leave_one_out`.
     pub(crate) left_out: Option<DocId>,
     /// See `GroupQuery.max_ties`.
     pub(crate) max_ties: Option<u32>,
@@ -65,21 +65,25 @@ impl Ranked for Neighbour {
     }
 }
 
-/// The highest score among `embeddings`. Of equal ones, the first.
+/// The highest cosine similarity between `query` and any of `embeddings`, with the region of that embedding. The first
+/// embedding wins a tie. Returns `None` if no embedding has the query's dimension.
 pub(crate) fn best_part(query: &[f32], embeddings: &Embeddings) -> Option<Score> {
-    // Rounding can make an embedding a little longer than 1.
-    let score = |(place, numbers)| Score {
-        value: dot(query, numbers).clamp(-1.0, 1.0),
+    // Clamp the score, because rounding can make an embedding's norm slightly greater than 1.
+    let score = |(place, embedding)| Score {
+        value: dot(query, embedding).clamp(-1.0, 1.0),
         place,
     };
-    let fitting = embeddings.iter().filter(|(_, numbers)| numbers.len() == query.len());
-    fitting
+    let comparable = embeddings
+        .iter()
+        .filter(|(_, embedding)| embedding.len() == query.len());
+    comparable
         .map(score)
         .reduce(|best, next| if next.value > best.value { next } else { best })
 }
 
-/// Reads the embeddings of one field in a snapshot, through the cache. Other threads can help with clones. The caller checks that
-/// a version is visible.
+/// Reads the embeddings of one field from a snapshot, through the cache. Clones can be used on other threads.
+///
+/// The caller must check that a version is visible in the snapshot, because the cache does not.
 #[derive(Clone)]
 pub(super) struct EmbeddingReader {
     table: TableView,
@@ -90,10 +94,9 @@ pub(super) struct EmbeddingReader {
 
 impl Snapshot {
     pub(super) fn reader(&self, field: FieldId) -> EmbeddingReader {
-        let (table, collection) = (self.moment.table.clone(), self.moment.collection.clone());
         EmbeddingReader {
-            table,
-            collection,
+            table: self.view.table.clone(),
+            collection: self.view.collection.clone(),
             cache: self.data.cache.clone(),
             field,
         }
@@ -116,7 +119,7 @@ impl EmbeddingReader {
         value.map(|value| open_embeddings(&value.bytes)).transpose()
     }
 
-    /// The id of a document with its embeddings; `None` unless they have this version.
+    /// Reads and caches a document's image id and embeddings. Returns `None` if its value does not have this `version`.
     pub(super) fn record(&self, doc: DocId, version: Version) -> Result<Option<Arc<CachedRecord>>, StateError> {
         let place = (self.collection.uid, self.field, version);
         if let Some(cached) = self.cache.get(place) {
@@ -133,7 +136,7 @@ impl EmbeddingReader {
         Ok(Some(record))
     }
 
-    /// The score of these embeddings. It does not read their record, and so caches nothing.
+    /// Scores one version of a document's embeddings. On a cache miss it does not read the record, and so caches nothing.
     pub(super) fn score(&self, doc: DocId, version: Version, query: &[f32]) -> Result<Option<Score>, StateError> {
         match self.cache.get((self.collection.uid, self.field, version)) {
             Some(cached) => Ok(best_part(query, &cached.embeddings)),

@@ -1,5 +1,7 @@
-//! Measures the recall of searches: repeats a query by exact search, and counts what the index missed. An index of codes compares
-//! all of these instead: reading all of its embeddings would take too long, and empty the page cache.
+//! Measures search recall by repeating a query as an exact search, and counting the hits that the index missed.
+//!
+//! For a quantized index, the ground truth comes from an exhaustive search of its codes instead. Reading all of its full
+//! embeddings would take too long, and would evict the page cache.
 
 use omma_common::ids::FieldId;
 use omma_common::topk::TopK;
@@ -13,94 +15,106 @@ use crate::images::store::documents::{open_embeddings, values_from};
 use crate::images::store::keys;
 use crate::store::Table;
 
-/// A query and its answer.
+/// A query, with the hits that were returned for it.
 #[derive(Debug, Clone)]
 pub struct AnsweredQuery {
-    /// The collection.
+    /// The collection that was searched.
     pub uid: u64,
     /// The field that was searched.
     pub field: FieldId,
-    /// Unit length.
+    /// The query vector, normalized to unit length.
     pub query: Vec<f32>,
     /// Number of requested hits.
     pub k: usize,
-    /// The answer.
+    /// The hits that were returned.
     pub hits: Vec<GroupHit>,
-    /// The answer covers at least all log entries up to this index.
+    /// The search saw at least all log entries up to this index.
     pub applied: u64,
 }
 
-/// The recall of one answer.
+/// The recall of one query, as the ratio `found / expected`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Recall {
-    /// Number of hits in the exact answer.
+    /// Number of hits in the exact result.
     pub expected: usize,
-    /// How many of these the measured answer has; hits with equal scores count as equal.
+    /// How many of the expected hits were returned. Hits with equal scores are interchangeable.
     pub found: usize,
 }
 
-/// Records that are compared between two calls of `may_continue`.
+/// Number of records scored between two calls of `may_continue`.
 const RECORDS_PER_CHECK: usize = 256;
 
 impl ImageState {
-    /// Measures the recall of one answer. Now and then calls `may_continue`, which may block; if it returns false, the result is
-    /// `None`. Ignores images that were put or deleted since the answer.
+    /// Measures the recall of one query. Images that were written or deleted after the query are ignored.
+    ///
+    /// `may_continue` is called periodically, and may block to throttle the work. If it returns `false`, the measurement is
+    /// abandoned and the result is `None`.
+    ///
+    /// # Errors
+    /// Fails if the collection or the field is dropped, or if the table cannot be read.
     pub fn recall(
         &self,
         answered: &AnsweredQuery,
         mut may_continue: impl FnMut() -> bool,
     ) -> Result<Option<Recall>, StateError> {
-        let is_older = |id: &str| {
-            let found = self
-                .snapshot_of(answered.uid)?
-                .document(id, [answered.field])?
-                .unwrap_or_default();
-            let version = found.versions.get(&answered.field);
-            Ok::<_, StateError>(version.is_some_and(|version| keys::index_of(*version) <= answered.applied))
-        };
-        let older = |hits: Vec<(&str, f32)>| -> Result<Vec<f32>, StateError> {
-            hits.into_iter()
-                .filter_map(|(id, score)| is_older(id).map(|is| is.then_some(score)).transpose())
-                .collect()
-        };
         let data = self.data();
         let vector = data
             .collections
             .live(answered.uid)
             .and_then(|collection| collection.vector(answered.field));
-        let exact = if vector.is_some_and(|vector| vector.index.has_codes()) {
-            let (field, embedding, k) = (answered.field, &answered.query, answered.k);
+        let ground_truth = if vector.is_some_and(|vector| vector.index.has_codes()) {
             let query = Nearest {
-                field,
-                embedding,
-                k,
+                field: answered.field,
+                embedding: &answered.query,
+                k: answered.k,
                 least: f32::MIN,
                 accuracy: SearchOptions::EXACT,
             };
-            let found = self.snapshot_of(answered.uid)?.nearest(query, &Scope::default())?;
-            Some(older(
-                found
-                    .iter()
-                    .map(|hit| (hit.record.id.as_str(), hit.score.value))
-                    .collect(),
-            )?)
-            .filter(|_| may_continue())
+            let neighbors = self.snapshot_of(answered.uid)?.nearest(query, &Scope::default())?;
+            let hits = neighbors.iter().map(|hit| (hit.record.id.as_str(), hit.score.value));
+            let scores = self.unchanged_scores(answered, hits)?;
+            may_continue().then_some(scores)
         } else {
             exact_scores(&data.table, answered, may_continue)?
         };
-        let scores = older(answered.hits.iter().map(|hit| (hit.id.as_str(), hit.score)).collect())?;
-        let gone = answered.hits.len() - scores.len();
-        Ok(exact.map(|exact| compare(&exact, &scores, answered.k.saturating_sub(gone))))
+
+        let hits = answered.hits.iter().map(|hit| (hit.id.as_str(), hit.score));
+        let scores = self.unchanged_scores(answered, hits)?;
+        let changed_hits = answered.hits.len() - scores.len();
+        Ok(ground_truth.map(|exact| compare(&exact, &scores, answered.k.saturating_sub(changed_hits))))
+    }
+
+    /// The scores of the `(id, score)` hits whose embeddings still exist and were written before the query.
+    fn unchanged_scores<'a>(
+        &self,
+        answered: &AnsweredQuery,
+        hits: impl Iterator<Item = (&'a str, f32)>,
+    ) -> Result<Vec<f32>, StateError> {
+        let mut scores = Vec::new();
+        for (id, score) in hits {
+            let document = self
+                .snapshot_of(answered.uid)?
+                .document(id, [answered.field])?
+                .unwrap_or_default();
+            let version = document.versions.get(&answered.field);
+            if version.is_some_and(|version| keys::index_of(*version) <= answered.applied) {
+                scores.push(score);
+            }
+        }
+        Ok(scores)
     }
 }
 
-/// The best scores of all records, best first. No iterator is open while `may_continue` blocks: see [`Table::view`].
+/// Scans all embeddings that are older than the query, and returns the top `k` scores in descending order.
+///
+/// No iterator is open while `may_continue` blocks, because it would retain old data in the store (see [`Table::view`]).
 fn exact_scores(
     table: &Table,
     answered: &AnsweredQuery,
     mut may_continue: impl FnMut() -> bool,
 ) -> Result<Option<Vec<f32>>, StateError> {
-    let (mut top, mut next) = (TopK::new(answered.k), 0);
+    let mut top = TopK::new(answered.k);
+    let mut next = 0;
     while may_continue() {
         let first = next;
         for entry in values_from(table, answered.uid, answered.field, first).take(RECORDS_PER_CHECK) {
@@ -121,13 +135,13 @@ fn exact_scores(
     Ok(None)
 }
 
-/// Both slices contain scores; `exact` is sorted, best first. Only the best `k` exact hits are expected.
-fn compare(exact: &[f32], answer: &[f32], k: usize) -> Recall {
+/// Computes the recall of the `returned` scores against the best `k` of the `exact` scores, which are in descending order.
+fn compare(exact: &[f32], returned: &[f32], k: usize) -> Recall {
     let exact = &exact[..exact.len().min(k)];
-    let Some(least) = exact.last() else {
+    let Some(kth_score) = exact.last() else {
         return Recall { expected: 0, found: 0 };
     };
-    let found = answer.iter().filter(|score| *score >= least).count();
+    let found = returned.iter().filter(|score| *score >= kth_score).count();
     Recall {
         expected: exact.len(),
         found: found.min(exact.len()),
@@ -140,18 +154,18 @@ mod tests {
 
     #[test]
     fn misses_are_counted_and_ties_are_not_misses() {
-        let of = |exact: &[f32], answer: &[f32], k| {
-            let Recall { expected, found } = compare(exact, answer, k);
+        let recall = |exact: &[f32], returned: &[f32], k| {
+            let Recall { expected, found } = compare(exact, returned, k);
             (expected, found)
         };
-        assert_eq!(of(&[0.9, 0.8, 0.7], &[0.9, 0.8, 0.7], 3), (3, 3));
-        assert_eq!(of(&[0.9, 0.8, 0.7], &[0.9, 0.7, 0.6], 3), (3, 2));
-        assert_eq!(of(&[0.9, 0.8, 0.8], &[0.9, 0.8, 0.8], 2), (2, 2));
+        assert_eq!(recall(&[0.9, 0.8, 0.7], &[0.9, 0.8, 0.7], 3), (3, 3));
+        assert_eq!(recall(&[0.9, 0.8, 0.7], &[0.9, 0.7, 0.6], 3), (3, 2));
+        assert_eq!(recall(&[0.9, 0.8, 0.8], &[0.9, 0.8, 0.8], 2), (2, 2));
         assert_eq!(
-            of(&[0.9, 0.8, 0.7], &[0.9, 0.8], 2),
+            recall(&[0.9, 0.8, 0.7], &[0.9, 0.8], 2),
             (2, 2),
             "one hit was deleted since"
         );
-        assert_eq!(of(&[], &[], 3), (0, 0));
+        assert_eq!(recall(&[], &[], 3), (0, 0));
     }
 }

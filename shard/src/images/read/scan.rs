@@ -1,4 +1,4 @@
-//! Finds the images that lack a field, for the job that gives it to them.
+//! Finds the images that lack a field, for the job that backfills it.
 
 use bytes::Bytes;
 use omma_common::ids::FieldId;
@@ -9,83 +9,85 @@ use crate::group::state_machine::StateError;
 use crate::images::store::documents::Documents;
 use crate::images::{DocId, Document, image_count_of, schema_of};
 
-/// Most documents that one call scans.
+/// Maximum number of documents that one call examines.
 const MAX_SCANNED: usize = 20_000;
-/// A call ends once its documents have this many bytes.
+/// A scan ends after the values that it returns exceed this size.
 pub(super) const MAX_BYTES: usize = 16 << 20;
 
-/// What a job looks for.
+/// The parameters of a scan for documents that lack a field.
 #[derive(Debug, Clone)]
 pub(crate) struct Scan {
-    /// Only documents without a value of this field. If it has an input, only those with a value of that.
+    /// The field to backfill. If it is computed from another field, only documents that have that input are returned.
     pub(crate) lacking: FieldId,
-    /// Documents without a value of this field are only counted.
+    /// A field that the job requires. Documents without it are counted in [`Scanned::passed_over`], and not returned.
     pub(crate) needed: Option<FieldId>,
     /// The fields whose values to return.
     pub(crate) fields: Vec<FieldId>,
-    /// Only documents after this one, up to `last_doc`.
+    /// The scan starts after this document.
     pub(crate) cursor: DocId,
+    /// The last document to scan.
     pub(crate) last_doc: DocId,
-    /// Only those of these slots, which must be writable.
+    /// Only documents in these slots are returned. The slots must be writable.
     pub(crate) slots: SlotSet,
-    /// Most documents to return.
+    /// Maximum number of documents to return.
     pub(crate) most: usize,
 }
 
-/// Some of the images that lack a field.
+/// The result of one [`Scan`].
 #[derive(Debug, Default)]
 pub(crate) struct Scanned {
-    /// In order.
+    /// The documents that lack the field, in scan order.
     pub(crate) documents: Vec<Document>,
-    /// How many lack [`Scan::needed`], too.
+    /// Number of documents that lack both the field and [`Scan::needed`].
     pub(crate) passed_over: u64,
     /// The last document that was scanned.
     pub(crate) cursor: DocId,
     /// Approximate number of documents that are left to scan.
     pub(crate) remaining: u64,
-    /// No document is left to scan.
+    /// Whether the scan has reached its end.
     pub(crate) is_end: bool,
 }
 
 impl Snapshot {
-    /// Scans the next documents.
+    /// Scans the documents after the cursor, oldest first.
     pub(crate) fn scan(&self, scan: &Scan) -> Result<Scanned, StateError> {
-        self.look_through(self.images().scan(scan.cursor.saturating_add(1), &[]), scan)
+        self.collect_lacking(self.images().scan(scan.cursor.saturating_add(1), &[]), scan)
     }
 
-    /// Scans the documents before the cursor, the newest first. [`Scanned::remaining`] means nothing.
+    /// Scans the documents before the cursor, newest first. [`Scanned::remaining`] is meaningless in the result.
     pub(crate) fn scan_back(&self, scan: &Scan) -> Result<Scanned, StateError> {
-        self.look_through(self.images().scan_back(scan.cursor), scan)
+        self.collect_lacking(self.images().scan_back(scan.cursor), scan)
     }
 
-    fn look_through(&self, documents: Documents, scan: &Scan) -> Result<Scanned, StateError> {
+    /// Collects the `documents` that lack the field, until a limit is reached.
+    fn collect_lacking(&self, documents: Documents, scan: &Scan) -> Result<Scanned, StateError> {
         self.check_owned(&scan.slots)?;
         self.check_field(scan.lacking)?;
-        let (images, mut found, mut bytes) = (
-            self.images(),
-            Scanned {
-                cursor: scan.cursor,
-                ..Scanned::default()
-            },
-            0,
-        );
-        let all_have_it = self.missing_by_counts(scan.lacking) == 0;
-        for (scanned, document) in documents.take_while(|_| !all_have_it).enumerate() {
+
+        let images = self.images();
+        let mut found = Scanned {
+            cursor: scan.cursor,
+            ..Scanned::default()
+        };
+        let mut bytes = 0;
+        let is_backfilled = self.missing_by_counts(scan.lacking) == 0;
+        for (scanned, document) in documents.take_while(|_| !is_backfilled).enumerate() {
             let Document { doc, record, .. } = document?;
             if doc > scan.last_doc {
                 break;
             }
             if found.documents.len() >= scan.most || bytes > MAX_BYTES || scanned == MAX_SCANNED {
                 let index = self
-                    .moment
+                    .view
                     .indexes
                     .as_ref()
-                    .map(|own| own.attributes_as_of(self.moment.applied));
+                    .map(|indexes| indexes.attributes_as_of(self.view.applied));
                 let remaining = index
                     .transpose()?
                     .map_or(0, |index| index.count_between(found.cursor, scan.last_doc));
                 return Ok(Scanned { remaining, ..found });
             }
+
             found.cursor = doc;
             if !scan.slots.contains(slot_of(&record.id)) || !self.lacks(scan.lacking, doc)? {
                 continue;
@@ -101,36 +103,44 @@ impl Snapshot {
         Ok(Scanned { is_end: true, ..found })
     }
 
-    /// Number of all images of `slots` that lack a field, wherever they are. Unless it must be `exact`, those of other slots may
-    /// count while slots move.
+    /// Counts the images in `slots` that lack `field`, on either side of the job's cursor.
+    ///
+    /// During a slot move the count may include other slots, unless `exact` is set, which requires a full scan.
     pub(crate) fn missing(&self, field: FieldId, slots: &SlotSet, exact: bool) -> Result<u64, StateError> {
-        let by_counts = self.missing_by_counts(field);
-        if by_counts == 0 || !exact || !self.moment.slots.holds_records_outside(slots) {
-            return Ok(by_counts);
+        let in_all_slots = self.missing_by_counts(field);
+        if in_all_slots == 0 || !exact || !self.view.slots.holds_records_outside(slots) {
+            return Ok(in_all_slots);
         }
-        self.images().scan(0, &[]).try_fold(0, |count, document| {
+
+        let mut count = 0;
+        for document in self.images().scan(0, &[]) {
             let Document { doc, record, .. } = document?;
-            Ok(count + u64::from(slots.contains(slot_of(&record.id)) && self.lacks(field, doc)?))
-        })
+            if slots.contains(slot_of(&record.id)) && self.lacks(field, doc)? {
+                count += 1;
+            }
+        }
+        Ok(count)
     }
 
-    /// An image gets a field together with its input.
+    /// The field from which `field` is computed, if any. An image without that input is not expected to have `field`.
     fn input_of(&self, field: FieldId) -> Option<FieldId> {
         schema_of(self.collection())
             .fields
             .get(&field)
-            .map(|own| own.input_id)
+            .map(|definition| definition.input_id)
             .filter(|input| *input != 0)
     }
 
+    /// Number of images in all slots that lack `field`, derived from the collection's totals without a scan.
     fn missing_by_counts(&self, field: FieldId) -> u64 {
         let collection = self.collection();
-        let all = self
+        let expected = self
             .input_of(field)
             .map_or(collection.image_count, |input| image_count_of(collection, input));
-        all.saturating_sub(image_count_of(collection, field))
+        expected.saturating_sub(image_count_of(collection, field))
     }
 
+    /// Whether a document has no value for `field`, although it has the field's input or none is needed.
     pub(super) fn lacks(&self, field: FieldId, doc: DocId) -> Result<bool, StateError> {
         let has = |field| Ok::<_, StateError>(self.images().value(field, doc)?.is_some());
         Ok(!has(field)? && self.input_of(field).map_or(Ok(true), has)?)

@@ -1,5 +1,7 @@
-//! The images that jobs have skipped. No list of them is kept: they lie behind a job's cursor, and lack its field. The job for
-//! duplicates gives most images no value, so it marks those that are worth another try.
+//! Finds the images that background jobs have skipped.
+//!
+//! No list of them is kept. An image was skipped if the job's cursor has passed it and it still lacks the job's field.
+//! The duplicate detection job is an exception: it gives most images no value, so it marks the ones to retry instead.
 
 use bytes::Bytes;
 use omma_common::duplicates::state::SKIPPED;
@@ -17,12 +19,13 @@ use super::scan::{MAX_BYTES, Scan, Scanned};
 use crate::group::state_machine::StateError;
 use crate::images::{DocId, ImageState};
 
-/// Most images that are looked at for one page.
+/// Maximum number of images examined for one page.
 const MAX_SCANNED: usize = 5_000;
 
 impl ImageState {
-    /// As [`ImageState::list`], but only the images that the job for a field has skipped up to its `cursor`. The last entry may
-    /// have no image, and only say how far the page goes.
+    /// Lists images like [`ImageState::list`], but only those that the job for `field` has skipped up to its `cursor`.
+    ///
+    /// If the scan limit ends the page, the last entry has no image, and only carries the sort key at which to continue.
     pub(crate) fn list_skipped(
         &self,
         uid: u64,
@@ -30,77 +33,83 @@ impl ImageState {
         cursor: DocId,
         options: &ListOptions<'_>,
     ) -> Result<Page, StateError> {
-        let (snapshot, all) = self.listed(
-            uid,
-            &ListOptions {
-                count: MAX_SCANNED,
-                ..*options
-            },
-        )?;
+        let scan_options = ListOptions {
+            count: MAX_SCANNED,
+            ..*options
+        };
+        let (snapshot, candidates) = self.listed(uid, &scan_options)?;
         snapshot.check_field(field)?;
-        let (end, marked) = (
-            all.get(MAX_SCANNED).map(|(key, _)| key.clone()),
-            snapshot.select_now(&exists(SKIPPED))?,
-        );
+        let scan_end = candidates.get(MAX_SCANNED).map(|(key, _)| key.clone());
+        let marked = snapshot.select_now(&exists(SKIPPED))?;
+
         let mut skipped = Vec::new();
-        for (key, doc) in all {
+        for (key, doc) in candidates {
             let is_skipped = match field {
                 MATCHES => {
                     marked.as_ref().is_some_and(|marked| marked.contains(doc)) || snapshot.lacks(THUMBNAIL, doc)?
                 }
                 _ => snapshot.lacks(field, doc)?,
             };
-            skipped.extend((is_skipped && doc <= cursor).then_some((key, doc)));
+            if is_skipped && doc <= cursor {
+                skipped.push((key, doc));
+            }
             if skipped.len() > options.count {
                 break;
             }
         }
+
         let mut page = page(&snapshot, skipped, options)?;
-        if let Some(end) = end.filter(|_| !page.more) {
+        if !page.more
+            && let Some(scan_end) = scan_end
+        {
             page.images.push(ListedImage {
                 image: None,
-                sort_key: end.into(),
+                sort_key: scan_end.into(),
             });
             page.more = true;
         }
         Ok(page)
     }
 
-    /// Number of the images of `slots` whose duplicates may not all be found. `exact`: also while slots move, which is slow.
+    /// Counts the images in `slots` that duplicate detection could not fully compare.
+    ///
+    /// During a slot move the count may include other slots, unless `exact` is set, which requires a slow scan.
     pub(crate) fn count_not_compared(&self, uid: u64, slots: &SlotSet, exact: bool) -> Result<u64, StateError> {
         let with_thumbnail = all_of([
             exists(SKIPPED),
             not(equals(SKIPPED, integer(SkipReason::NoThumbnail as i64))),
         ]);
-        let (snapshot, marked) = self.snapshot_with(uid, Some(slots), |now| now.select(&with_thumbnail, None).len())?;
+        let (snapshot, marked) = self.snapshot_with(uid, Some(slots), |selector| {
+            selector.select(&with_thumbnail, None).len()
+        })?;
         Ok(snapshot.missing(THUMBNAIL, slots, exact)? + marked as u64)
     }
 
-    /// The next documents in the range of `scan` that are marked for another try.
+    /// Returns the next documents in the range of `scan` that are marked for a retry.
     pub(crate) fn scan_marked(&self, uid: u64, scan: &Scan) -> Result<Scanned, StateError> {
-        let (snapshot, marked) =
-            self.snapshot_with(uid, Some(&scan.slots), |now| now.select(&exists(SKIPPED), None))?;
+        let (snapshot, marked) = self.snapshot_with(uid, Some(&scan.slots), |selector| {
+            selector.select(&exists(SKIPPED), None)
+        })?;
         snapshot.check_owned(&scan.slots)?;
-        let (images, mut found, mut bytes) = (
-            snapshot.images(),
-            Scanned {
-                cursor: scan.cursor,
-                ..Scanned::default()
-            },
-            0,
-        );
+
+        let images = snapshot.images();
+        let mut found = Scanned {
+            cursor: scan.cursor,
+            ..Scanned::default()
+        };
+        let mut bytes = 0;
         for doc in marked.keys().filter(|doc| *doc > scan.cursor && *doc <= scan.last_doc) {
             if found.documents.len() >= scan.most || bytes > MAX_BYTES {
                 found.remaining += 1;
                 continue;
             }
             let document = images.with_values(doc, images.known_record(doc)?, scan.fields.iter().copied())?;
-            (found.cursor, bytes) = (doc, bytes + document.values.values().map(Bytes::len).sum::<usize>());
+            bytes += document.values.values().map(Bytes::len).sum::<usize>();
+            found.cursor = doc;
             found.documents.push(document);
         }
-        Ok(Scanned {
-            is_end: found.remaining == 0,
-            ..found
-        })
+
+        found.is_end = found.remaining == 0;
+        Ok(found)
     }
 }

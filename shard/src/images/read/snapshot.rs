@@ -1,4 +1,4 @@
-//! One collection at one moment, as far as a read may see it.
+//! The snapshot on which a read runs: one collection at one applied index, restricted to the slots that were requested.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -19,20 +19,26 @@ use crate::images::store::slots::Slots;
 use crate::images::{DocId, Expiry, ImageState, schema_of};
 use crate::store::TableView;
 
-/// Entries that are applied later do not change what it finds. See [`crate::store::Table::view`] for what it keeps.
+/// A consistent view of one collection, unaffected by entries that are applied later.
+///
+/// An open snapshot retains old data in the store (see [`crate::store::Table::view`]), so it should be short-lived.
 pub(crate) struct Snapshot {
-    /// Also keeps its generation open.
+    /// Keeps the snapshot's generation from being removed.
     pub(super) data: Arc<ReplicaData>,
-    pub(super) moment: CollectionView,
-    /// The slots to return, if the group also holds images of others.
+    pub(super) view: CollectionView,
+    /// The slots whose images may be returned, or `None` if the group holds no other images.
     pub(super) only: Option<SlotSet>,
-    /// The share of all slots that the indexes have, 0 to 1; 1 if that is not known.
+    /// The fraction of all slots that the indexes cover, from 0 to 1. It is 1 if unknown.
     pub(super) share: f32,
 }
 
 impl ImageState {
-    /// Takes a snapshot of the images in `slots`; `None`: in all slots that the group serves. Returns it with what `select` finds in
-    /// its attribute index. Fails if the collection is dropped, or if the group does not serve all of these slots.
+    /// Takes a snapshot of the images in `slots`, or in all slots that the group serves if `slots` is `None`.
+    ///
+    /// Also returns the result of `select`, which runs on the attribute index at the same applied index.
+    ///
+    /// # Errors
+    /// Fails if the collection is dropped, the group does not serve all of `slots`, or the table cannot be read.
     pub(crate) fn snapshot_with<T>(
         &self,
         uid: u64,
@@ -40,50 +46,52 @@ impl ImageState {
         select: impl FnOnce(Selecting) -> T,
     ) -> Result<(Snapshot, T), StateError> {
         let data = self.data();
-        let (moment, selected) = data.view_with(uid, |moment, index| {
-            let only = slots_to_read(&moment.slots, slots)?;
-            let (images, failure) = (
-                Images {
-                    table: &moment.table,
-                    collection: &moment.collection,
-                },
-                Cell::new(None),
-            );
+        let (view, selected) = data.view_with(uid, |view, index| {
+            let only = slots_to_read(&view.slots, slots)?;
+            let images = Images {
+                table: &view.table,
+                collection: &view.collection,
+            };
+
+            // Filter evaluation cannot return errors, so a failed lookup is saved here and reported afterwards.
+            let lookup_error = Cell::new(None);
             let doc_of = |id: &str| {
-                images
-                    .doc_of(id)
-                    .map_err(|error| failure.set(Some(error)))
-                    .ok()
-                    .flatten()
+                images.doc_of(id).unwrap_or_else(|error| {
+                    lookup_error.set(Some(error));
+                    None
+                })
             };
             let selected = select(Selecting {
                 index,
                 only: only.as_ref(),
                 doc_of: &doc_of,
             });
-            failure.take().map_or(Ok((only, selected)), Err::<_, StateError>)
+            match lookup_error.take() {
+                Some(error) => Err::<_, StateError>(error),
+                None => Ok((only, selected)),
+            }
         })?;
         let (only, selected) = selected?;
-        // A hash spreads the images evenly over slots.
-        let share = slots
-            .filter(|_| only.is_none())
-            .map_or(1.0, |slots| slots.len() as f32 / SLOTS as f32);
-        Ok((
-            Snapshot {
-                data,
-                moment,
-                only,
-                share,
-            },
-            selected,
-        ))
+
+        // Ids are hashed evenly over the slots, so the fraction of slots is also the fraction of images.
+        let share = match slots {
+            Some(slots) if only.is_none() => slots.len() as f32 / SLOTS as f32,
+            _ => 1.0,
+        };
+        let snapshot = Snapshot {
+            data,
+            view,
+            only,
+            share,
+        };
+        Ok((snapshot, selected))
     }
 
-    /// A snapshot for reads by id, which check their slots themselves.
+    /// Takes a snapshot that is not restricted to any slots. Reads by id use it, and check the slot of each id themselves.
     pub(crate) fn snapshot_of(&self, uid: u64) -> Result<Snapshot, StateError> {
         let data = self.data();
         Ok(Snapshot {
-            moment: data.view(uid)?,
+            view: data.view(uid)?,
             data,
             only: None,
             share: 1.0,
@@ -91,12 +99,12 @@ impl ImageState {
     }
 }
 
-/// The attribute index at the moment of a snapshot. Writes of the collection wait while it is used.
+/// Evaluates filters on the attribute index while a snapshot is taken. It holds up updates to that index.
 #[derive(Clone, Copy)]
 pub(crate) struct Selecting<'a> {
     pub(crate) index: &'a AttributeIndex,
     only: Option<&'a SlotSet>,
-    /// If it cannot read the store, taking the snapshot fails.
+    /// Looks up the document of an image id. If a lookup fails, taking the snapshot fails.
     doc_of: KeyOf<'a>,
 }
 
@@ -106,23 +114,23 @@ impl Selecting<'_> {
         self.only.is_none_or(|only| only.contains(slot_of(id)))
     }
 
-    /// The images that have expired and are not deleted yet. Usually there are none, and that is quickly known.
+    /// The images that have expired but are not deleted yet. Usually there are none, which is quick to check.
     pub(crate) fn expired(self, expiry: Option<&Expiry>) -> Option<Selection> {
         let expiry = expiry.filter(|expiry| self.index.has_time_until(&expiry.attribute, &expiry.until))?;
         self.index.select_any(&expiry.filter())
     }
 
-    /// The images that satisfy a caller's filter, whatever their slots and their expiry.
+    /// The images that match `filter`, including expired ones and those in other slots.
     pub(crate) fn satisfying(self, filter: &Filter) -> Selection {
         self.index.select_with(filter, self.doc_of)
     }
 
-    /// The images that satisfy a filter and that the read may return.
+    /// The images that match `filter`, have not expired, and are in the requested slots.
     pub(crate) fn select(self, filter: &Filter, expiry: Option<&Expiry>) -> Selection {
         let mut selection = self.satisfying(filter);
-        self.expired(expiry)
-            .iter()
-            .for_each(|expired| selection.remove_all(expired));
+        if let Some(expired) = self.expired(expiry) {
+            selection.remove_all(&expired);
+        }
         if self.only.is_some() {
             self.index.retain_ids(&mut selection, |id| self.wants(id));
         }
@@ -133,14 +141,14 @@ impl Selecting<'_> {
 impl Snapshot {
     pub(super) fn images(&self) -> Images<'_, TableView> {
         Images {
-            table: &self.moment.table,
-            collection: &self.moment.collection,
+            table: &self.view.table,
+            collection: &self.view.collection,
         }
     }
 
-    /// Its schema, counts and digests.
+    /// The schema, counts and digests of the collection.
     pub(crate) fn collection(&self) -> &StoredCollection {
-        &self.moment.collection
+        &self.view.collection
     }
 
     /// Whether the read may return the image with this id.
@@ -148,16 +156,16 @@ impl Snapshot {
         self.only.as_ref().is_none_or(|only| only.contains(slot_of(id)))
     }
 
-    /// Checks that images of all `slots` can be written. Only then has a job seen all of them.
+    /// Fails unless all `slots` are writable in this group. Only then can a job be sure to see all of their images.
     pub(super) fn check_owned(&self, slots: &SlotSet) -> Result<(), StateError> {
-        slots
-            .iter()
-            .all(|slot| self.moment.slots.is_writable(slot))
-            .then_some(())
-            .ok_or(StateError::SlotsMoved)
+        if slots.iter().all(|slot| self.view.slots.is_writable(slot)) {
+            Ok(())
+        } else {
+            Err(StateError::SlotsMoved)
+        }
     }
 
-    /// Fails if a field is dropped, which a caller with an old cluster map cannot know.
+    /// Fails if `field` has been dropped. A caller with a stale cluster map may not know that.
     pub(in crate::images) fn check_field(&self, field: FieldId) -> Result<(), StateError> {
         let schema = schema_of(self.collection());
         let is_dropped = field <= schema.last_id && !schema.fields.contains_key(&field);
@@ -168,17 +176,18 @@ impl Snapshot {
         }
     }
 
-    /// The document of an image id.
+    /// Looks up the document id of an image id.
     pub(crate) fn doc_of(&self, id: &str) -> Result<Option<DocId>, StateError> {
         self.images().doc_of(id)
     }
 
-    /// The id of a document that the indexes name; `None` if the read may not return it.
+    /// The image id of a document found in an index, or `None` if the image is outside the requested slots.
     pub(crate) fn id_of(&self, doc: DocId) -> Result<Option<String>, StateError> {
-        Ok(Some(self.images().known_record(doc)?.id).filter(|id| self.wants(id)))
+        let id = self.images().known_record(doc)?.id;
+        Ok(self.wants(&id).then_some(id))
     }
 
-    /// A document's values of some fields.
+    /// Reads a document's values for `fields`.
     pub(crate) fn values(&self, doc: DocId, fields: &[FieldId]) -> Result<Values, StateError> {
         Ok(self
             .images()
@@ -186,40 +195,46 @@ impl Snapshot {
             .values)
     }
 
-    /// What filters see of a document.
+    /// Reads the filterable attributes of a document.
     pub(crate) fn attributes(&self, doc: DocId) -> Result<Attributes, StateError> {
         self.images().attributes(doc)
     }
 
-    /// The `most` selected documents with the least ids, of those that the read may return and that `is_wanted`.
+    /// Returns up to `limit` documents from `selection` with the lowest image ids. Skips documents that `is_wanted` rejects,
+    /// and those outside the requested slots.
     pub(crate) fn first_by_id(
         &self,
         selection: &Selection,
-        most: usize,
+        limit: usize,
         is_wanted: impl Fn(DocId) -> bool,
     ) -> Vec<DocId> {
         let is_wanted = |doc, id: &str| is_wanted(doc) && self.wants(id);
-        self.moment
+        self.view
             .indexes
             .iter()
-            .flat_map(|own| own.attributes.read().first_by_id(selection, most, is_wanted))
+            .flat_map(|indexes| indexes.attributes.read().first_by_id(selection, limit, is_wanted))
             .collect()
     }
 
-    /// The documents that satisfy a filter by now, which may be after the snapshot.
+    /// The documents that match `filter` in the current attribute index, which may be newer than the snapshot.
     pub(crate) fn select_now(&self, filter: &Filter) -> Result<Option<Selection>, StateError> {
-        let Some(indexes) = &self.moment.indexes else {
+        let Some(indexes) = &self.view.indexes else {
             return Ok(None);
         };
-        Ok(indexes.attributes_as_of(self.moment.applied)?.select_any(filter))
+        Ok(indexes.attributes_as_of(self.view.applied)?.select_any(filter))
     }
 }
 
-/// The slots to which a read must be limited; `None` if the group has no records of other slots.
-fn slots_to_read(slots: &Slots, asked: Option<&SlotSet>) -> Result<Option<SlotSet>, StateError> {
-    match asked {
-        Some(asked) if !slots.are_readable(asked) => Err(StateError::SlotsMoved),
-        Some(asked) => Ok(slots.holds_records_outside(asked).then(|| asked.clone())),
-        None => Ok(Some(slots.readable_slots()).filter(|readable_slots| slots.holds_records_outside(readable_slots))),
+/// The slots to which a read must be restricted, or `None` if the group has no records in other slots.
+///
+/// Fails if the group does not serve all `requested` slots.
+fn slots_to_read(slots: &Slots, requested: Option<&SlotSet>) -> Result<Option<SlotSet>, StateError> {
+    match requested {
+        Some(requested) if !slots.are_readable(requested) => Err(StateError::SlotsMoved),
+        Some(requested) => Ok(slots.holds_records_outside(requested).then(|| requested.clone())),
+        None => {
+            let readable = slots.readable_slots();
+            Ok(slots.holds_records_outside(&readable).then_some(readable))
+        }
     }
 }
